@@ -18,7 +18,7 @@ import { outcomeOf, recordedOutcome, type RecordedOutcome } from '../../core/rec
 import type { EffectAnswer, EffectStore, EffectTransaction } from '../../ports/effect-store.js';
 import { idempotencyKey } from './idempotency-key.js';
 import { storeOutage, type GuardContext } from './idempotent.js';
-import { enterOrigin, leaveOrigin } from './transaction-origins.js';
+import { setTransactionOrigin, clearTransactionOrigin } from './transaction-origins.js';
 import { stableEffectStore } from './stable-scope.js';
 
 export interface EffectsOptions<Tx extends object, P = unknown> {
@@ -41,7 +41,7 @@ export interface EffectsOptions<Tx extends object, P = unknown> {
 /** How long to wait for another run with the same key. Afterwards the message waits without a connection. */
 const LOCK_WAIT_MS = seconds(5);
 /** Delay before checking the result of an unconfirmed commit. */
-const COMMIT_AGAIN_MS = seconds(1);
+const COMMIT_RECHECK_MS = seconds(1);
 const UNREADABLE_RECORD_DELAY_MS = 60_000;
 
 type TopicSource = Topic<never> | readonly Topic<never>[];
@@ -136,7 +136,7 @@ export class Effects<Tx extends object = object, P = unknown> {
     context.run.limit(false);
     const answer = await this.#begin(key, context).catch(toError);
     if (isError(answer)) return storeOutage(this.#options.store, answer, context);
-    if (answer.kind === 'recorded') return this.#recorded(answer.outcome, context);
+    if (answer.kind === 'recorded') return this.#replayOutcome(answer.outcome, context);
     if (answer.kind === 'busy')
       return defer(
         Math.max(1, answer.remainingMs),
@@ -145,8 +145,8 @@ export class Effects<Tx extends object = object, P = unknown> {
     const { transaction } = answer;
     context.run.limit(true);
     try {
-      const outcome = await this.#within(transaction, delivery, next, context);
-      return await this.#end(transaction, outcome, context);
+      const outcome = await this.#runHandler(transaction, delivery, next, context);
+      return await this.#commitOrRollBack(transaction, outcome, context);
     } catch (error) {
       await this.#rollBack(transaction, context);
       throw error;
@@ -158,7 +158,7 @@ export class Effects<Tx extends object = object, P = unknown> {
     return idempotencyKey('effects()', { key, scope }, delivery);
   }
 
-  #recorded(outcome: RecordedOutcome, context: GuardContext): Outcome {
+  #replayOutcome(outcome: RecordedOutcome, context: GuardContext): Outcome {
     try {
       return outcomeOf(outcome);
     } catch (error) {
@@ -175,19 +175,19 @@ export class Effects<Tx extends object = object, P = unknown> {
     const begin = (): Promise<EffectAnswer<Tx>> => (late = store.begin(key, { ttlMs, waitMs: LOCK_WAIT_MS }));
     return this.#call('beginning a transaction', begin, context).catch(async (error: unknown) => {
       // Roll back a transaction that begins after the timeout.
-      void late?.then(rollBackLate).catch(() => undefined);
+      void late?.then(rollBackIfBegun).catch(() => undefined);
       throw error;
     });
   }
 
-  async #within(
+  async #runHandler(
     { tx }: EffectTransaction<Tx>,
     delivery: Delivery<P>,
     next: () => Outcome | Promise<Outcome>,
     context: GuardContext,
   ): Promise<Outcome> {
     let messages = 0;
-    enterOrigin(tx, { provenanceOf: (message) => context.provenanceOf(message, messages++) });
+    setTransactionOrigin(tx, { provenanceOf: (message) => context.provenanceOf(message, messages++) });
     this.#running.set(delivery, tx);
     try {
       // The run may have been interrupted while it waited for the transaction.
@@ -195,21 +195,25 @@ export class Effects<Tx extends object = object, P = unknown> {
       return await next();
     } finally {
       this.#running.delete(delivery);
-      leaveOrigin(tx);
+      clearTransactionOrigin(tx);
     }
   }
 
   /** Commits on success or skip, and rolls back otherwise. */
-  async #end(transaction: EffectTransaction<Tx>, outcome: Outcome, context: GuardContext): Promise<Outcome> {
+  async #commitOrRollBack(
+    transaction: EffectTransaction<Tx>,
+    outcome: Outcome,
+    context: GuardContext,
+  ): Promise<Outcome> {
     // The caller reports invalid outcomes.
-    const isRight = isOutcome(outcome) && outcomeProblem(outcome) === undefined;
-    if (!isRight || (outcome.kind !== 'success' && outcome.kind !== 'skip')) {
+    const isValid = isOutcome(outcome) && outcomeProblem(outcome) === undefined;
+    if (!isValid || (outcome.kind !== 'success' && outcome.kind !== 'skip')) {
       await this.#rollBack(transaction, context);
       return outcome;
     }
     if (outcome.kind === 'success' && outcome.messages.length > 0) {
       await this.#rollBack(transaction, context);
-      return retry(outcomeRefused());
+      return retry(messagesNotAllowedError());
     }
     const { run } = context;
     // A timed-out run has failed and must be rolled back.
@@ -232,11 +236,11 @@ export class Effects<Tx extends object = object, P = unknown> {
         'the database did not confirm the commit; the message will be retried, and skipped if it was committed',
         {
           store: store.name,
-          againInMs: COMMIT_AGAIN_MS,
+          againInMs: COMMIT_RECHECK_MS,
           error,
         },
       );
-      return defer(COMMIT_AGAIN_MS, error);
+      return defer(COMMIT_RECHECK_MS, error);
     }
   }
 
@@ -277,11 +281,11 @@ function hasTimedOut(interruption: Error | undefined): interruption is Pulsework
   return interruption instanceof PulseworkError && interruption.code === 'HANDLER_TIMED_OUT';
 }
 
-async function rollBackLate(answer: EffectAnswer<object>): Promise<void> {
+async function rollBackIfBegun(answer: EffectAnswer<object>): Promise<void> {
   if (answer.kind === 'begun') await answer.transaction.rollback();
 }
 
-function outcomeRefused(): PulseworkError {
+function messagesNotAllowedError(): PulseworkError {
   return new PulseworkError(
     'EFFECTS_OUTCOME_REFUSED',
     'a handler with "effects" must return success() without messages: they would not be part of its database transaction; add them with outbox.add(transaction, ...)',

@@ -186,16 +186,16 @@ export class Idempotency<P = unknown> {
     const key = idempotencyKey('idempotent()', this.#options, delivery);
     let claim = new ClaimedKey(key, delivery, this.#options, context);
     context.run.limit(false);
-    let answer = await claim.take().catch(toError);
+    let answer = await claim.acquire().catch(toError);
     // A redrive must not replay the poison outcome behind its dead letter, so each one has a key of its own.
     for (let redrive = 1; isPoisoned(answer) && redrive <= redrivesOf(delivery.properties); redrive++) {
       claim = new ClaimedKey(`${key}\tredrive ${redrive}`, delivery, this.#options, context);
-      answer = await claim.take().catch(toError);
+      answer = await claim.acquire().catch(toError);
     }
     // An unreadable record concerns only its own key.
     if (answer instanceof PulseworkError && answer.code === 'STORE_FORMAT_UNKNOWN') throw answer;
     if (isError(answer)) return storeOutage(this.#options.store, answer, context);
-    if (answer.kind !== 'claimed') return answerOf(answer);
+    if (answer.kind !== 'claimed') return outcomeForClaimedKey(answer);
     context.run.limit(true);
     try {
       // The run may have been interrupted while claiming the key.
@@ -206,7 +206,7 @@ export class Idempotency<P = unknown> {
         await claim.release();
         return outcome;
       }
-      return await recordIn(claim, outcome, context);
+      return await recordOutcome(claim, outcome, context);
     } catch (error) {
       await claim.release();
       throw error;
@@ -220,13 +220,17 @@ function isPoisoned(answer: ClaimAnswer | Error): boolean {
   return !isError(answer) && answer.kind === 'recorded' && answer.outcome.kind === 'poison';
 }
 
-function answerOf(answer: Exclude<ClaimAnswer, { readonly kind: 'claimed' }>): Outcome {
+function outcomeForClaimedKey(answer: Exclude<ClaimAnswer, { readonly kind: 'claimed' }>): Outcome {
   if (answer.kind === 'recorded') return outcomeOf(answer.outcome);
   return defer(Math.max(1, answer.remainingMs), 'another run has claimed its idempotency key');
 }
 
 /** Records and returns the outcome. If the claim was lost, the new owner's result applies. */
-async function recordIn(claim: ClaimedKey, outcome: FinalOutcome, { prepare }: IdempotencyContext): Promise<Outcome> {
+async function recordOutcome(
+  claim: ClaimedKey,
+  outcome: FinalOutcome,
+  { prepare }: IdempotencyContext,
+): Promise<Outcome> {
   let messages: readonly PreparedMessage[] = [];
   try {
     if (outcome.kind === 'success') messages = await Promise.all(outcome.messages.map(prepare));
@@ -238,8 +242,8 @@ async function recordIn(claim: ClaimedKey, outcome: FinalOutcome, { prepare }: I
   const recorded = recordedOutcome(outcome, messages);
   const done = outcome.kind === 'success' ? success(...messages) : outcome;
   if (await claim.record(recorded)) return done;
-  const answer = await claim.take();
-  if (answer.kind !== 'claimed') return answerOf(answer);
+  const answer = await claim.acquire();
+  if (answer.kind !== 'claimed') return outcomeForClaimedKey(answer);
   // The other owner released the key, so this run's result can still be recorded.
   if (await claim.record(recorded)) return done;
   throw new PulseworkError(
@@ -273,10 +277,10 @@ class ClaimedKey {
   }
 
   /** Uses a new owner id each time, so that late calls from an earlier claim have no effect. */
-  async take(): Promise<ClaimAnswer> {
+  async acquire(): Promise<ClaimAnswer> {
     this.#owner = newOwner(this.#context);
     const answer = await this.#call('claiming', () => this.#options.store.claim(this.#key, this.#owner, this.#lease()));
-    if (answer.kind === 'claimed') this.#renewLater();
+    if (answer.kind === 'claimed') this.#scheduleRenewal();
     return answer;
   }
 
@@ -301,7 +305,7 @@ class ClaimedKey {
     this.#delivery.signal.removeEventListener('abort', this.#onAbort);
   }
 
-  #renewLater(): void {
+  #scheduleRenewal(): void {
     const { signal } = this.#delivery;
     this.#ended = false;
     if (signal.aborted) return;
@@ -316,7 +320,7 @@ class ClaimedKey {
     const { store } = this.#options;
     const held = await this.#call('renewing', () => store.renew(this.#key, owner, this.#lease())).catch(() => true);
     if (this.#ended || owner !== this.#owner) return;
-    if (held) this.#renewLater();
+    if (held) this.#scheduleRenewal();
     else
       this.#log(
         'warn',

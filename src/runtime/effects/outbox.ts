@@ -31,7 +31,7 @@ export interface RefusedMessage {
 }
 
 /** The default `limit` of `refused()`. */
-const MAX_LISTED = 100;
+const DEFAULT_LIST_LIMIT = 100;
 
 /**
  * A transactional outbox. Create one with `postgresOutbox()`, `sqliteOutbox()` or `memoryOutbox()`, and pass it to a
@@ -82,7 +82,7 @@ export abstract class Outbox<Tx = never> {
     check.options(options, ['limit']);
     check.positiveInteger('limit', options.limit);
     check.throwIfAny();
-    return (await this.store.refused(options.limit ?? MAX_LISTED)).map(refusedMessage);
+    return (await this.store.refused(options.limit ?? DEFAULT_LIST_LIMIT)).map(refusedMessage);
   }
 
   /**

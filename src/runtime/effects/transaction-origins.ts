@@ -13,12 +13,12 @@ export interface TransactionOrigin {
 
 const origins = new WeakMap<object, TransactionOrigin>();
 
-/** Must be paired with `leaveOrigin`, because connections are reused. */
-export function enterOrigin(tx: object, origin: TransactionOrigin): void {
+/** Must be paired with `clearTransactionOrigin`, because connections are reused. */
+export function setTransactionOrigin(tx: object, origin: TransactionOrigin): void {
   origins.set(tx, origin);
 }
 
-export function leaveOrigin(tx: object): void {
+export function clearTransactionOrigin(tx: object): void {
   origins.delete(tx);
 }
 

@@ -6,7 +6,7 @@ import { seconds } from '../../core/base/options.js';
 import { BACKLOG_SLOTS, backlogSlot } from '../../core/records/outbox-record.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import type { ClaimedRow } from '../../ports/outbox-store.js';
-import { RowRefused } from './outbox-sender.js';
+import { RowRejected } from './outbox-sender.js';
 
 /** Starts short because most failures are topic moves. Grows to avoid flooding a broker that is down. */
 const backoff = exponentialBackoff({ minMs: 100, maxMs: seconds(30), jitter: 'equal' });
@@ -17,7 +17,7 @@ export interface OutboxLaneParts {
   readonly send: (row: ClaimedRow, slot: number | undefined) => Promise<void>;
   readonly published: (row: ClaimedRow) => void;
   /** Blocks the row's producer until `drop` or `stop`. No later row with the key may be sent before the rejection is stored. */
-  readonly refused: (row: ClaimedRow, reason: string) => void;
+  readonly rejected: (row: ClaimedRow, reason: string) => void;
   readonly failed: (row: ClaimedRow, error: Error, againInMs: number) => void;
 }
 
@@ -93,8 +93,8 @@ export class OutboxLane {
   }
 
   #failed(queued: QueuedRow, error: Error, failures: number): void {
-    const { clock, random, failed, refused } = this.#parts;
-    if (error instanceof RowRefused) return refused(queued.row, error.message);
+    const { clock, random, failed, rejected: refused } = this.#parts;
+    if (error instanceof RowRejected) return refused(queued.row, error.message);
     const delayMs = backoff(failures, random);
     failed(queued.row, error, delayMs);
     queued.retry = clock.setTimer(delayMs, () => void (queued.sending = this.#send(queued, failures + 1)));

@@ -10,16 +10,16 @@ import { OutboxLane } from './outbox-lane.js';
 import type { OutboxSender } from './outbox-sender.js';
 
 /** Keeps a stalled topic from filling memory or starving other topics. */
-const MAX_ROWS_OF_TOPIC = 1_024;
-const MAX_BYTES_OF_TOPIC = 16 * 1024 * 1024;
+const MAX_ROWS_PER_TOPIC = 1_024;
+const MAX_BYTES_PER_TOPIC = 16 * 1024 * 1024;
 /** Above this total, a topic may claim only one row at a time, so stalled topics still cannot block the others. */
 const MAX_BYTES = 64 * 1024 * 1024;
 const CLAIM_BYTES = 4 * 1024 * 1024;
 /** During a backlog, published rows are deleted in groups of this size. */
-const DELETE_GROUP = 256;
+const DELETE_BATCH_SIZE = 256;
 
 /** The unpublished rows of one topic. */
-interface Load {
+interface TopicBacklog {
   rows: number;
   bytes: number;
 }
@@ -35,22 +35,22 @@ export interface OutboxLanesParts {
   readonly wake: () => void;
 }
 
-export interface Refusal {
+export interface Rejection {
   readonly row: ClaimedRow;
   readonly reason: string;
   /** Call once the rejection is stored, before claiming more rows. */
-  written(): void;
+  markStored(): void;
 }
 
 export class OutboxLanes {
   readonly #parts: OutboxLanesParts;
   readonly #lanes = new Map<string, OutboxLane>();
-  readonly #loads = new Map<string, Load>();
+  readonly #backlogs = new Map<string, TopicBacklog>();
   #bytes = 0;
   /** By row id. */
   readonly #stalls: TopicStalls<number>;
   #published: number[] = [];
-  #refusals: Refusal[] = [];
+  #rejections: Rejection[] = [];
   #failure: { readonly topic: string; readonly message: string } | undefined;
 
   constructor(parts: OutboxLanesParts) {
@@ -60,12 +60,12 @@ export class OutboxLanes {
 
   /** Rows that are not published yet. */
   get size(): number {
-    return [...this.#loads.values()].reduce((sum, { rows }) => sum + rows, 0);
+    return [...this.#backlogs.values()].reduce((sum, { rows }) => sum + rows, 0);
   }
 
   /** Topics that have reached the limit of claimed rows or bytes. */
   get fullTopics(): readonly string[] {
-    return [...this.#loads.keys()].filter((topic) => this.isFull(topic));
+    return [...this.#backlogs.keys()].filter((topic) => this.isFull(topic));
   }
 
   /** The byte limit for the next claim. */
@@ -74,9 +74,9 @@ export class OutboxLanes {
   }
 
   isFull(topic: string): boolean {
-    const load = this.#loads.get(topic);
+    const load = this.#backlogs.get(topic);
     if (load === undefined) return false;
-    return load.rows >= MAX_ROWS_OF_TOPIC || load.bytes >= MAX_BYTES_OF_TOPIC || this.#bytes >= MAX_BYTES;
+    return load.rows >= MAX_ROWS_PER_TOPIC || load.bytes >= MAX_BYTES_PER_TOPIC || this.#bytes >= MAX_BYTES;
   }
 
   /** The last failure of a publish, while nothing was published to that topic since. */
@@ -86,7 +86,7 @@ export class OutboxLanes {
 
   add(rows: readonly ClaimedRow[]): void {
     for (const row of rows) {
-      this.#count(row, 1);
+      this.#updateBacklog(row, 1);
       this.#laneOf(row).add(row);
     }
   }
@@ -98,10 +98,10 @@ export class OutboxLanes {
     return published;
   }
 
-  /** Returns and clears the rejections to store. Their lanes are blocked until `written` is called. */
-  takeRefusals(): readonly Refusal[] {
-    const refusals = this.#refusals;
-    this.#refusals = [];
+  /** Returns and clears the rejections to store. Their lanes are blocked until `markStored` is called. */
+  takeRejections(): readonly Rejection[] {
+    const refusals = this.#rejections;
+    this.#rejections = [];
     return refusals;
   }
 
@@ -120,41 +120,42 @@ export class OutboxLanes {
       clock,
       random,
       send: (sent, slot) => sender.send(sent, slot),
-      published: (done) => this.#done(done),
-      refused: (refused, reason) => this.#refused(lane, refused, reason),
-      failed: (failed, error, againInMs) => this.#failed(failed, error, againInMs),
+      published: (done) => this.#onPublished(done),
+      rejected: (refused, reason) => this.#onRejected(lane, refused, reason),
+      failed: (failed, error, againInMs) => this.#onFailed(failed, error, againInMs),
     });
     this.#lanes.set(key, lane);
     return lane;
   }
 
-  #done(row: ClaimedRow): void {
+  #onPublished(row: ClaimedRow): void {
     const { id, topic } = row;
     const wasFull = this.isFull(topic);
     this.#published.push(id);
     this.#stalls.delete(id);
-    this.#count(row, -1);
+    this.#updateBacklog(row, -1);
     if (this.#failure?.topic === topic) this.#failure = undefined;
-    const hasBacklog = (this.#loads.get(topic)?.rows ?? 0) >= DELETE_GROUP;
-    if (!hasBacklog || this.#published.length >= DELETE_GROUP || wasFull !== this.isFull(topic)) this.#parts.wake();
+    const hasBacklog = (this.#backlogs.get(topic)?.rows ?? 0) >= DELETE_BATCH_SIZE;
+    if (!hasBacklog || this.#published.length >= DELETE_BATCH_SIZE || wasFull !== this.isFull(topic))
+      this.#parts.wake();
   }
 
-  #refused(lane: OutboxLane, row: ClaimedRow, reason: string): void {
+  #onRejected(lane: OutboxLane, row: ClaimedRow, reason: string): void {
     const { logger, store, wake } = this.#parts;
     const fields = { store: store.name, id: row.id, topic: row.topic, key: row.orderedBy, reason };
-    const written = (): void => {
-      for (const dropped of lane.drop(row)) this.#count(dropped, -1);
+    const markStored = (): void => {
+      for (const dropped of lane.drop(row)) this.#updateBacklog(dropped, -1);
       logger.error(
         'outbox message permanently rejected; its key is blocked until you call outbox.release() or outbox.skip()',
         fields,
       );
     };
     this.#stalls.delete(row.id);
-    this.#refusals.push({ row, reason, written });
+    this.#rejections.push({ row, reason, markStored });
     wake();
   }
 
-  #failed(row: ClaimedRow, error: Error, againInMs: number): void {
+  #onFailed(row: ClaimedRow, error: Error, againInMs: number): void {
     const { logger, store, sender } = this.#parts;
     this.#stalls.set(row.id, { topic: sender.destinationOf(row), error });
     this.#failure = { topic: row.topic, message: `publishing to ${row.topic} fails: ${error.message}` };
@@ -162,13 +163,13 @@ export class OutboxLanes {
     logger.warn('publishing an outbox message failed; retrying', fields);
   }
 
-  #count(row: ClaimedRow, change: 1 | -1): void {
-    const load = this.#loads.get(row.topic) ?? { rows: 0, bytes: 0 };
+  #updateBacklog(row: ClaimedRow, change: 1 | -1): void {
+    const load = this.#backlogs.get(row.topic) ?? { rows: 0, bytes: 0 };
     const bytes = change * outboxBytes(row);
     load.rows += change;
     load.bytes += bytes;
     this.#bytes += bytes;
-    if (load.rows === 0) this.#loads.delete(row.topic);
-    else this.#loads.set(row.topic, load);
+    if (load.rows === 0) this.#backlogs.delete(row.topic);
+    else this.#backlogs.set(row.topic, load);
   }
 }

@@ -19,7 +19,7 @@ const POLL_MS = 1_000;
 /** Maximum number of rows that one claim locks. */
 const CLAIM_LIMIT = 512;
 /** The summary reported by a standby. */
-const NOTHING_KNOWN: OutboxSummary = { waiting: 0, oldestMs: undefined, refused: 0 };
+const EMPTY_SUMMARY: OutboxSummary = { waiting: 0, oldestMs: undefined, refused: 0 };
 /** Backoff after a store error. */
 const backoff = exponentialBackoff({ minMs: 200, maxMs: seconds(10), jitter: 'equal' });
 
@@ -36,14 +36,14 @@ export class OutboxRelay {
   readonly #storeStall: StallSlot;
   #running: Promise<void> | undefined;
   #draining = false;
-  /** Something happened since the loop last looked. */
+  /** Whether the loop was woken since it last slept. */
   #woken = false;
   #wait: { readonly timer: Timer; readonly end: () => void } | undefined;
   #role: OutboxHealth['role'] = 'standby';
   #reason: string | undefined;
   #relayed = 0;
   #lanes: OutboxLanes | undefined;
-  #summary = NOTHING_KNOWN;
+  #summary = EMPTY_SUMMARY;
 
   constructor(parts: OutboxRelayParts) {
     this.#parts = parts;
@@ -94,8 +94,8 @@ export class OutboxRelay {
         this.#storeStall.set(toError(error));
         this.#setRole('failing', toError(error));
         const againInMs = backoff(failures++, this.#parts.random);
-        const isUsual = error instanceof PulseworkError && error.code === 'OUTBOX_LEAD_LOST';
-        this.#parts.logger[isUsual ? 'warn' : 'error']('outbox relay failed; retrying', {
+        const isExpected = error instanceof PulseworkError && error.code === 'OUTBOX_LEAD_LOST';
+        this.#parts.logger[isExpected ? 'warn' : 'error']('outbox relay failed; retrying', {
           ...this.#fields,
           error: toError(error),
           againInMs,
@@ -117,15 +117,15 @@ export class OutboxRelay {
     }
   }
 
-  async #relay(lead: OutboxLead, worked: () => void): Promise<void> {
+  async #relay(lead: OutboxLead, onProgress: () => void): Promise<void> {
     const sender = new OutboxSender(lead.outboxId, this.#parts);
     const lanes = new OutboxLanes({ ...this.#parts, sender, wake: () => this.#wake() });
     this.#lanes = lanes;
     const startedMs = this.#parts.clock.now();
-    let news = true;
+    let hasNewRows = true;
     let skippedTopics: readonly string[] = [];
     lead.onNews(() => {
-      news = true;
+      hasNewRows = true;
       this.#wake();
     });
     try {
@@ -139,16 +139,16 @@ export class OutboxRelay {
           this.#summary = await this.#call('reading the outbox', () => lead.summary());
           polled = this.#parts.clock.now();
         }
-        if (isDue || news || skippedTopics.some((topic) => !lanes.isFull(topic))) {
-          news = false;
+        if (isDue || hasNewRows || skippedTopics.some((topic) => !lanes.isFull(topic))) {
+          hasNewRows = false;
           skippedTopics = lanes.fullTopics;
-          // A commit during the claim also sets `news`.
-          if (await this.#claim(lead, lanes, skippedTopics)) news = true;
+          // A commit during the claim also sets `hasNewRows`.
+          if (await this.#claim(lead, lanes, skippedTopics)) hasNewRows = true;
         }
-        worked();
+        onProgress();
         // The first round proves little: on a full disk, reading works and deleting fails.
         if (polled - startedMs >= POLL_MS) this.#storeStall.clear();
-        if (!news) await this.#sleep(polled + POLL_MS - this.#parts.clock.now());
+        if (!hasNewRows) await this.#sleep(polled + POLL_MS - this.#parts.clock.now());
       }
     } finally {
       await this.#end(lead, lanes, sender);
@@ -168,10 +168,10 @@ export class OutboxRelay {
     const ids = lanes.takePublished();
     this.#relayed += ids.length;
     if (ids.length > 0) await this.#call('deleting published outbox messages', () => lead.delete(ids));
-    for (const refused of lanes.takeRefusals()) {
-      const refusal = { reason: refused.reason, nowMs: this.#parts.clock.now() };
-      await this.#call('recording a rejected outbox message', () => lead.refuse(refused.row.id, refusal));
-      refused.written();
+    for (const rejection of lanes.takeRejections()) {
+      const details = { reason: rejection.reason, nowMs: this.#parts.clock.now() };
+      await this.#call('recording a rejected outbox message', () => lead.refuse(rejection.row.id, details));
+      rejection.markStored();
     }
   }
 
@@ -186,7 +186,7 @@ export class OutboxRelay {
     await this.#call('releasing outbox leadership', () => ended).catch(() => undefined);
     this.#lanes = undefined;
     // Only the leader has a current summary.
-    this.#summary = NOTHING_KNOWN;
+    this.#summary = EMPTY_SUMMARY;
   }
 
   #call<T>(what: string, call: () => Promise<T>): Promise<T> {

@@ -24,12 +24,12 @@ export interface OutboxSenderParts {
 }
 
 /** The row's message was permanently rejected. */
-export class RowRefused extends Error {
-  override readonly name = 'RowRefused';
+export class RowRejected extends Error {
+  override readonly name = 'RowRejected';
 }
 
 /** Permanent errors when opening a producer. */
-const REFUSING_TOPICS: readonly string[] = ['TOPIC_TERMINATED', 'TOPIC_NAME_INVALID'];
+const PERMANENT_TOPIC_ERRORS: readonly string[] = ['TOPIC_TERMINATED', 'TOPIC_NAME_INVALID'];
 
 export class OutboxSender {
   readonly #parts: OutboxSenderParts;
@@ -45,14 +45,14 @@ export class OutboxSender {
   /** The full name of the row's topic, or its stored name if the row is invalid. */
   destinationOf(row: ClaimedRow): string {
     try {
-      return this.#topicOf(row, namesFullTopic(row));
+      return this.#topicOf(row, hasFullTopicName(row));
     } catch {
       // `send` reports the problem.
       return row.topic;
     }
   }
 
-  /** Resolves on the broker's receipt. @throws RowRefused for a permanent failure. Other errors are transient. */
+  /** Resolves on the broker's receipt. @throws RowRejected for a permanent failure. Other errors are transient. */
   async send(row: ClaimedRow, slot: number | undefined): Promise<void> {
     const { message, hasFullName } = this.#read(row);
     const topic = this.#topicOf(row, hasFullName);
@@ -87,7 +87,7 @@ export class OutboxSender {
       telemetry.failed(observed?.observer, toError(error));
       const failure = publishFailure(error, topic, message);
       this.#producers.failed(publisher, failure);
-      throw isPermanent(failure) || rejectsOwnSchema(error, message.schema) ? refused(error) : error;
+      throw isPermanent(failure) || rejectsOwnSchema(error, message.schema) ? rowRejected(error) : error;
     }
   }
 
@@ -95,7 +95,7 @@ export class OutboxSender {
     try {
       return hasFullName ? fullTopicOrSegmentName(topic) : this.#parts.fullName(topic);
     } catch (error) {
-      throw refused(error);
+      throw rowRejected(error);
     }
   }
 
@@ -109,7 +109,7 @@ export class OutboxSender {
     } catch (error) {
       // Not a permanent failure: the newer version that wrote the row can read it.
       if (error instanceof PulseworkError) throw error;
-      throw refused(error);
+      throw rowRejected(error);
     }
   }
 
@@ -120,13 +120,13 @@ export class OutboxSender {
     try {
       return await this.#producers.get(topic, request);
     } catch (error) {
-      throw saysTopicRefuses(error) || rejectsOwnSchema(error, schema) ? refused(error) : error;
+      throw isPermanentTopicError(error) || rejectsOwnSchema(error, schema) ? rowRejected(error) : error;
     }
   }
 }
 
 /** An unreadable row must still hold up its lane, because a newer version may publish it with the same number. */
-function namesFullTopic(row: ClaimedRow): boolean {
+function hasFullTopicName(row: ClaimedRow): boolean {
   try {
     // Most rows need no parsing.
     return row.headers.includes('hasFullName') && messageOfOutbox(row).hasFullName;
@@ -135,8 +135,8 @@ function namesFullTopic(row: ClaimedRow): boolean {
   }
 }
 
-function saysTopicRefuses(error: unknown): boolean {
-  return error instanceof TransportError && REFUSING_TOPICS.includes(error.code);
+function isPermanentTopicError(error: unknown): boolean {
+  return error instanceof TransportError && PERMANENT_TOPIC_ERRORS.includes(error.code);
 }
 
 /** A row's schema never changes, so a retry would hold up the valid rows of other keys indefinitely. */
@@ -144,6 +144,6 @@ function rejectsOwnSchema(error: unknown, schema: EncodedMessage['schema']): boo
   return schema !== undefined && error instanceof TransportError && error.code === 'SCHEMA_INCOMPATIBLE';
 }
 
-function refused(cause: unknown): RowRefused {
-  return new RowRefused(toError(cause).message, { cause });
+function rowRejected(cause: unknown): RowRejected {
+  return new RowRejected(toError(cause).message, { cause });
 }

@@ -9,7 +9,7 @@ export class AppendFile {
   #handle: FileHandle | undefined;
   #identity: FileIdentity | undefined;
   #length = 0;
-  #torn = false;
+  #hasTornWrite = false;
 
   constructor(path: string) {
     this.#path = path;
@@ -29,12 +29,12 @@ export class AppendFile {
   async append(text: string): Promise<void> {
     const handle = this.#handle;
     if (handle === undefined) throw new Error(`internal error: ${this.#path} is not open for writing`);
-    if (this.#torn) await handle.truncate(this.#length);
-    this.#torn = true;
+    if (this.#hasTornWrite) await handle.truncate(this.#length);
+    this.#hasTornWrite = true;
     const written = await writeAt(handle, text, this.#length);
     this.#identity?.check();
     this.#length += written;
-    this.#torn = false;
+    this.#hasTornWrite = false;
   }
 
   /** Replaces the contents atomically. A crash leaves either the old file or the new one. */
@@ -50,7 +50,7 @@ export class AppendFile {
       const old = this.#handle;
       this.#handle = handle;
       this.#length = length;
-      this.#torn = false;
+      this.#hasTornWrite = false;
       this.#identity = new FileIdentity(this.#path);
       await old?.close();
     } catch (error) {

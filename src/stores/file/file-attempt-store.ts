@@ -1,5 +1,6 @@
 // An AttemptStore in an append-only file. Changes made during a write are batched into the next one. The file is
 // compacted when most lines are obsolete.
+import { deferred, type Deferred } from '../../core/base/waits.js';
 import {
   AttemptRecords,
   type AttemptChange,
@@ -7,7 +8,6 @@ import {
   type AttemptStart,
 } from '../../core/records/attempt-records.js';
 import { SharedOpening } from '../../core/records/shared-opening.js';
-import type { PulseworkError } from '../../core/base/errors.js';
 import { OptionChecker } from '../../core/base/options.js';
 import type { AttemptRecord, AttemptStore, AttemptStoreSummary } from '../../ports/attempt-store.js';
 import type { ProcessTable } from '../../ports/process-table.js';
@@ -45,11 +45,10 @@ const LINES_PER_RECORD = 4;
 const NOTHING_TO_WRITE = Promise.resolve();
 
 /** Changes batched into one write. */
-interface Group {
+interface WriteBatch {
   text: string;
   readonly changes: AttemptChange[];
-  readonly written: Promise<void>;
-  readonly settle: (error?: PulseworkError) => void;
+  readonly written: Deferred;
 }
 
 export class FileAttemptStore implements AttemptStore {
@@ -65,7 +64,7 @@ export class FileAttemptStore implements AttemptStore {
   #file: AppendFile;
   #lines = 0;
   #rewriteAtLines = MIN_LINES;
-  #queued: Group | undefined;
+  #queued: WriteBatch | undefined;
   #writing: Promise<void> | undefined;
 
   /** Expects validated options. */
@@ -85,7 +84,7 @@ export class FileAttemptStore implements AttemptStore {
 
   open(): Promise<AttemptStoreSummary> {
     return this.#opening.open(
-      () => this.#takeOver(),
+      () => this.#lockAndRecover(),
       () => ({ records: this.#records.size, suspects: this.#suspects }),
     );
   }
@@ -100,15 +99,15 @@ export class FileAttemptStore implements AttemptStore {
   }
 
   begin(key: string, start: AttemptStart): Promise<void> {
-    return this.#notOpen() ?? this.#write(this.#records.begin(key, start));
+    return this.#notOpenError() ?? this.#write(this.#records.begin(key, start));
   }
 
   end(key: string, end: AttemptEnd): Promise<void> {
-    return this.#notOpen() ?? this.#write(this.#records.end(key, end));
+    return this.#notOpenError() ?? this.#write(this.#records.end(key, end));
   }
 
   delete(key: string): Promise<void> {
-    return this.#notOpen() ?? this.#write(this.#records.delete(key));
+    return this.#notOpenError() ?? this.#write(this.#records.delete(key));
   }
 
   close(): Promise<void> {
@@ -116,7 +115,7 @@ export class FileAttemptStore implements AttemptStore {
   }
 
   /** Recovers the records of a crashed process. Rewriting the file also verifies write access. */
-  async #takeOver(): Promise<void> {
+  async #lockAndRecover(): Promise<void> {
     try {
       this.#lock = await lockFile(this.#options.path, this.#processes, this.#options.takeOverFromOtherHosts ?? false);
       this.#file = new AppendFile(this.#lock.path);
@@ -145,14 +144,14 @@ export class FileAttemptStore implements AttemptStore {
   /** Queues a change. All changes in one write share a promise. */
   #write(change: AttemptChange | undefined): Promise<void> {
     if (change === undefined) return NOTHING_TO_WRITE;
-    const group = (this.#queued ??= newGroup());
+    const group = (this.#queued ??= newBatch());
     this.#add(group, change);
     for (const forgotten of this.#records.evictExcess()) this.#add(group, forgotten);
     this.#writing ??= this.#writeAll();
-    return group.written;
+    return group.written.promise;
   }
 
-  #add(group: Group, change: AttemptChange): void {
+  #add(group: WriteBatch, change: AttemptChange): void {
     group.text += attemptLine(change.key, change.after);
     group.changes.push(change);
   }
@@ -163,17 +162,17 @@ export class FileAttemptStore implements AttemptStore {
     for (let group = this.#queued; group !== undefined; group = this.#queued) {
       this.#queued = undefined;
       try {
-        await this.#writeGroup(group);
-        group.settle();
+        await this.#writeBatch(group);
+        group.written.resolve();
       } catch (error) {
         for (const change of group.changes.toReversed()) this.#records.undo(change);
-        group.settle(storeError(this.#options.path, 'writing', error));
+        group.written.reject(storeError(this.#options.path, 'writing', error));
       }
     }
     this.#writing = undefined;
   }
 
-  async #writeGroup(group: Group): Promise<void> {
+  async #writeBatch(group: WriteBatch): Promise<void> {
     if (this.#lines >= this.#rewriteAtLines && this.#lines >= this.#records.size * LINES_PER_RECORD) {
       try {
         await this.#rewrite();
@@ -197,7 +196,7 @@ export class FileAttemptStore implements AttemptStore {
     this.#rewriteAtLines = MIN_LINES;
   }
 
-  #notOpen(): Promise<never> | undefined {
+  #notOpenError(): Promise<never> | undefined {
     const error = this.#opening.problem();
     return error === undefined ? undefined : Promise.reject(error);
   }
@@ -220,10 +219,6 @@ function pathHint(options: unknown): string {
   return typeof options === 'string' ? `{ path: ${JSON.stringify(options)} }` : '{ path }';
 }
 
-function newGroup(): Group {
-  let settle: Group['settle'] = () => undefined;
-  const written = new Promise<void>((resolve, reject) => {
-    settle = (error) => (error === undefined ? resolve() : reject(error));
-  });
-  return { text: '', changes: [], written, settle };
+function newBatch(): WriteBatch {
+  return { text: '', changes: [], written: deferred() };
 }

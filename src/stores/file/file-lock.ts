@@ -7,7 +7,7 @@ import { PulseworkError } from '../../core/base/errors.js';
 import type { ProcessTable } from '../../ports/process-table.js';
 
 /** Paths locked by this process. The PID in a lock file is not enough, because PIDs are reused. */
-const heldHere = new Set<string>();
+const lockedPaths = new Set<string>();
 
 export interface FileLock {
   /** The locked file, with symlinks in its directory resolved. */
@@ -22,18 +22,18 @@ export async function lockFile(
   takeOverFromOtherHosts: boolean,
 ): Promise<FileLock> {
   const path = join(await realpath(dirname(resolve(given))), basename(given));
-  if (heldHere.has(path)) throw locked(path, 'already open in this process; reuse the existing store instance');
-  heldHere.add(path);
+  if (lockedPaths.has(path)) throw lockedError(path, 'already open in this process; reuse the existing store instance');
+  lockedPaths.add(path);
   const own = `${path}.lock-${processes.host}-${processes.processId}`;
   const release = async (): Promise<void> => {
-    heldHere.delete(path);
+    lockedPaths.delete(path);
     await rm(own, { force: true });
   };
   try {
     await writeFile(own, `process ${processes.processId} on ${processes.host}\n`);
     for (const other of await otherLocks(path, own)) {
       const holder = holderOf(other, path, processes, takeOverFromOtherHosts);
-      if (holder !== undefined) throw locked(path, holder);
+      if (holder !== undefined) throw lockedError(path, holder);
       await rm(other, { force: true });
     }
   } catch (error) {
@@ -69,6 +69,6 @@ function holderOf(
   return `process ${processId} on host ${host} holds the lock on the store; if that process is no longer running, delete ${lock} or set takeOverFromOtherHosts`;
 }
 
-function locked(path: string, holder: string): PulseworkError {
+function lockedError(path: string, holder: string): PulseworkError {
   return new PulseworkError('STORE_LOCKED', `attempt store ${JSON.stringify(path)}: ${holder}`);
 }

@@ -65,7 +65,7 @@ class MemoryAttemptStore implements AttemptStore {
     if (owner !== undefined && owner !== this) {
       throw new PulseworkError('STORE_LOCKED', 'the attempt store is open in another process; close it there first');
     }
-    if (owner === undefined) this.#takeOver();
+    if (owner === undefined) this.#lockAndRecover();
     this.#opened += 1;
     return { records: this.#open().size, suspects: this.#suspects };
   }
@@ -100,7 +100,7 @@ class MemoryAttemptStore implements AttemptStore {
     this.#records = undefined;
   }
 
-  #takeOver(): void {
+  #lockAndRecover(): void {
     const records = new AttemptRecords(this.#maxRecords, this.#memory.records?.entries());
     this.#suspects = records.processDied();
     this.#records = records;

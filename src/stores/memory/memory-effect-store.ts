@@ -1,5 +1,5 @@
 // An in-memory EffectStore for tests. The caller supplies transactions. Records never expire.
-import { endsWithin } from '../../core/base/waits.js';
+import { deferred, endsWithin } from '../../core/base/waits.js';
 import type { RecordedOutcome } from '../../core/records/recorded-outcome.js';
 import type { Clock } from '../../ports/clock.js';
 import type { EffectAnswer, EffectStore, EffectTimes } from '../../ports/effect-store.js';
@@ -31,12 +31,12 @@ export class MemoryEffectStore<Tx extends MemoryTransaction> implements EffectSt
         return { kind: 'busy', remainingMs: waitMs };
     }
     const outcome = this.#recorded.get(key);
-    return outcome === undefined ? this.#begun(key) : { kind: 'recorded', outcome };
+    return outcome === undefined ? this.#startTransaction(key) : { kind: 'recorded', outcome };
   }
 
-  #begun(key: string): EffectAnswer<Tx> {
-    let ended!: () => void;
-    this.#open.set(key, new Promise((resolve) => (ended = resolve)));
+  #startTransaction(key: string): EffectAnswer<Tx> {
+    const { promise, resolve: ended } = deferred();
+    this.#open.set(key, promise);
     const tx = this.#begin();
     let isOpen = true;
     const end = (): void => {

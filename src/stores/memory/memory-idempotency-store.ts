@@ -52,10 +52,10 @@ export function memoryIdempotencyStore(options: MemoryIdempotencyStoreOptions = 
     check.positiveInteger('maxBytes', maxBytes);
   }
   check.throwIfAny();
-  return new InMemory(options.maxEntries ?? DEFAULT_MAX_ENTRIES, options.maxBytes ?? DEFAULT_MAX_BYTES);
+  return new InMemoryIdempotencyStore(options.maxEntries ?? DEFAULT_MAX_ENTRIES, options.maxBytes ?? DEFAULT_MAX_BYTES);
 }
 
-class InMemory implements MemoryIdempotencyStore {
+class InMemoryIdempotencyStore implements MemoryIdempotencyStore {
   readonly name = 'memory';
   readonly #maxEntries: number;
   readonly #maxBytes: number;
@@ -84,7 +84,7 @@ class InMemory implements MemoryIdempotencyStore {
     this.#drop(key);
     const claim = this.#claims.get(key);
     if (claim !== undefined && claim.untilMs > nowMs) return { kind: 'busy', remainingMs: claim.untilMs - nowMs };
-    if (claim === undefined) this.#makeRoom(nowMs);
+    if (claim === undefined) this.#ensureCapacity(nowMs);
     this.#claims.set(key, { owner, untilMs: nowMs + leaseMs });
     return { kind: 'claimed' };
   }
@@ -99,12 +99,13 @@ class InMemory implements MemoryIdempotencyStore {
     if (this.#recorded.get(key)?.owner === owner) return true;
     if (this.#claims.get(key)?.owner !== owner) return false;
     const bytes = bytesOf(key, outcome);
-    if (bytes > this.#maxBytes) throw full(`an outcome of ${bytes} bytes is larger than "maxBytes", ${this.#maxBytes}`);
+    if (bytes > this.#maxBytes)
+      throw storeFullError(`an outcome of ${bytes} bytes is larger than "maxBytes", ${this.#maxBytes}`);
     this.#claims.delete(key);
     this.#recorded.set(key, { owner, outcome, expiresMs: times.nowMs + times.ttlMs, bytes });
     this.#bytes += bytes;
-    this.#forgetExpired(times.nowMs);
-    while (this.#bytes > this.#maxBytes) this.#forgetOldest();
+    this.#evictExpired(times.nowMs);
+    while (this.#bytes > this.#maxBytes) this.#evictOldest();
     return true;
   }
 
@@ -113,24 +114,25 @@ class InMemory implements MemoryIdempotencyStore {
   }
 
   /** Makes room for one key. Never evicts a live claim, which would let two handlers process the same key. */
-  #makeRoom(nowMs: number): void {
+  #ensureCapacity(nowMs: number): void {
     if (this.size < this.#maxEntries) return;
-    this.#forgetExpired(nowMs);
-    if (this.size >= this.#maxEntries && this.#recorded.size > 0) this.#forgetOldest();
+    this.#evictExpired(nowMs);
+    if (this.size >= this.#maxEntries && this.#recorded.size > 0) this.#evictOldest();
     if (this.size < this.#maxEntries) return;
     for (const [key, { untilMs }] of this.#claims) if (untilMs <= nowMs) this.#claims.delete(key);
-    if (this.size >= this.#maxEntries) throw full(`running handlers hold all ${this.#maxEntries} keys ("maxEntries")`);
+    if (this.size >= this.#maxEntries)
+      throw storeFullError(`running handlers hold all ${this.#maxEntries} keys ("maxEntries")`);
   }
 
   /** Stops at the first unexpired entry. Later entries with shorter TTLs may remain, which only costs memory. */
-  #forgetExpired(nowMs: number): void {
+  #evictExpired(nowMs: number): void {
     for (const [key, { expiresMs }] of this.#recorded) {
       if (expiresMs > nowMs) return;
       this.#drop(key);
     }
   }
 
-  #forgetOldest(): void {
+  #evictOldest(): void {
     const oldest = this.#recorded.keys().next();
     if (oldest.done === true) return;
     this.#drop(oldest.value);
@@ -155,6 +157,6 @@ function bytesOf(key: string, outcome: RecordedOutcome): number {
   }, own);
 }
 
-function full(rule: string): PulseworkError {
+function storeFullError(rule: string): PulseworkError {
   return new PulseworkError('STORE_FULL', `memory idempotency store: ${rule}; raise the limit`);
 }

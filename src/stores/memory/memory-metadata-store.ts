@@ -29,7 +29,7 @@ interface StoredEntry {
   readonly indexes: readonly IndexKey[];
 }
 
-interface IndexPlace {
+interface IndexPosition {
   readonly key: string;
   readonly path: string;
 }
@@ -46,7 +46,7 @@ class MemoryMetadataStore implements MetadataStore {
   #lastNumber = 0;
   readonly #entries = new Map<string, StoredEntry>();
   readonly #paths = new SortedList<string>(compareMetadataNames);
-  readonly #indexes = new Map<string, SortedList<IndexPlace>>();
+  readonly #indexes = new Map<string, SortedList<IndexPosition>>();
   readonly #watches = new Map<string, Set<MemoryWatch>>();
 
   async open(): Promise<void> {
@@ -126,8 +126,8 @@ class MemoryMetadataStore implements MetadataStore {
     checkMetadataRange({ index, afterKey: after?.key, afterPath: after?.path, ...bounds });
     const { from = range.key ?? '', to, limit = Infinity } = bounds;
     const found: IndexedEntry[] = [];
-    const isReached = (place: IndexPlace): boolean =>
-      compareMetadataNames(place.key, from) >= 0 && (after === undefined || comparePlaces(place, after) > 0);
+    const isReached = (place: IndexPosition): boolean =>
+      compareMetadataNames(place.key, from) >= 0 && (after === undefined || comparePositions(place, after) > 0);
     for (const { key, path } of this.#indexes.get(index)?.from(isReached) ?? []) {
       if (found.length >= limit || (to !== undefined && compareMetadataNames(key, to) >= 0)) break;
       if (range.key !== undefined && key !== range.key) break;
@@ -162,7 +162,7 @@ class MemoryMetadataStore implements MetadataStore {
     const stored = { value: new Uint8Array(value), version: this.#lastNumber, indexes: distinctIndexKeys(indexes) };
     this.#entries.set(path, stored);
     for (const { index, key } of stored.indexes) {
-      const places = this.#indexes.get(index) ?? new SortedList<IndexPlace>(comparePlaces);
+      const places = this.#indexes.get(index) ?? new SortedList<IndexPosition>(comparePositions);
       places.add({ key, path });
       this.#indexes.set(index, places);
     }
@@ -193,13 +193,13 @@ class MemoryMetadataStore implements MetadataStore {
 /** Notifies its listener asynchronously, coalescing appends into one call. */
 class MemoryWatch implements SequenceWatch {
   readonly #onNewer: () => void;
-  readonly #leave: () => void;
+  readonly #unregister: () => void;
   #isClosed = false;
   #isCalling = false;
 
   constructor(onNewer: () => void, leave: () => void) {
     this.#onNewer = onNewer;
-    this.#leave = leave;
+    this.#unregister = leave;
   }
 
   notify(): void {
@@ -213,10 +213,10 @@ class MemoryWatch implements SequenceWatch {
 
   close(): void {
     this.#isClosed = true;
-    this.#leave();
+    this.#unregister();
   }
 }
 
-function comparePlaces(a: IndexPlace, b: IndexPlace): number {
+function comparePositions(a: IndexPosition, b: IndexPosition): number {
   return compareMetadataNames(a.key, b.key) || compareMetadataNames(a.path, b.path);
 }

@@ -70,7 +70,7 @@ export class MemoryOutboxStore implements OutboxStore<MemoryOutboxTransaction> {
   begin(): MemoryOutboxTransaction {
     return new MemoryOutboxTransaction((rows) => {
       this.#rows = [...this.#rows, ...rows].sort((a, b) => a.id - b.id);
-      this.#leader?.tell();
+      this.#leader?.notify();
     });
   }
 
@@ -105,14 +105,14 @@ export class MemoryOutboxStore implements OutboxStore<MemoryOutboxTransaction> {
   async release(id: number): Promise<boolean> {
     const row = this.#refusedRow(id);
     if (row !== undefined) row.refusal = undefined;
-    this.#leader?.tell();
+    this.#leader?.notify();
     return row !== undefined;
   }
 
   async skip(id: number): Promise<boolean> {
     const row = this.#refusedRow(id);
     this.#rows = this.#rows.filter((each) => each !== row);
-    this.#leader?.tell();
+    this.#leader?.notify();
     return row !== undefined;
   }
 
@@ -177,7 +177,7 @@ class MemoryLead implements OutboxLead {
     this.#release = release;
   }
 
-  tell(): void {
+  notify(): void {
     this.#report();
   }
 
@@ -186,23 +186,23 @@ class MemoryLead implements OutboxLead {
   }
 
   async claimed(): Promise<readonly ClaimedRow[]> {
-    return this.#leading().claimed();
+    return this.#requireLeader().claimed();
   }
 
   async claim(options: Parameters<OutboxLead['claim']>[0]): Promise<readonly ClaimedRow[]> {
-    return this.#leading().claim(options);
+    return this.#requireLeader().claim(options);
   }
 
   async delete(ids: readonly number[]): Promise<void> {
-    this.#leading().delete(ids);
+    this.#requireLeader().delete(ids);
   }
 
   async refuse(id: number, refusal: { readonly reason: string; readonly nowMs: number }): Promise<void> {
-    this.#leading().refuse(id, refusal);
+    this.#requireLeader().refuse(id, refusal);
   }
 
   async summary(): Promise<OutboxSummary> {
-    return this.#leading().summary();
+    return this.#requireLeader().summary();
   }
 
   onNews(report: () => void): void {
@@ -214,7 +214,7 @@ class MemoryLead implements OutboxLead {
     this.#state = 'ended';
   }
 
-  #leading(): MemoryOutboxStore {
+  #requireLeader(): MemoryOutboxStore {
     if (this.#state === 'leading') return this.#store;
     throw new PulseworkError('OUTBOX_LEAD_LOST', 'outbox "memory": another process has taken over as relay leader');
   }

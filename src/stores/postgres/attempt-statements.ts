@@ -120,7 +120,7 @@ export class AttemptStatements {
   }
 
   /** Evicts the least recently updated records above the limit, except running ones. @returns the number evicted */
-  async forgetExcess(client: PostgresQuerier, maxRecords: number): Promise<number> {
+  async evictExcess(client: PostgresQuerier, maxRecords: number): Promise<number> {
     const { rowCount } = await client.query(
       `DELETE FROM ${this.#table} WHERE key = ANY (ARRAY(SELECT key FROM ${this.#table} WHERE NOT ${RUNNING}
        ORDER BY touched LIMIT greatest(0, (SELECT count(*) FROM ${this.#table}) - $1)))`,

@@ -70,7 +70,7 @@ export class CallGroups<Call extends GroupedCall, Result> {
 
   async #runGroup(group: readonly Waiting<Call, Result>[]): Promise<void> {
     const { together, alone } = this.#options;
-    const release = this.#occupy();
+    const release = this.#markRunning();
     try {
       const results = await together(group.map(({ call }) => call));
       for (const [index, { call, resolve }] of group.entries()) resolve(results[index] ?? alone(call));
@@ -84,7 +84,7 @@ export class CallGroups<Call extends GroupedCall, Result> {
   }
 
   /** Counts a group as running until it is slow or the returned function is called. */
-  #occupy(): () => void {
+  #markRunning(): () => void {
     let isCounted = true;
     const release = (): void => {
       if (!isCounted) return;

@@ -10,7 +10,7 @@ import { quotedName } from './postgres-format.js';
 export type RunStatement = (doing: string, text: string, values: unknown[]) => Promise<PostgresResult>;
 
 /** Expired rows deleted per statement: enough to keep up, but still fast. */
-const REMOVED_AT_ONCE = 500;
+const PURGE_BATCH_SIZE = 500;
 /** Keep expired claims this long, because the owner may still finish if nobody else claimed the key. */
 const ABANDONED_AFTER = `interval '1 day'`;
 
@@ -46,7 +46,7 @@ export class IdempotencyStatements {
       const taken = await run('claiming a key', this.#sql.claim, [keyColumn(key), storedText(owner), leaseMs]);
       if (taken.rows.length > 0) return { kind: 'claimed' };
       const { rows } = await run('claiming a key', this.#sql.look, [keyColumn(key)]);
-      const answer = rows[0] === undefined ? undefined : answerOf(rows[0]);
+      const answer = rows[0] === undefined ? undefined : toClaimAnswer(rows[0]);
       // Retry if the key was released or expired between the two statements.
       if (answer !== undefined) return answer;
     }
@@ -73,11 +73,11 @@ export class IdempotencyStatements {
 
   /** Deletes one batch of expired rows. */
   async remove(run: RunStatement): Promise<void> {
-    await run('deleting expired keys', this.#sql.remove, [REMOVED_AT_ONCE]);
+    await run('deleting expired keys', this.#sql.remove, [PURGE_BATCH_SIZE]);
   }
 }
 
-function answerOf(row: Readonly<Record<string, unknown>>): ClaimAnswer | undefined {
+function toClaimAnswer(row: Readonly<Record<string, unknown>>): ClaimAnswer | undefined {
   const remainingMs = Math.ceil(Number(row['remaining_ms']));
   if (remainingMs <= 0) return undefined;
   const outcome = row['outcome'];

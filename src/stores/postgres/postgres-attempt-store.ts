@@ -18,7 +18,7 @@ const MAX_GROUP = 500;
 const CHECKS_PER_LIMIT = 100;
 
 /** A pending call. */
-interface Step {
+interface QueuedCall {
   readonly key: string;
   /** Undefined reads the record; null deletes it. */
   readonly put: AttemptPut | null | undefined;
@@ -42,7 +42,7 @@ export class PostgresAttemptStore implements AttemptStore {
   #summary: AttemptStoreSummary = { records: 0, suspects: 0 };
   /** Counts the runtimes that have the store open. */
   readonly #opening: SharedOpening;
-  #queued: Step[] = [];
+  #queued: QueuedCall[] = [];
   #working: Promise<void> | undefined;
   #putsSinceCheck = 0;
   #forgotten = 0;
@@ -61,33 +61,33 @@ export class PostgresAttemptStore implements AttemptStore {
 
   open(): Promise<AttemptStoreSummary> {
     return this.#opening.open(
-      () => this.#begin(),
+      () => this.#openSession(),
       () => this.#summary,
     );
   }
 
   find(key: string): Promise<AttemptRecord | undefined> {
-    return this.#step(key, undefined);
+    return this.#enqueue(key, undefined);
   }
 
   async begin(key: string, { attempt, alone }: AttemptStart): Promise<void> {
     const state = alone ? 'alone' : 'open';
-    await this.#step(key, { key: keyColumn(key), state, attempts: attempt - 1, notBeforeMs: undefined });
+    await this.#enqueue(key, { key: keyColumn(key), state, attempts: attempt - 1, notBeforeMs: undefined });
   }
 
   async end(key: string, { attempts, notBeforeMs }: AttemptEnd): Promise<void> {
-    await this.#step(key, { key: keyColumn(key), state: 'closed', attempts, notBeforeMs });
+    await this.#enqueue(key, { key: keyColumn(key), state: 'closed', attempts, notBeforeMs });
   }
 
   async delete(key: string): Promise<void> {
-    await this.#step(key, null);
+    await this.#enqueue(key, null);
   }
 
   close(): Promise<void> {
     return this.#opening.close(() => this.#release());
   }
 
-  async #begin(): Promise<void> {
+  async #openSession(): Promise<void> {
     const { database, clock } = this.#options;
     const session = new AttemptSession(database, this.#statements, clock);
     try {
@@ -116,15 +116,15 @@ export class PostgresAttemptStore implements AttemptStore {
     }
   }
 
-  #step(key: string, put: Step['put']): Promise<AttemptRecord | undefined> {
+  #enqueue(key: string, put: QueuedCall['put']): Promise<AttemptRecord | undefined> {
     return new Promise((resolve, reject) => {
       this.#checkOpen();
       this.#queued.push({ key: keyColumn(key), put, resolve, reject });
-      this.#working ??= this.#work();
+      this.#working ??= this.#processQueue();
     });
   }
 
-  async #work(): Promise<void> {
+  async #processQueue(): Promise<void> {
     // Let other calls from this tick join the first batch.
     await Promise.resolve();
     while (this.#queued.length > 0) {
@@ -144,13 +144,13 @@ export class PostgresAttemptStore implements AttemptStore {
         'deleting',
         (client, _processNumber, steps) => this.#delete(client, steps),
       );
-      await this.#forgetExcess();
+      await this.#evictExcess();
     }
     this.#working = undefined;
   }
 
   /** Takes calls in order until a key repeats, so that the calls in a group are independent. */
-  #nextGroup(): readonly Step[] {
+  #nextGroup(): readonly QueuedCall[] {
     const keys = new Set<string>();
     for (const { key } of this.#queued) {
       if (keys.has(key) || keys.size === MAX_GROUP) break;
@@ -161,12 +161,12 @@ export class PostgresAttemptStore implements AttemptStore {
 
   /** The calls succeed or fail together. */
   async #perform(
-    steps: readonly Step[],
+    steps: readonly QueuedCall[],
     doing: string,
     act: (
       client: PostgresClient,
       processNumber: number,
-      steps: readonly Step[],
+      steps: readonly QueuedCall[],
     ) => Promise<ReadonlyMap<string, AttemptRecord>>,
   ): Promise<void> {
     if (steps.length === 0) return;
@@ -183,7 +183,7 @@ export class PostgresAttemptStore implements AttemptStore {
   async #find(
     client: PostgresClient,
     processNumber: number,
-    steps: readonly Step[],
+    steps: readonly QueuedCall[],
   ): Promise<ReadonlyMap<string, AttemptRecord>> {
     const keys = steps.map(({ key }) => key);
     let rows = await this.#statements.find(client, keys);
@@ -197,29 +197,29 @@ export class PostgresAttemptStore implements AttemptStore {
   async #put(
     client: PostgresClient,
     processNumber: number,
-    steps: readonly Step[],
+    steps: readonly QueuedCall[],
   ): Promise<ReadonlyMap<string, AttemptRecord>> {
     const puts = steps.map(({ put }) => put as AttemptPut);
     await this.#statements.put(client, processNumber, puts);
     this.#putsSinceCheck += puts.length;
-    return NOTHING;
+    return NO_RECORDS;
   }
 
-  async #delete(client: PostgresClient, steps: readonly Step[]): Promise<ReadonlyMap<string, AttemptRecord>> {
+  async #delete(client: PostgresClient, steps: readonly QueuedCall[]): Promise<ReadonlyMap<string, AttemptRecord>> {
     await this.#statements.delete(
       client,
       steps.map(({ key }) => key),
     );
-    return NOTHING;
+    return NO_RECORDS;
   }
 
   /** A failed eviction is retried after the next call. */
-  async #forgetExcess(): Promise<void> {
+  async #evictExcess(): Promise<void> {
     const { maxRecords } = this.#options;
     if (this.#putsSinceCheck < maxRecords / CHECKS_PER_LIMIT) return;
     try {
       this.#forgotten += await (this.#session as AttemptSession).run('evicting old records', (client) =>
-        this.#statements.forgetExcess(client, maxRecords),
+        this.#statements.evictExcess(client, maxRecords),
       );
       this.#putsSinceCheck = 0;
     } catch {
@@ -233,7 +233,7 @@ export class PostgresAttemptStore implements AttemptStore {
   }
 }
 
-const NOTHING: ReadonlyMap<string, AttemptRecord> = new Map();
+const NO_RECORDS: ReadonlyMap<string, AttemptRecord> = new Map();
 
 function runsElsewhere(row: PostgresRow, processNumber: number): boolean {
   return (row['state'] === 'open' || row['state'] === 'alone') && row['process'] !== processNumber;

@@ -17,7 +17,7 @@ import { isConflict, isCommitUnknown, postgresError } from './postgres-errors.js
 /** A constant owner is enough, because other transactions see the row only after its outcome is recorded. */
 const OWNER = 'effects';
 /** Delete expired rows after this many outcomes. Each pass can delete more rows than were added. */
-const REMOVE_AFTER = 100;
+const PURGE_EVERY = 100;
 /** Close the connection if the server is unresponsive for this long. Closing also rolls back. */
 const SILENCE_MS = seconds(5);
 /**
@@ -85,7 +85,7 @@ export class PostgresEffectStore implements EffectStore<PostgresQuerier> {
   /** Runs in the background. The next pass makes up for a failure. */
   #purgePeriodically(): void {
     this.#committed += 1;
-    if (this.#committed % REMOVE_AFTER !== 0) return;
+    if (this.#committed % PURGE_EVERY !== 0) return;
     const run: RunStatement = (doing, text, values) => this.#database.query(doing, text, values);
     void this.#statements.remove(run).catch(() => undefined);
   }
@@ -134,13 +134,13 @@ class PostgresTransaction implements EffectTransaction<PostgresQuerier> {
 
   async commit(outcome: RecordedOutcome): Promise<void> {
     // This also fails if the handler swallowed a statement error, because PostgreSQL has aborted the transaction.
-    if (!(await this.#parts.record(this.run, outcome))) throw this.#endedByHandler();
+    if (!(await this.#parts.record(this.run, outcome))) throw this.#rolledBackByHandlerError();
     this.#committing = true;
     try {
       await this.#client.query('COMMIT');
     } catch (error) {
       this.#end(true);
-      throw this.#notCommitted(error);
+      throw this.#commitError(error);
     }
     this.#end(this.#isLost);
     this.#parts.committed();
@@ -166,7 +166,7 @@ class PostgresTransaction implements EffectTransaction<PostgresQuerier> {
   }
 
   /** Converts the error from a failed COMMIT. */
-  #notCommitted(thrown: unknown): PulseworkError {
+  #commitError(thrown: unknown): PulseworkError {
     const known = postgresError(this.#parts.store, 'committing', thrown);
     if (!isCommitUnknown(thrown)) return known;
     return new PulseworkError(
@@ -185,7 +185,7 @@ class PostgresTransaction implements EffectTransaction<PostgresQuerier> {
     this.#client.release(destroy);
   }
 
-  #endedByHandler(): PulseworkError {
+  #rolledBackByHandlerError(): PulseworkError {
     const rule =
       'the handler must not roll back its effects transaction; throw an error or return a failure outcome instead';
     return new PulseworkError('STORE_FAILED', `store "${this.#parts.store}": ${rule}`);

@@ -44,7 +44,7 @@ export function postgresError(name: string, doing: string, thrown: unknown, trie
   const cause = withoutSecrets(toError(thrown));
   const state = sqlState(thrown);
   const code = state === undefined ? 'STORE_UNREACHABLE' : (CODES[state] ?? CODES[state.slice(0, 2)] ?? 'STORE_FAILED');
-  const message = `store "${name}": ${doing} failed${tries > 1 ? ` ${tries} times` : ''} with ${textOf(cause)}`;
+  const message = `store "${name}": ${doing} failed${tries > 1 ? ` ${tries} times` : ''} with ${messageOf(cause)}`;
   const remedy = remedyOf(code, cause);
   return new PulseworkError(code, remedy === undefined ? message : `${message}; ${remedy}`, { cause });
 }
@@ -67,7 +67,7 @@ function sqlState(thrown: unknown): string | undefined {
 }
 
 /** A host with several addresses produces an AggregateError with an empty message. */
-function textOf(error: Error): string {
+function messageOf(error: Error): string {
   const { message, code } = error as Error & { readonly code?: unknown };
   return message === '' && typeof code === 'string' ? code : message;
 }

@@ -6,7 +6,7 @@ import { IdempotencyStatements } from './idempotency-statements.js';
 import type { PostgresDatabase } from './postgres-database.js';
 
 /** Delete expired rows after this many outcomes. Each pass can delete more rows than were added. */
-const REMOVE_AFTER = 100;
+const PURGE_EVERY = 100;
 
 export class PostgresIdempotencyStore implements IdempotencyStore {
   readonly name: string;
@@ -37,7 +37,7 @@ export class PostgresIdempotencyStore implements IdempotencyStore {
     const isRecorded = await this.#statements.record(this.#run, key, owner, outcome, ttlMs);
     if (isRecorded) this.#recorded += 1;
     // Runs in the background. The next pass makes up for a failure.
-    if (isRecorded && this.#recorded % REMOVE_AFTER === 0)
+    if (isRecorded && this.#recorded % PURGE_EVERY === 0)
       void this.#statements.remove(this.#run).catch(() => undefined);
     return isRecorded;
   }

@@ -20,7 +20,7 @@ const IDLE_TIMEOUT = `SELECT set_config(name, '15s', false) FROM pg_catalog.pg_s
  * Makes a claim, and with it the transaction that added the message, durable before publishing. Otherwise a server
  * crash could undo a transaction whose message was already published. Stricter settings are kept.
  */
-const ON_DISK = `SELECT set_config(name, 'on', false) FROM pg_catalog.pg_settings
+const DURABLE_COMMITS = `SELECT set_config(name, 'on', false) FROM pg_catalog.pg_settings
   WHERE name = 'synchronous_commit' AND setting = 'off'`;
 /** An outbox is usually empty when it is analysed. With those statistics, the planner would scan or sort a whole backlog. */
 const USE_INDEXES = `SET enable_seqscan = off; SET enable_bitmapscan = off; SET enable_sort = off;
@@ -82,7 +82,7 @@ export class PostgresOutboxStore implements OutboxStore<PostgresQuerier> {
         return undefined;
       }
       await client.query(IDLE_TIMEOUT);
-      await client.query(ON_DISK);
+      await client.query(DURABLE_COMMITS);
       await client.query(USE_INDEXES);
       await lead.listen();
       return lead;

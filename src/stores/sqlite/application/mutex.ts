@@ -1,5 +1,5 @@
 // A FIFO mutex with a timeout, for a connection that allows one transaction at a time.
-import { endsWithin } from '../../../core/base/waits.js';
+import { deferred, endsWithin } from '../../../core/base/waits.js';
 import type { Clock } from '../../../ports/clock.js';
 
 export class Mutex {
@@ -12,10 +12,10 @@ export class Mutex {
   }
 
   /** @returns a release function, or undefined if the lock was not acquired within `waitMs` */
-  async take(waitMs: number): Promise<(() => void) | undefined> {
+  async acquire(waitMs: number): Promise<(() => void) | undefined> {
     const before = this.#last;
-    let end!: () => void;
-    this.#last = new Promise((resolve) => (end = resolve));
+    const { promise, resolve: end } = deferred();
+    this.#last = promise;
     if (await endsWithin(this.#clock, before, waitMs)) return end;
     void before.then(end);
     return undefined;

@@ -93,14 +93,14 @@ export class SqliteAttemptStatements {
     return { host: String(row['host']), processId: Number(row['process']), token: String(row['token']) };
   }
 
-  hold({ host, processId, token }: AttemptHolder): void {
+  lock({ host, processId, token }: AttemptHolder): void {
     this.#connection.exec(`DELETE FROM ${HOLDER}`);
     this.#connection
       .prepare(`INSERT INTO ${HOLDER} (host, process, token) VALUES (?, ?, ?)`)
       .run(host, processId, token);
   }
 
-  letGo(token: string): void {
+  unlock(token: string): void {
     this.#connection.prepare(`DELETE FROM ${HOLDER} WHERE token = ?`).run(token);
   }
 }

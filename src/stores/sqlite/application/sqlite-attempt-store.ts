@@ -48,7 +48,7 @@ export class SqliteAttemptStore implements AttemptStore {
 
   open(): Promise<AttemptStoreSummary> {
     return this.#opening.open(
-      () => this.#takeOver(),
+      () => this.#lockAndRecover(),
       () => this.#summary,
     );
   }
@@ -75,7 +75,7 @@ export class SqliteAttemptStore implements AttemptStore {
   }
 
   /** Locks the store and recovers the records of a crashed process. */
-  async #takeOver(): Promise<void> {
+  async #lockAndRecover(): Promise<void> {
     const { processes, maxRecords } = this.#settings;
     const file = new SqliteFile(this.#settings);
     openings += 1;
@@ -85,8 +85,8 @@ export class SqliteAttemptStore implements AttemptStore {
     try {
       const statements = new SqliteAttemptStatements(await file.open());
       const [summary, forgotten] = await file.write(() => {
-        this.#checkFree(statements.holder());
-        statements.hold(holder);
+        this.#checkUnlocked(statements.holder());
+        statements.lock(holder);
         statements.processDied();
         return [statements.count(), statements.forgetExcess(maxRecords)] as const;
       });
@@ -107,7 +107,7 @@ export class SqliteAttemptStore implements AttemptStore {
     try {
       await file.write(() => {
         statements.closeRunning();
-        statements.letGo(holder.token);
+        statements.unlock(holder.token);
       });
     } finally {
       heldHere.delete(holder.token);
@@ -139,26 +139,26 @@ export class SqliteAttemptStore implements AttemptStore {
   }
 
   /** @throws PulseworkError STORE_LOCKED */
-  #checkFree(holder: AttemptHolder | undefined): void {
+  #checkUnlocked(holder: AttemptHolder | undefined): void {
     const { processes, takeOverFromOtherHosts } = this.#settings;
     if (holder === undefined) return;
     const { host, processId, token } = holder;
     if (host !== processes.host) {
       if (takeOverFromOtherHosts) return;
-      throw this.#locked(
+      throw this.#lockedError(
         `process ${processId} on host ${host} holds the lock on the store; if that process is no longer running, set takeOverFromOtherHosts`,
       );
     }
     if (processId === processes.processId) {
       if (heldHere.has(token))
-        throw this.#locked('the store is already open in this process; reuse the existing store instance');
+        throw this.#lockedError('the store is already open in this process; reuse the existing store instance');
       return;
     }
     if (processes.isAlive(processId))
-      throw this.#locked(`process ${processId} has the store open; close the store in that process first`);
+      throw this.#lockedError(`process ${processId} has the store open; close the store in that process first`);
   }
 
-  #locked(holder: string): PulseworkError {
+  #lockedError(holder: string): PulseworkError {
     return new PulseworkError('STORE_LOCKED', `attempt store "${this.name}": ${holder}`);
   }
 }

@@ -1,11 +1,12 @@
 // A SQLite EffectStore. Writes an idempotency record in the handler's transaction. Handlers run one at a time, because
 // SQLite allows one writer and one transaction per connection.
+import { sleep } from '../../../core/base/waits.js';
 import { PulseworkError } from '../../../core/base/errors.js';
 import type { RecordedOutcome } from '../../../core/records/recorded-outcome.js';
 import type { EffectAnswer, EffectStore, EffectTimes, EffectTransaction } from '../../../ports/effect-store.js';
 import { enableDurableCommits, withBusyTimeout } from '../database/temporary-settings.js';
 import { sqliteConnection, type SqliteConnection, type SqliteDatabase } from '../database/sqlite-driver.js';
-import { isBusy, isDiskFault, quietly, sqliteError } from '../database/sqlite-errors.js';
+import { isBusy, isDiskFault, ignoreErrors, sqliteError } from '../database/sqlite-errors.js';
 import { SqliteFile, type SqliteFileOptions } from '../database/sqlite-file.js';
 import { SqliteIdempotencyStatements } from './sqlite-idempotency-statements.js';
 import { Mutex } from './mutex.js';
@@ -48,7 +49,7 @@ export class SqliteEffectStore implements EffectStore<SqliteDatabase> {
   async begin(key: string, { ttlMs, waitMs }: EffectTimes): Promise<EffectAnswer<SqliteDatabase>> {
     const untilMs = this.#settings.clock.now() + waitMs;
     const busy = { kind: 'busy', remainingMs: waitMs } as const;
-    const ended = await this.#mutex.take(waitMs);
+    const ended = await this.#mutex.acquire(waitMs);
     if (ended === undefined) return busy;
     let restore: () => void;
     try {
@@ -59,7 +60,7 @@ export class SqliteEffectStore implements EffectStore<SqliteDatabase> {
       throw sqliteError(this.name, 'beginning a transaction', error);
     }
     const transaction = this.#transaction(key, ttlMs, () => {
-      quietly(restore);
+      ignoreErrors(restore);
       this.#file.lockReleased();
       ended();
     });
@@ -91,7 +92,7 @@ export class SqliteEffectStore implements EffectStore<SqliteDatabase> {
             // If the caller rolled back during the wait, any open transaction belongs to another handler.
             if (!isOpen)
               throw this.#rolledBack('the transaction was rolled back while its commit was waiting for a lock');
-            this.#file.checkInPlace();
+            this.#file.checkNotMoved();
             this.#connection.exec('COMMIT');
           });
         } catch (error) {
@@ -101,7 +102,7 @@ export class SqliteEffectStore implements EffectStore<SqliteDatabase> {
       },
       rollback: async () => {
         // SQLite or the handler may have rolled back already.
-        if (isOpen) quietly(() => this.#connection.exec('ROLLBACK'));
+        if (isOpen) ignoreErrors(() => this.#connection.exec('ROLLBACK'));
         end();
       },
     };
@@ -128,7 +129,7 @@ export class SqliteEffectStore implements EffectStore<SqliteDatabase> {
 
   /** @returns a function that restores the connection's settings */
   #beginNow(): () => void {
-    this.#file.checkInPlace();
+    this.#file.checkNotMoved();
     const connection = this.#connection;
     const restore = enableDurableCommits(connection);
     try {
@@ -148,7 +149,7 @@ export class SqliteEffectStore implements EffectStore<SqliteDatabase> {
       } catch (error) {
         if (!isBusy(error) || clock.now() >= untilMs) throw error;
       }
-      await new Promise<void>((resolve) => void clock.setTimer(RETRY_MS, resolve));
+      await sleep(clock, RETRY_MS);
     }
   }
 

@@ -12,7 +12,7 @@ const REMOVED_AT_ONCE = 500;
 const ABANDONED_AFTER_MS = 24 * 3_600_000;
 
 export class SqliteIdempotencyStatements {
-  readonly #look: SqliteStatement;
+  readonly #select: SqliteStatement;
   readonly #claim: SqliteStatement;
   readonly #renew: SqliteStatement;
   readonly #record: SqliteStatement;
@@ -22,7 +22,7 @@ export class SqliteIdempotencyStatements {
   /** @param now SQL expression for the current time, for tests */
   constructor(connection: SqliteConnection, now = NOW) {
     const table = 'pulsework_idempotency';
-    this.#look = connection.prepare(`SELECT outcome, until_ms - ${now} AS remaining_ms FROM ${table} WHERE key = ?`);
+    this.#select = connection.prepare(`SELECT outcome, until_ms - ${now} AS remaining_ms FROM ${table} WHERE key = ?`);
     this.#claim = connection.prepare(
       `INSERT OR REPLACE INTO ${table} (key, owner, until_ms) VALUES (?, ?, ${now} + ?)`,
     );
@@ -41,7 +41,7 @@ export class SqliteIdempotencyStatements {
   }
 
   claim(key: string, owner: string, leaseMs: number): ClaimAnswer {
-    const row = this.#look.get(storedText(key));
+    const row = this.#select.get(storedText(key));
     const remainingMs = Number(row?.['remaining_ms'] ?? 0);
     if (row === undefined || remainingMs <= 0) {
       this.#claim.run(storedText(key), storedText(owner), Math.ceil(leaseMs));

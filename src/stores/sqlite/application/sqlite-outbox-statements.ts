@@ -75,7 +75,7 @@ export class SqliteOutboxStatements {
     this.#sql(`UPDATE pulsework_outbox_relay SET until_ms = ${NOW} + ?`).run(leaseMs);
   }
 
-  giveUp(token: string): void {
+  releaseLeadership(token: string): void {
     this.#sql('UPDATE pulsework_outbox_relay SET leader = NULL, until_ms = 0 WHERE leader = ?').run(token);
   }
 

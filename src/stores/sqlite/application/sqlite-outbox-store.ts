@@ -15,7 +15,7 @@ const LEASE_MS = 10_000;
 const RENEW_BELOW_MS = 7_000;
 
 /** Leader tokens held by this process. The stored PID is not enough, because PIDs are reused. */
-const leadsHere = new Set<string>();
+const localLeaderTokens = new Set<string>();
 
 export interface SqliteOutboxSettings extends SqliteFileOptions {
   readonly processes: ProcessTable;
@@ -47,7 +47,7 @@ export class SqliteOutboxStore implements OutboxStore<SqliteDatabase> {
       statements = new SqliteOutboxStatements(sqliteConnection(tx));
       this.#appending.set(tx, statements);
     }
-    this.#file.checkInPlace();
+    this.#file.checkNotMoved();
     statements.append(records);
     this.#scheduleNotify();
   }
@@ -63,7 +63,7 @@ export class SqliteOutboxStore implements OutboxStore<SqliteDatabase> {
     });
     if (given === undefined) return undefined;
     const { outboxId, token } = given;
-    leadsHere.add(token);
+    localLeaderTokens.add(token);
     const write = <T>(act: (statements: SqliteOutboxStatements) => T): Promise<T> => this.#write(act);
     const read = <T>(act: (statements: SqliteOutboxStatements) => T): Promise<T> => this.#read(act);
     this.#lead = new SqliteLead(outboxId, token, { name: this.name, write, read });
@@ -76,13 +76,13 @@ export class SqliteOutboxStore implements OutboxStore<SqliteDatabase> {
 
   async release(id: number): Promise<boolean> {
     const released = await this.#write((statements) => statements.release(id));
-    this.#lead?.tell();
+    this.#lead?.notify();
     return released;
   }
 
   async skip(id: number): Promise<boolean> {
     const skipped = await this.#write((statements) => statements.skip(id));
-    this.#lead?.tell();
+    this.#lead?.notify();
     return skipped;
   }
 
@@ -90,7 +90,7 @@ export class SqliteOutboxStore implements OutboxStore<SqliteDatabase> {
     if (token === undefined || remainingMs <= 0) return false;
     const { processes } = this.#settings;
     if (host !== processes.host) return true;
-    return processId === processes.processId ? leadsHere.has(token) : processes.isAlive(processId);
+    return processId === processes.processId ? localLeaderTokens.has(token) : processes.isAlive(processId);
   }
 
   /** Wakes the relay next turn, when most user transactions have ended. Polling finds the rest. */
@@ -99,7 +99,7 @@ export class SqliteOutboxStore implements OutboxStore<SqliteDatabase> {
     this.#notifyScheduled = true;
     this.#settings.clock.nextTurn(() => {
       this.#notifyScheduled = false;
-      this.#lead?.tell();
+      this.#lead?.notify();
     });
   }
 
@@ -130,12 +130,12 @@ class SqliteLead implements OutboxLead {
     this.#parts = parts;
   }
 
-  tell(): void {
+  notify(): void {
     this.#report();
   }
 
   claimed(): Promise<readonly ClaimedRow[]> {
-    return this.#leading((statements) => statements.claimed());
+    return this.#writeAsLeader((statements) => statements.claimed());
   }
 
   async claim(options: Parameters<OutboxLead['claim']>[0]): Promise<readonly ClaimedRow[]> {
@@ -143,15 +143,15 @@ class SqliteLead implements OutboxLead {
       this.#check(statements);
       return statements.hasWaiting();
     });
-    return mayHaveSome ? this.#leading((statements) => statements.claim(options)) : [];
+    return mayHaveSome ? this.#writeAsLeader((statements) => statements.claim(options)) : [];
   }
 
   delete(ids: readonly number[]): Promise<void> {
-    return this.#leading((statements) => statements.delete(ids));
+    return this.#writeAsLeader((statements) => statements.delete(ids));
   }
 
   refuse(id: number, { reason }: { readonly reason: string }): Promise<void> {
-    return this.#leading((statements) => statements.refuse(id, storedText(reason)));
+    return this.#writeAsLeader((statements) => statements.refuse(id, storedText(reason)));
   }
 
   async summary(): Promise<OutboxSummary> {
@@ -159,7 +159,7 @@ class SqliteLead implements OutboxLead {
       summary: statements.summary(),
       remainingMs: this.#check(statements),
     }));
-    if (remainingMs < RENEW_BELOW_MS) await this.#leading(() => undefined);
+    if (remainingMs < RENEW_BELOW_MS) await this.#writeAsLeader(() => undefined);
     return summary;
   }
 
@@ -169,12 +169,12 @@ class SqliteLead implements OutboxLead {
 
   async end(): Promise<void> {
     this.#report = () => undefined;
-    leadsHere.delete(this.#token);
+    localLeaderTokens.delete(this.#token);
     // If this write fails, the lease expires by itself.
-    await this.#parts.write((statements) => statements.giveUp(this.#token)).catch(() => undefined);
+    await this.#parts.write((statements) => statements.releaseLeadership(this.#token)).catch(() => undefined);
   }
 
-  #leading<T>(act: (statements: SqliteOutboxStatements) => T): Promise<T> {
+  #writeAsLeader<T>(act: (statements: SqliteOutboxStatements) => T): Promise<T> {
     return this.#parts.write((statements) => {
       if (this.#check(statements) < RENEW_BELOW_MS) statements.renew(LEASE_MS);
       return act(statements);

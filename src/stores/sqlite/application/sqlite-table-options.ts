@@ -5,7 +5,7 @@ import type { ProcessTable } from '../../../ports/process-table.js';
 import type { SqliteAttemptSettings } from './sqlite-attempt-store.js';
 import type { SqliteDatabase, SqliteDatabaseClass } from '../database/sqlite-driver.js';
 import type { SqliteFileOptions } from '../database/sqlite-file.js';
-import { checkPlace, DEFAULT_BUSY_TIMEOUT_MS, pathHint } from '../database/sqlite-options.js';
+import { checkCommonOptions, DEFAULT_BUSY_TIMEOUT_MS, pathHint } from '../database/sqlite-options.js';
 import { tablesFormat } from './sqlite-tables.js';
 
 /** Set either `path` or `database`. The store creates tables with the prefix `pulsework_`. */
@@ -76,7 +76,7 @@ export function resolveSqliteTableOptions(
   const check = new OptionChecker(subject);
   if (check.object('options', options, pathHint(options))) {
     check.unknownOptions(options, KNOWN);
-    checkPlace(check, options);
+    checkCommonOptions(check, options);
   }
   check.throwIfAny();
   return fileOptions(options, systemClock);
@@ -92,11 +92,11 @@ export function resolveSqliteUserDatabaseOptions(
   if (check.object('options', options, '{ database }')) {
     check.unknownOptions(options, ['database', 'busyTimeoutMs', 'clock']);
     check.required(options, { database: 'an open SQLite database' });
-    if ((options['database'] as unknown) !== undefined) checkPlace(check, options);
+    if ((options['database'] as unknown) !== undefined) checkCommonOptions(check, options);
   }
   check.throwIfAny();
   // Commits must be durable, because an acknowledgement or a publish follows them.
-  return { ...fileOptions(options, systemClock), forcesToDisk: true };
+  return { ...fileOptions(options, systemClock), forcesFsync: true };
 }
 
 /** @throws ConfigurationError listing every problem */
@@ -119,7 +119,7 @@ export function resolveSqliteAttemptOptions(
 
 function checkAttemptOptions(check: OptionChecker, options: SqliteAttemptOptions): void {
   check.unknownOptions(options, [...KNOWN, 'maxRecords', 'takeOverFromOtherHosts']);
-  checkPlace(check, options);
+  checkCommonOptions(check, options);
   check.positiveInteger('maxRecords', options.maxRecords);
   check.boolean('takeOverFromOtherHosts', options.takeOverFromOtherHosts);
 }

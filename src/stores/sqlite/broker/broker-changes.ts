@@ -1,11 +1,11 @@
 // Applies broker changes other than entries and acknowledgements: in memory now, on disk with the next commit.
 import type { BrokerChange } from '../../../ports/broker-store.js';
-import type { Unwritten } from './commit-group.js';
-import { KeptTopic, type KeptBroker } from './kept-broker.js';
-import { CursorState, type EntryPlace } from './cursor-state.js';
+import type { PendingChanges } from './commit-group.js';
+import { TopicState, type BrokerState } from './broker-state.js';
+import { CursorState, type EntryPosition } from './cursor-state.js';
 
 /** Ignores changes to unknown topics. */
-export function applyChange(change: BrokerChange, kept: KeptBroker, unwritten: Unwritten): void {
+export function applyChange(change: BrokerChange, kept: BrokerState, unwritten: PendingChanges): void {
   if (change.kind === 'partitions') {
     const { topic: name, partitions } = change;
     unwritten.changes.push((sql) => sql.putPartitions(name, partitions));
@@ -17,10 +17,10 @@ export function applyChange(change: BrokerChange, kept: KeptBroker, unwritten: U
 }
 
 function changeTopic(
-  topic: KeptTopic,
+  topic: TopicState,
   change: Exclude<BrokerChange, { readonly kind: 'partitions' }>,
-  kept: KeptBroker,
-  unwritten: Unwritten,
+  kept: BrokerState,
+  unwritten: PendingChanges,
 ): void {
   switch (change.kind) {
     case 'topic-created':
@@ -46,14 +46,14 @@ function changeTopic(
   }
 }
 
-function createTopic(name: string, kept: KeptBroker, unwritten: Unwritten): void {
+function createTopic(name: string, kept: BrokerState, unwritten: PendingChanges): void {
   kept.lastTopic += 1;
-  const topic = new KeptTopic(kept.lastTopic, name);
+  const topic = new TopicState(kept.lastTopic, name);
   kept.topics.set(name, topic);
   unwritten.changes.push((sql) => sql.putTopic(topic.id, name, false));
 }
 
-function deleteTopic(topic: KeptTopic, kept: KeptBroker, unwritten: Unwritten): void {
+function deleteTopic(topic: TopicState, kept: BrokerState, unwritten: PendingChanges): void {
   topic.isDropped = true;
   kept.topics.delete(topic.name);
   for (const name of [...topic.cursors.keys()]) deleteCursor(topic, name, unwritten);
@@ -61,7 +61,13 @@ function deleteTopic(topic: KeptTopic, kept: KeptBroker, unwritten: Unwritten): 
   unwritten.changes.push((sql) => sql.deleteTopic(topic.id));
 }
 
-function setCursor(topic: KeptTopic, name: string, place: EntryPlace, kept: KeptBroker, unwritten: Unwritten): void {
+function setCursor(
+  topic: TopicState,
+  name: string,
+  place: EntryPosition,
+  kept: BrokerState,
+  unwritten: PendingChanges,
+): void {
   const known = topic.cursors.get(name);
   known?.set(place);
   const cursor = known ?? new CursorState((kept.lastCursor += 1), name, place);
@@ -72,7 +78,7 @@ function setCursor(topic: KeptTopic, name: string, place: EntryPlace, kept: Kept
   });
 }
 
-function deleteCursor(topic: KeptTopic, name: string, unwritten: Unwritten): void {
+function deleteCursor(topic: TopicState, name: string, unwritten: PendingChanges): void {
   const cursor = topic.cursors.get(name);
   if (cursor === undefined) return;
   cursor.delete();
@@ -80,13 +86,13 @@ function deleteCursor(topic: KeptTopic, name: string, unwritten: Unwritten): voi
   unwritten.changes.push((sql) => sql.deleteCursor(cursor.id));
 }
 
-function trim(topic: KeptTopic, firstLedgerId: number, unwritten: Unwritten): void {
+function trim(topic: TopicState, firstLedgerId: number, unwritten: PendingChanges): void {
   const trimmed = topic.ledgers.filter(({ id }) => id < firstLedgerId);
   if (trimmed.length === 0) return;
   topic.ledgers = topic.ledgers.filter(({ id }) => id >= firstLedgerId);
   const cursors = [...topic.cursors.values()];
   for (const cursor of cursors) cursor.trim(firstLedgerId);
-  unwritten.frees = true;
+  unwritten.freesPages = true;
   unwritten.changes.push((sql) => {
     for (const { number } of trimmed) sql.deleteLedger(number);
     for (const { id } of cursors) sql.deleteAcked(id, firstLedgerId);

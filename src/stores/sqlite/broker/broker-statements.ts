@@ -6,7 +6,7 @@ import type { SqliteConnection, SqliteRow, SqliteStatement, SqliteValue } from '
 /** The ledger number and entry id are packed into one 53-bit integer. */
 export const MAX_LEDGER_ENTRIES = 2 ** 24;
 /** Page size when loading. This many blocks are in memory twice. */
-const ROWS_AT_ONCE = 256;
+const ROWS_PER_READ = 256;
 /** Do not shrink a file with fewer free 4 KiB pages, because they will be reused. */
 const FREE_PAGES = 1_024;
 
@@ -153,12 +153,12 @@ export class BrokerStatements {
     const first = ledgerNumber * MAX_LEDGER_ENTRIES;
     for (let from = first; ;) {
       const rows = this.#all(
-        `SELECT place, entries FROM broker_block WHERE place >= ? AND place < ? ORDER BY place LIMIT ${ROWS_AT_ONCE}`,
+        `SELECT place, entries FROM broker_block WHERE place >= ? AND place < ? ORDER BY place LIMIT ${ROWS_PER_READ}`,
         from,
         first + MAX_LEDGER_ENTRIES,
       );
       for (const row of rows) yield { firstEntryId: Number(row['place']) - first, bytes: row['entries'] as Uint8Array };
-      if (rows.length < ROWS_AT_ONCE) return;
+      if (rows.length < ROWS_PER_READ) return;
       from = Number(rows.at(-1)?.['place']) + 1;
     }
   }

@@ -1,9 +1,10 @@
 // Collects the writes for one group commit of the broker store.
+import { deferred, type Deferred } from '../../../core/base/waits.js';
 import type { StoredEntry } from '../../../ports/broker-store.js';
 import type { BrokerStatements, LedgerRow } from './broker-statements.js';
 import { EntryWriter } from './entry-bytes.js';
-import type { AckedBits, AckedIn, CursorState } from './cursor-state.js';
-import type { KeptTopic } from './kept-broker.js';
+import type { AckedBits, AckResult, CursorState } from './cursor-state.js';
+import type { TopicState } from './broker-state.js';
 
 /** Limits per commit, so that a burst of publishes does not block the event loop. */
 const MAX_ENTRIES = 1_000;
@@ -12,7 +13,7 @@ const MAX_BYTES = 4 * 1024 * 1024;
 const MAX_BLOCK_BYTES = 256 * 1024;
 
 interface Block {
-  readonly topic: KeptTopic;
+  readonly topic: TopicState;
   readonly ledger: LedgerRow;
   readonly firstEntryId: number;
   readonly writer: EntryWriter;
@@ -21,30 +22,25 @@ interface Block {
 
 /** Entries that share a commit. If it fails, they are discarded and their publishes are rejected. */
 export class CommitGroup {
-  readonly receipt: Promise<void>;
-  #resolve: () => void = () => undefined;
-  #reject: (error: unknown) => void = () => undefined;
+  readonly #commit: Deferred = deferred();
+  readonly receipt: Promise<void> = this.#commit.promise;
   readonly #blocks: Block[] = [];
   /** The latest block of each ledger. */
   readonly #open = new Map<LedgerRow, Block>();
-  readonly #sequences = new Map<KeptTopic, Map<string, number>>();
+  readonly #sequences = new Map<TopicState, Map<string, number>>();
   #entries = 0;
-  #fullBytes = 0;
+  #totalBytes = 0;
 
   constructor() {
-    this.receipt = new Promise((resolve, reject) => {
-      this.#resolve = resolve;
-      this.#reject = reject;
-    });
     // Avoid an unhandled rejection: some receipts are never awaited.
     this.receipt.catch(() => undefined);
   }
 
   get isFull(): boolean {
-    return this.#entries >= MAX_ENTRIES || this.#fullBytes >= MAX_BYTES;
+    return this.#entries >= MAX_ENTRIES || this.#totalBytes >= MAX_BYTES;
   }
 
-  append(topic: KeptTopic, ledger: LedgerRow, entryId: number, entry: StoredEntry): void {
+  append(topic: TopicState, ledger: LedgerRow, entryId: number, entry: StoredEntry): void {
     let block = this.#open.get(ledger);
     if (block === undefined || block.nextEntryId !== entryId || block.writer.length >= MAX_BLOCK_BYTES) {
       block = { topic, ledger, firstEntryId: entryId, nextEntryId: entryId, writer: new EntryWriter() };
@@ -55,10 +51,10 @@ export class CommitGroup {
     block.writer.add(entry);
     block.nextEntryId += 1;
     this.#entries += 1;
-    this.#fullBytes += block.writer.length - before;
+    this.#totalBytes += block.writer.length - before;
   }
 
-  sequence(topic: KeptTopic, producerName: string, sequenceId: number): void {
+  sequence(topic: TopicState, producerName: string, sequenceId: number): void {
     const own = this.#sequences.get(topic) ?? new Map<string, number>();
     this.#sequences.set(topic, own.set(producerName, sequenceId));
   }
@@ -71,34 +67,34 @@ export class CommitGroup {
   }
 
   stored(): void {
-    this.#resolve();
+    this.#commit.resolve();
   }
 
   failed(error: unknown): void {
-    this.#reject(error);
+    this.#commit.reject(error);
   }
 }
 
 /** Changes that are not on disk yet. If a commit fails, the next one writes them. */
-export class Unwritten {
+export class PendingChanges {
   /** Idempotent changes, in arrival order. */
   readonly changes: ((sql: BrokerStatements) => void)[] = [];
   readonly cursors = new Set<CursorState>();
   readonly pages = new Set<AckedBits>();
   readonly parts = new Set<AckedBits>();
   /** Whether rows are deleted, so that the file may shrink. */
-  frees = false;
+  freesPages = false;
 
   get isEmpty(): boolean {
     return this.changes.length + this.cursors.size + this.pages.size + this.parts.size === 0;
   }
 
-  add(acked: AckedIn): void {
+  add(acked: AckResult): void {
     if (acked.kind === 'cursor') this.cursors.add(acked.row);
     else this[acked.kind === 'page' ? 'pages' : 'parts'].add(acked.row);
   }
 
-  has(acked: AckedIn): boolean {
+  has(acked: AckResult): boolean {
     if (acked.kind === 'cursor') return this.cursors.has(acked.row);
     return this[acked.kind === 'page' ? 'pages' : 'parts'].has(acked.row);
   }
@@ -111,15 +107,15 @@ export class Unwritten {
       if (part.isDropped) sql.deletePart(part);
       else sql.putPart(part);
     }
-    if (this.frees) sql.shrink();
+    if (this.freesPages) sql.shrink();
   }
 
   /** Appends later changes, preserving their order. */
-  addLater(later: Unwritten): void {
+  appendAll(later: PendingChanges): void {
     this.changes.push(...later.changes);
     for (const cursor of later.cursors) this.cursors.add(cursor);
     for (const page of later.pages) this.pages.add(page);
     for (const part of later.parts) this.parts.add(part);
-    this.frees ||= later.frees;
+    this.freesPages ||= later.freesPages;
   }
 }

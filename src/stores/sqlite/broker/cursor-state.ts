@@ -5,7 +5,7 @@ import type { AcknowledgementRecord } from '../../../ports/broker-store.js';
 /** Entries per 128-byte bitmap page. */
 const PAGE_ENTRIES = 1_024;
 
-export interface EntryPlace {
+export interface EntryPosition {
   readonly ledgerId: number;
   readonly entryId: number;
 }
@@ -54,10 +54,10 @@ export class AckedBits {
 }
 
 /** The row that stores an acknowledgement, and whether the acknowledgement is new. */
-export type AckedIn = {
+export type AckResult = {
   readonly isNew: boolean;
   /** The row to delete because its batch is now fully acknowledged. */
-  readonly done?: AckedBits | undefined;
+  readonly completedBatch?: AckedBits | undefined;
 } & (
   | { readonly kind: 'cursor'; readonly row: CursorState }
   | { readonly kind: 'page' | 'part'; readonly row: AckedBits }
@@ -70,10 +70,10 @@ export class CursorState {
   isDropped = false;
   #ledgerId: number;
   #entryId: number;
-  readonly #pages = new RowsOfLedgers();
-  readonly #parts = new RowsOfLedgers();
+  readonly #pages = new BitmapsByLedger();
+  readonly #parts = new BitmapsByLedger();
 
-  constructor(id: number, name: string, place: EntryPlace) {
+  constructor(id: number, name: string, place: EntryPosition) {
     this.id = id;
     this.name = name;
     this.#ledgerId = place.ledgerId;
@@ -88,15 +88,15 @@ export class CursorState {
     return this.#entryId;
   }
 
-  acknowledge({ ledgerId, entryId, batchIndex, cumulative }: AcknowledgementRecord): AckedIn {
-    if (cumulative || this.#isPassed(ledgerId, entryId))
+  acknowledge({ ledgerId, entryId, batchIndex, cumulative }: AcknowledgementRecord): AckResult {
+    if (cumulative || this.#isAtOrBeforeMarkDelete(ledgerId, entryId))
       return { kind: 'cursor', row: this, isNew: this.#moveTo(ledgerId, entryId) };
     const [number, index] = [Math.floor(entryId / PAGE_ENTRIES), entryId % PAGE_ENTRIES];
     const page = this.#pages.get(ledgerId, number) ?? this.#pages.add(this.#row(ledgerId, number, PAGE_ENTRIES / 8));
     const part = this.#parts.get(ledgerId, entryId);
     if (batchIndex < 0) {
       if (part !== undefined) this.#parts.drop(part);
-      return { kind: 'page', row: page, isNew: page.add(index), done: part };
+      return { kind: 'page', row: page, isNew: page.add(index), completedBatch: part };
     }
     if (page.has(index)) return { kind: 'page', row: page, isNew: false };
     const row = part ?? this.#parts.add(this.#row(ledgerId, entryId, 0));
@@ -104,7 +104,7 @@ export class CursorState {
   }
 
   /** Resets the cursor so that exactly the entries up to this position are acknowledged. */
-  set({ ledgerId, entryId }: EntryPlace): void {
+  set({ ledgerId, entryId }: EntryPosition): void {
     this.#ledgerId = ledgerId;
     this.#entryId = entryId;
     this.#dropBefore(Infinity);
@@ -120,26 +120,26 @@ export class CursorState {
   }
 
   /** Adds a bitmap loaded from the file. */
-  keep(kind: 'page' | 'part', ledgerId: number, number: number, bits: Uint8Array): void {
+  load(kind: 'page' | 'part', ledgerId: number, number: number, bits: Uint8Array): void {
     const rows = kind === 'page' ? this.#pages : this.#parts;
     rows.add(new AckedBits(this, ledgerId, number, bits));
   }
 
-  *acknowledged(): Generator<EntryPlace> {
+  *acknowledged(): Generator<EntryPosition> {
     for (const page of this.#pages)
       for (const index of page) yield { ledgerId: page.ledgerId, entryId: page.number * PAGE_ENTRIES + index };
   }
 
-  *parts(): Generator<EntryPlace & { readonly indexes: readonly number[] }> {
+  *parts(): Generator<EntryPosition & { readonly indexes: readonly number[] }> {
     for (const part of this.#parts) yield { ledgerId: part.ledgerId, entryId: part.number, indexes: [...part] };
   }
 
-  #isPassed(ledgerId: number, entryId: number): boolean {
+  #isAtOrBeforeMarkDelete(ledgerId: number, entryId: number): boolean {
     return ledgerId < this.#ledgerId || (ledgerId === this.#ledgerId && entryId <= this.#entryId);
   }
 
   #moveTo(ledgerId: number, entryId: number): boolean {
-    if (this.#isPassed(ledgerId, entryId)) return false;
+    if (this.#isAtOrBeforeMarkDelete(ledgerId, entryId)) return false;
     this.#ledgerId = ledgerId;
     this.#entryId = entryId;
     return true;
@@ -156,7 +156,7 @@ export class CursorState {
 }
 
 /** By ledger, then by number. */
-class RowsOfLedgers {
+class BitmapsByLedger {
   readonly #rows = new Map<number, Map<number, AckedBits>>();
 
   get(ledgerId: number, number: number): AckedBits | undefined {

@@ -10,7 +10,7 @@ const CHUNK = 2;
 const TRANSACTION = 4;
 
 const NO_PAYLOAD = 1;
-const TEXT_KEY = 2;
+const STRING_KEY = 2;
 const BYTES_KEY = 4;
 const ORDERING_KEY = 8;
 const PROPERTIES = 16;
@@ -19,11 +19,11 @@ const DELIVER_AT = 64;
 /** JSON, or an empty string for the same schema as the last one in the block. */
 const SCHEMA = 128;
 
-const FIRST_BYTES = 1_024;
+const INITIAL_BUFFER_BYTES = 1_024;
 
 /** Builds one block. */
 export class EntryWriter {
-  #bytes = Buffer.allocUnsafe(FIRST_BYTES);
+  #bytes = Buffer.allocUnsafe(INITIAL_BUFFER_BYTES);
   #length = 0;
   #lastSchema: SchemaInfo | undefined;
 
@@ -123,7 +123,7 @@ export class EntryWriter {
 
 /** Most messages have no properties and share `NO_PROPERTIES`. */
 function flagsOf({ payload, key, orderingKey, properties, eventTimeMs, deliverAtMs }: EncodedMessage): number {
-  const keyFlag = typeof key === 'string' ? TEXT_KEY : BYTES_KEY;
+  const keyFlag = typeof key === 'string' ? STRING_KEY : BYTES_KEY;
   return (
     (payload === null ? NO_PAYLOAD : 0) |
     (key === undefined ? 0 : keyFlag) |
@@ -138,7 +138,7 @@ function flagsOf({ payload, key, orderingKey, properties, eventTimeMs, deliverAt
  * Decodes a block. Payloads are views into it, so it stays in memory while they are in use.
  * @throws RangeError if the block is corrupt
  */
-export function entriesOf(block: Uint8Array, names: TextPool): readonly StoredEntry[] {
+export function entriesOf(block: Uint8Array, names: StringPool): readonly StoredEntry[] {
   const reader = new EntryReader(block, names);
   const entries: StoredEntry[] = [];
   while (!reader.isAtEnd) entries.push(reader.next());
@@ -146,7 +146,7 @@ export function entriesOf(block: Uint8Array, names: TextPool): readonly StoredEn
 }
 
 /** Interns strings, because thousands of entries share a producer name. */
-export class TextPool {
+export class StringPool {
   readonly #texts = new Map<string, string>();
   readonly #schemas: Map<string, SchemaInfo> = new Map();
 
@@ -156,7 +156,7 @@ export class TextPool {
     return schema;
   }
 
-  one(text: string): string {
+  intern(text: string): string {
     const known = this.#texts.get(text);
     if (known === undefined) this.#texts.set(text, text);
     return known ?? text;
@@ -179,7 +179,7 @@ class BlockMessage implements EncodedMessage {
     this.#block = block;
   }
 
-  placePayload(from: number, to: number): void {
+  setPayloadRange(from: number, to: number): void {
     this.#from = from;
     this.#to = to;
   }
@@ -191,11 +191,11 @@ class BlockMessage implements EncodedMessage {
 
 class EntryReader {
   readonly #bytes: Buffer;
-  readonly #names: TextPool;
+  readonly #names: StringPool;
   #at = 0;
   #lastSchema: SchemaInfo | undefined;
 
-  constructor(block: Uint8Array, names: TextPool) {
+  constructor(block: Uint8Array, names: StringPool) {
     this.#bytes = Buffer.from(block.buffer, block.byteOffset, block.length);
     this.#names = names;
   }
@@ -209,12 +209,12 @@ class EntryReader {
     const publishTimeMs = this.#number();
     const sequenceId = this.#number();
     const bytes = this.#count();
-    const producerName = this.#names.one(this.#text());
+    const producerName = this.#names.intern(this.#text());
     const chunk =
       (flags & CHUNK) === 0
         ? undefined
         : { uuid: this.#text(), index: this.#count(), count: this.#count(), totalBytes: this.#number() };
-    const transaction = (flags & TRANSACTION) === 0 ? undefined : this.#names.one(this.#text());
+    const transaction = (flags & TRANSACTION) === 0 ? undefined : this.#names.intern(this.#text());
     const batchSize = (flags & BATCH) === 0 ? 0 : this.#count();
     const messages: EncodedMessage[] = [];
     while (messages.length < Math.max(1, batchSize)) messages.push(this.#message());
@@ -231,13 +231,13 @@ class EntryReader {
     }
     if ((flags & EVENT_TIME) !== 0) message.eventTimeMs = this.#number();
     if ((flags & DELIVER_AT) !== 0) message.deliverAtMs = this.#number();
-    if ((flags & TEXT_KEY) !== 0) message.key = this.#text();
+    if ((flags & STRING_KEY) !== 0) message.key = this.#text();
     if ((flags & BYTES_KEY) !== 0) message.key = this.#array();
     if ((flags & ORDERING_KEY) !== 0) message.orderingKey = this.#array();
     if ((flags & PROPERTIES) !== 0) message.properties = this.#properties();
     if ((flags & NO_PAYLOAD) === 0) {
       const from = this.#span();
-      message.placePayload(from, this.#at);
+      message.setPayloadRange(from, this.#at);
     }
     return message;
   }
@@ -245,7 +245,7 @@ class EntryReader {
   #properties(): MessageProperties {
     const properties = Object.create(null) as Record<string, string>;
     for (let left = this.#count(); left > 0; left--) {
-      const name = this.#names.one(this.#text());
+      const name = this.#names.intern(this.#text());
       properties[name] = this.#text();
     }
     return Object.freeze(properties);

@@ -76,7 +76,7 @@ export class MetadataStatements {
   scanIndex({ index, key, from = '', after, to, limit = ALL }: IndexRange): readonly IndexedEntry[] {
     const [bounds, values] = where([
       ['key = ?', key],
-      ['key >= ?', key === undefined ? laterOf(from, after?.key) : undefined],
+      ['key >= ?', key === undefined ? maxString(from, after?.key) : undefined],
       ['key < ?', to],
       // Within one key, compare only the path, or SQLite scans all earlier rows.
       after?.key === key ? ['path > ?', after?.path] : ['(key, path) > (?, ?)', after && [after.key, after.path]],
@@ -107,7 +107,7 @@ export class MetadataStatements {
   }
 }
 
-function laterOf(name: string, other: string | undefined): string {
+function maxString(name: string, other: string | undefined): string {
   return other !== undefined && compareMetadataNames(other, name) > 0 ? other : name;
 }
 

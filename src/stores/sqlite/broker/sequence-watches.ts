@@ -15,7 +15,7 @@ export interface SequenceWatchesOptions {
 }
 
 /** The file's state at the last poll. */
-interface Seen {
+interface FileVersion {
   readonly dataVersion: SqliteValue | undefined;
   readonly lastNumber: number;
 }
@@ -29,7 +29,7 @@ interface Watch {
 export class SequenceWatches {
   readonly #options: SequenceWatchesOptions;
   readonly #watches = new Set<Watch>();
-  #seen: Seen | undefined;
+  #lastVersion: FileVersion | undefined;
   #timer: Timer | undefined;
 
   constructor(options: SequenceWatchesOptions) {
@@ -39,16 +39,16 @@ export class SequenceWatches {
   async add(prefix: string, onNewer: () => void): Promise<SequenceWatch> {
     const watch = { prefix, onNewer, isCalling: false };
     // Take a new baseline before the watch is confirmed, so that every later append is detected.
-    if (this.#watches.size === 0) this.#seen = undefined;
+    if (this.#watches.size === 0) this.#lastVersion = undefined;
     this.#watches.add(watch);
     try {
-      const seen = await this.#options.read(() => this.#look());
-      this.#seen ??= seen;
+      const seen = await this.#options.read(() => this.#readVersion());
+      this.#lastVersion ??= seen;
     } catch (error) {
       this.#watches.delete(watch);
       throw error;
     }
-    this.#pollLater();
+    this.#schedulePoll();
     return { close: () => this.#remove(watch) };
   }
 
@@ -68,7 +68,7 @@ export class SequenceWatches {
     this.#timer = undefined;
   }
 
-  #pollLater(): void {
+  #schedulePoll(): void {
     const { clock, pollIntervalMs } = this.#options;
     if (pollIntervalMs === Infinity || this.#timer !== undefined || this.#watches.size === 0) return;
     this.#timer = clock.setTimer(pollIntervalMs, () => void this.#poll());
@@ -82,21 +82,21 @@ export class SequenceWatches {
     } catch {
       // The next poll catches up. Regular store calls report file errors.
     }
-    this.#pollLater();
+    this.#schedulePoll();
   }
 
   #newer(): readonly Watch[] {
-    const before = this.#seen;
+    const before = this.#lastVersion;
     const statements = this.#options.statements();
     if (before === undefined || statements.dataVersion() === before.dataVersion) return [];
     // Update the baseline first, so that a concurrent append is reported twice rather than missed.
-    this.#seen = this.#look();
+    this.#lastVersion = this.#readVersion();
     return [...this.#watches].filter(({ prefix }) =>
       statements.hasPathBetween(sequencePath(prefix, before.lastNumber), `${prefix}-:`),
     );
   }
 
-  #look(): Seen {
+  #readVersion(): FileVersion {
     const statements = this.#options.statements();
     const dataVersion = statements.dataVersion();
     return { dataVersion, lastNumber: statements.lastNumber() };

@@ -15,8 +15,8 @@ import type {
 import type { MetadataStore } from '../../../ports/metadata-store.js';
 import { applyChange } from './broker-changes.js';
 import { BrokerStatements, type LedgerRow } from './broker-statements.js';
-import { CommitGroup, Unwritten } from './commit-group.js';
-import { readBroker, type KeptBroker, type KeptTopic } from './kept-broker.js';
+import { CommitGroup, PendingChanges } from './commit-group.js';
+import { readBroker, type BrokerState, type TopicState } from './broker-state.js';
 import { sqliteError } from '../database/sqlite-errors.js';
 import { SqliteFile, sharedFile, type SqliteFileOptions } from '../database/sqlite-file.js';
 import { SqliteMetadataStore } from './sqlite-metadata-store.js';
@@ -33,11 +33,11 @@ export class SqliteBrokerStore implements DurableBrokerStore {
   readonly #file: SqliteFile;
   #sql: BrokerStatements | undefined;
   /** Whether a broker has opened this store. */
-  #isTaken = false;
-  #kept: KeptBroker = { topics: new Map(), lastTopic: 0, lastCursor: 0, lastLedgerNumber: 0 };
-  #unwritten = new Unwritten();
+  #isInUse = false;
+  #state: BrokerState = { topics: new Map(), lastTopic: 0, lastCursor: 0, lastLedgerNumber: 0 };
+  #pendingChanges = new PendingChanges();
   /** The changes in the current commit. */
-  #writing: Unwritten | undefined;
+  #writing: PendingChanges | undefined;
   /** Groups waiting to be committed. */
   readonly #groups: CommitGroup[] = [];
   #committing: Promise<void> | undefined;
@@ -56,29 +56,29 @@ export class SqliteBrokerStore implements DurableBrokerStore {
 
   async open(): Promise<StoredBroker> {
     // Two brokers on one store would not see each other's writes.
-    if (this.#isTaken) throw taken(this.name);
-    this.#isTaken = true;
+    if (this.#isInUse) throw inUseError(this.name);
+    this.#isInUse = true;
     try {
       return await this.#open();
     } catch (error) {
-      this.#isTaken = false;
+      this.#isInUse = false;
       throw error;
     }
   }
 
   async #open(): Promise<StoredBroker> {
-    await makeFolder(this.#dir, this.name);
+    await createFolder(this.#dir, this.name);
     const sql = new BrokerStatements(await this.#file.open());
     await this.metadata.open();
     const { kept, stored } = await this.#file.read(() => readBroker(this.name, sql));
-    this.#kept = kept;
+    this.#state = kept;
     this.#sql = sql;
     return stored;
   }
 
   append({ topic: name, ledgerId, entryId }: EntryAddress, entry: StoredEntry, highest: number | undefined): Stored {
     const group = this.#currentGroup();
-    const topic = this.#kept.topics.get(name);
+    const topic = this.#state.topics.get(name);
     // Happens only before `open` or after `close`, when the commit fails anyway.
     if (topic === undefined) return group.receipt;
     group.append(topic, this.#ledger(topic, ledgerId), entryId, entry);
@@ -87,22 +87,22 @@ export class SqliteBrokerStore implements DurableBrokerStore {
   }
 
   acknowledge(record: AcknowledgementRecord): Stored {
-    const cursor = this.#kept.topics.get(record.topic)?.cursors.get(record.subscription);
+    const cursor = this.#state.topics.get(record.topic)?.cursors.get(record.subscription);
     if (cursor === undefined) return undefined;
     const acked = cursor.acknowledge(record);
-    if (acked.done !== undefined) this.#unwritten.parts.add(acked.done);
-    if (!acked.isNew && !this.#unwritten.has(acked) && this.#writing?.has(acked) !== true) return undefined;
-    this.#unwritten.add(acked);
+    if (acked.completedBatch !== undefined) this.#pendingChanges.parts.add(acked.completedBatch);
+    if (!acked.isNew && !this.#pendingChanges.has(acked) && this.#writing?.has(acked) !== true) return undefined;
+    this.#pendingChanges.add(acked);
     return this.#currentGroup().receipt;
   }
 
   changed(change: BrokerChange): void {
-    applyChange(change, this.#kept, this.#unwritten);
+    applyChange(change, this.#state, this.#pendingChanges);
     this.#currentGroup();
   }
 
   written(): Stored {
-    const isIdle = this.#unwritten.isEmpty && this.#committing === undefined;
+    const isIdle = this.#pendingChanges.isEmpty && this.#committing === undefined;
     return isIdle ? undefined : this.#currentGroup().receipt;
   }
 
@@ -112,13 +112,13 @@ export class SqliteBrokerStore implements DurableBrokerStore {
   }
 
   /** Returns the latest ledger's row, creating it if the broker has started a new ledger. */
-  #ledger(topic: KeptTopic, id: number): LedgerRow {
+  #ledger(topic: TopicState, id: number): LedgerRow {
     const newest = topic.ledgers.at(-1);
     if (newest?.id === id) return newest;
-    this.#kept.lastLedgerNumber += 1;
-    const begun = { number: this.#kept.lastLedgerNumber, topic: topic.id, id };
+    this.#state.lastLedgerNumber += 1;
+    const begun = { number: this.#state.lastLedgerNumber, topic: topic.id, id };
     topic.ledgers.push(begun);
-    this.#unwritten.changes.push((sql) => {
+    this.#pendingChanges.changes.push((sql) => {
       if (!topic.isDropped) sql.putLedger(begun);
     });
     return begun;
@@ -160,8 +160,8 @@ export class SqliteBrokerStore implements DurableBrokerStore {
 
   #write(group: CommitGroup): void {
     if (this.#writing === undefined) {
-      this.#writing = this.#unwritten;
-      this.#unwritten = new Unwritten();
+      this.#writing = this.#pendingChanges;
+      this.#pendingChanges = new PendingChanges();
     }
     const sql = this.#sql as BrokerStatements;
     this.#writing.write(sql);
@@ -171,8 +171,8 @@ export class SqliteBrokerStore implements DurableBrokerStore {
   /** Requeues the changes of a failed commit. Its entries are discarded. */
   #requeueChanges(): void {
     if (this.#writing === undefined) return;
-    this.#writing.addLater(this.#unwritten);
-    this.#unwritten = this.#writing;
+    this.#writing.appendAll(this.#pendingChanges);
+    this.#pendingChanges = this.#writing;
     this.#writing = undefined;
   }
 
@@ -186,7 +186,7 @@ export class SqliteBrokerStore implements DurableBrokerStore {
 }
 
 /** Does not create the parent, because a missing parent usually means an unmounted volume. */
-async function makeFolder(dir: string, name: string): Promise<void> {
+async function createFolder(dir: string, name: string): Promise<void> {
   try {
     await mkdir(dir, { mode: 0o700 });
     await syncDirectory(dirname(dir));
@@ -212,7 +212,7 @@ function failedWrite(error: unknown): TransportError {
   return new TransportError(cause.code, cause.message, { retriable: !isClosed(cause), cause });
 }
 
-function taken(name: string): PulseworkError {
+function inUseError(name: string): PulseworkError {
   const rule = `already in use by another embedded broker in this process; have both transports share one \`new EmbeddedBroker({ clock, store })\``;
   return new PulseworkError('STORE_LOCKED', `store "${name}": ${rule}`);
 }

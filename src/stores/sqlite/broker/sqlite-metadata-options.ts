@@ -2,7 +2,7 @@
 import { OptionChecker } from '../../../core/base/options.js';
 import type { Clock } from '../../../ports/clock.js';
 import type { SqliteDatabase, SqliteDatabaseClass } from '../database/sqlite-driver.js';
-import { checkPlace, DEFAULT_BUSY_TIMEOUT_MS, pathHint } from '../database/sqlite-options.js';
+import { checkCommonOptions, DEFAULT_BUSY_TIMEOUT_MS, pathHint } from '../database/sqlite-options.js';
 import type { SqliteMetadataStoreSettings } from './sqlite-metadata-store.js';
 
 /** Set either `path` or `database`. */
@@ -52,7 +52,7 @@ export function resolveSqliteMetadataStoreOptions(
 
 function checkOptions(check: OptionChecker, options: SqliteMetadataStoreOptions): void {
   check.unknownOptions(options, KNOWN);
-  checkPlace(check, options);
+  checkCommonOptions(check, options);
   check.boolean('exclusive', options.exclusive);
   check.durationMs('pollIntervalMs', options.pollIntervalMs, { minMs: 1 });
 }

@@ -20,7 +20,7 @@ import type {
 } from '../../../ports/metadata-store.js';
 import { MetadataStatements } from './metadata-statements.js';
 import { SequenceWatches } from './sequence-watches.js';
-import { SqliteFile, type SqliteFileOptions, type SqliteFileUse } from '../database/sqlite-file.js';
+import { SqliteFile, type SqliteFileOptions, type SqliteFileView } from '../database/sqlite-file.js';
 
 export interface SqliteMetadataStoreSettings extends SqliteFileOptions {
   readonly pollIntervalMs: number;
@@ -28,12 +28,12 @@ export interface SqliteMetadataStoreSettings extends SqliteFileOptions {
 
 export class SqliteMetadataStore implements MetadataStore {
   readonly name: string;
-  readonly #file: SqliteFileUse;
+  readonly #file: SqliteFileView;
   readonly #watches: SequenceWatches;
   #opened: MetadataStatements | undefined;
 
   /** Expects validated settings. @param file a shared file; by default the store opens its own */
-  constructor(settings: SqliteMetadataStoreSettings, file: SqliteFileUse = new SqliteFile(settings)) {
+  constructor(settings: SqliteMetadataStoreSettings, file: SqliteFileView = new SqliteFile(settings)) {
     this.name = settings.name;
     this.#file = file;
     this.#watches = new SequenceWatches({
@@ -91,7 +91,7 @@ export class SqliteMetadataStore implements MetadataStore {
     checkMetadataWrite(prefix, value, options.indexes);
     const [bytes, indexes] = [new Uint8Array(value), distinctIndexKeys(options.indexes)];
     const appended = await this.#file.write(() => {
-      const version = this.#freeNumber(prefix);
+      const version = this.#nextUnusedNumber(prefix);
       const path = sequencePath(prefix, version);
       this.#statements.put({ path, value: bytes, version }, indexes, true);
       return { path, version };
@@ -133,7 +133,7 @@ export class SqliteMetadataStore implements MetadataStore {
   }
 
   /** Skips sequence numbers whose path was already written with `put`. */
-  #freeNumber(prefix: string): number {
+  #nextUnusedNumber(prefix: string): number {
     for (;;) {
       const number = this.#statements.nextNumber();
       if (this.#statements.versionOf(sequencePath(prefix, number)) === undefined) return number;

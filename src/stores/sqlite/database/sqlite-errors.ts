@@ -70,7 +70,7 @@ function isResultCode(value: unknown): value is number {
 }
 
 /** Ignores cleanup errors: SQLite has already rolled back, or process exit will release the lock. */
-export function quietly(act: () => void): void {
+export function ignoreErrors(act: () => void): void {
   try {
     act();
   } catch {

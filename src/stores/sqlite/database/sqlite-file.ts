@@ -14,7 +14,7 @@ import {
   type SqliteDatabase,
   type SqliteDatabaseClass,
 } from './sqlite-driver.js';
-import { isBusy, isDiskFault, quietly, sqliteError } from './sqlite-errors.js';
+import { isBusy, isDiskFault, ignoreErrors, sqliteError } from './sqlite-errors.js';
 import { fileFormat, type SqliteFormat } from './sqlite-format.js';
 
 /** How long SQLite may block the thread on a lock: about one transaction. Longer waits yield to the event loop. */
@@ -40,7 +40,7 @@ export interface SqliteFileOptions {
   /** Leaves the settings of a shared database unchanged. @default false */
   readonly keepsSettings?: boolean | undefined;
   /** Syncs writes even if the user's settings are weaker, and rejects unsafe journal modes. @default false */
-  readonly forcesToDisk?: boolean | undefined;
+  readonly forcesFsync?: boolean | undefined;
   /** The kind of crash that a confirmed write survives. `process` is faster. @default 'machine' */
   readonly survives?: 'machine' | 'process' | undefined;
 }
@@ -88,7 +88,7 @@ export class SqliteFile {
   }
 
   /** @throws PulseworkError STORE_NOT_WRITABLE if a restart would not find what is committed now. */
-  checkInPlace(): void {
+  checkNotMoved(): void {
     for (const file of this.#files) file.check();
   }
 
@@ -134,12 +134,12 @@ export class SqliteFile {
   async #open(): Promise<SqliteConnection> {
     const { place } = this.#options;
     const isGiven = 'exec' in place;
-    if (!isGiven) await makeFile(place.path);
+    if (!isGiven) await createFile(place.path);
     const connection = sqliteConnection(isGiven ? place : await openDatabase(place.path, place.driver));
     try {
       await this.#retryWhileBusy(() => this.#withShortWait(connection, () => this.#prepare(connection)));
     } catch (error) {
-      if (this.#options.keepsSettings !== true) quietly(() => unlock(connection));
+      if (this.#options.keepsSettings !== true) ignoreErrors(() => unlock(connection));
       if (!isGiven) connection.close();
       throw error;
     }
@@ -148,7 +148,7 @@ export class SqliteFile {
   }
 
   #prepare(connection: SqliteConnection): void {
-    const { name, keepsSettings, forcesToDisk } = this.#options;
+    const { name, keepsSettings, forcesFsync: forcesToDisk } = this.#options;
     if (keepsSettings === true) this.#format.check(connection, name);
     else this.#setUp(connection);
     if (forcesToDisk === true) checkJournal(connection, name);
@@ -202,9 +202,9 @@ export class SqliteFile {
 
   #writeGroup(group: readonly Write[]): (() => void)[] {
     if (this.#fault !== undefined) throw this.#fault;
-    this.checkInPlace();
+    this.checkNotMoved();
     const connection = this.#connection as SqliteConnection;
-    const restore = this.#options.forcesToDisk === true ? enableDurableCommits(connection) : () => undefined;
+    const restore = this.#options.forcesFsync === true ? enableDurableCommits(connection) : () => undefined;
     try {
       return inTransaction(connection, () =>
         group.map((write) => {
@@ -217,7 +217,7 @@ export class SqliteFile {
         }),
       );
     } finally {
-      quietly(restore);
+      ignoreErrors(restore);
     }
   }
 
@@ -265,10 +265,10 @@ export class SqliteFile {
   }
 }
 
-export type SqliteFileUse = Pick<SqliteFile, 'open' | 'checkOpen' | 'read' | 'write' | 'close'>;
+export type SqliteFileView = Pick<SqliteFile, 'open' | 'checkOpen' | 'read' | 'write' | 'close'>;
 
 /** Borrows a file from its owner. Closing the returned view leaves the file open. */
-export function sharedFile(file: SqliteFile, name: string): SqliteFileUse {
+export function sharedFile(file: SqliteFile, name: string): SqliteFileView {
   let isClosed = false;
   const checkOpen = (): void => {
     if (isClosed) throw new PulseworkError('ALREADY_CLOSED', `store "${name}" is closed`);
@@ -305,7 +305,7 @@ function inTransaction<T>(connection: SqliteConnection, act: () => T): T {
     connection.exec('COMMIT');
     return result;
   } catch (error) {
-    quietly(() => connection.exec('ROLLBACK'));
+    ignoreErrors(() => connection.exec('ROLLBACK'));
     throw error;
   }
 }
@@ -315,7 +315,7 @@ function inTransaction<T>(connection: SqliteConnection, act: () => T): T {
  * its prepared statements are garbage collected.
  */
 function release(connection: SqliteConnection): void {
-  quietly(() => {
+  ignoreErrors(() => {
     connection.pragma('journal_mode = DELETE');
     unlock(connection);
   });
@@ -328,7 +328,7 @@ function unlock(connection: SqliteConnection): void {
 }
 
 /** Creates the file before SQLite does, to get specific error codes and owner-only permissions. */
-async function makeFile(path: string): Promise<void> {
+async function createFile(path: string): Promise<void> {
   await access(dirname(path), constants.W_OK);
   try {
     await (await open(path, 'wx', 0o600)).close();

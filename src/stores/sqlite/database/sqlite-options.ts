@@ -16,7 +16,7 @@ interface CommonOptions {
 export const DEFAULT_BUSY_TIMEOUT_MS = 5_000;
 
 /** Validates the options common to all SQLite stores. */
-export function checkPlace(check: OptionChecker, options: CommonOptions): void {
+export function checkCommonOptions(check: OptionChecker, options: CommonOptions): void {
   const { path, driver, database } = options;
   check.nonEmptyString('path', path);
   check.function('driver', driver, 'a class such as Database from better-sqlite3');

@@ -2,10 +2,10 @@
 import type { StoredBroker, StoredEntry, StoredLedger, StoredTopic } from '../../../ports/broker-store.js';
 import { PulseworkError } from '../../../core/base/errors.js';
 import { fromText, type BrokerStatements, type LedgerRow } from './broker-statements.js';
-import { TextPool, entriesOf } from './entry-bytes.js';
+import { StringPool, entriesOf } from './entry-bytes.js';
 import { CursorState } from './cursor-state.js';
 
-export class KeptTopic {
+export class TopicState {
   readonly id: number;
   readonly name: string;
   readonly cursors = new Map<string, CursorState>();
@@ -20,8 +20,8 @@ export class KeptTopic {
   }
 }
 
-export interface KeptBroker {
-  readonly topics: Map<string, KeptTopic>;
+export interface BrokerState {
+  readonly topics: Map<string, TopicState>;
   lastTopic: number;
   lastCursor: number;
   lastLedgerNumber: number;
@@ -31,7 +31,7 @@ export interface KeptBroker {
 export function readBroker(
   name: string,
   sql: BrokerStatements,
-): { readonly kept: KeptBroker; readonly stored: StoredBroker } {
+): { readonly kept: BrokerState; readonly stored: StoredBroker } {
   try {
     const kept = readTopics(sql);
     return { kept, stored: storedBroker(kept, sql) };
@@ -42,10 +42,10 @@ export function readBroker(
   }
 }
 
-function readTopics(sql: BrokerStatements): KeptBroker {
-  const topics = new Map<number, KeptTopic>();
+function readTopics(sql: BrokerStatements): BrokerState {
+  const topics = new Map<number, TopicState>();
   for (const row of sql.topics()) {
-    const topic = new KeptTopic(Number(row['id']), String(row['name']));
+    const topic = new TopicState(Number(row['id']), String(row['name']));
     topic.isTerminated = row['is_terminated'] === 1;
     topics.set(topic.id, topic);
   }
@@ -60,7 +60,7 @@ function readTopics(sql: BrokerStatements): KeptBroker {
   };
 }
 
-function readCursors(sql: BrokerStatements, topics: ReadonlyMap<number, KeptTopic>): ReadonlyMap<number, CursorState> {
+function readCursors(sql: BrokerStatements, topics: ReadonlyMap<number, TopicState>): ReadonlyMap<number, CursorState> {
   const cursors = new Map<number, CursorState>();
   for (const row of sql.cursors()) {
     const place = { ledgerId: Number(row['ledger']), entryId: Number(row['entry']) };
@@ -72,18 +72,18 @@ function readCursors(sql: BrokerStatements, topics: ReadonlyMap<number, KeptTopi
     for (const row of rows)
       cursors
         .get(Number(row['cursor']))
-        ?.keep(kind, Number(row['ledger']), Number(row['number']), new Uint8Array(row['bits'] as Uint8Array));
+        ?.load(kind, Number(row['ledger']), Number(row['number']), new Uint8Array(row['bits'] as Uint8Array));
   return cursors;
 }
 
-function storedBroker({ topics }: KeptBroker, sql: BrokerStatements): StoredBroker {
+function storedBroker({ topics }: BrokerState, sql: BrokerStatements): StoredBroker {
   const sequences = new Map<number, Map<string, number>>();
   for (const row of sql.sequences()) {
     const topic = Number(row['topic']);
     const own = sequences.get(topic) ?? new Map<string, number>();
     sequences.set(topic, own.set(fromText(row['producer']), Number(row['sequence'])));
   }
-  const names = new TextPool();
+  const names = new StringPool();
   return {
     lastLedgerId: sql.lastLedgerId(),
     partitions: new Map(sql.partitions().map((row) => [String(row['topic']), Number(row['partitions'])])),
@@ -92,9 +92,9 @@ function storedBroker({ topics }: KeptBroker, sql: BrokerStatements): StoredBrok
 }
 
 function storedTopic(
-  { name, isTerminated, ledgers, cursors }: KeptTopic,
+  { name, isTerminated, ledgers, cursors }: TopicState,
   sql: BrokerStatements,
-  names: TextPool,
+  names: StringPool,
   sequenceIds: ReadonlyMap<string, number>,
 ): StoredTopic {
   return {
@@ -110,7 +110,7 @@ function storedTopic(
   };
 }
 
-function storedLedger({ number, id }: LedgerRow, sql: BrokerStatements, names: TextPool): StoredLedger {
+function storedLedger({ number, id }: LedgerRow, sql: BrokerStatements, names: StringPool): StoredLedger {
   const entries: (StoredEntry | undefined)[] = [];
   for (const { firstEntryId, bytes } of sql.blocks(number)) {
     while (entries.length < firstEntryId) entries.push(undefined);
