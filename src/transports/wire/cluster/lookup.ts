@@ -102,11 +102,14 @@ export class Lookup {
     throw new TransportError('CONNECTION_LOST', text, { retriable: true });
   }
 
-  #brokerOf(topic: string, { brokerServiceUrl, brokerServiceUrlTls }: CommandBody<'LOOKUP_RESPONSE'>): HostPort {
+  #brokerOf(topic: string, response: CommandBody<'LOOKUP_RESPONSE'>): HostPort {
     const { tls } = this.#options.serviceUrl;
-    const host = advertisedHost({ plain: brokerServiceUrl, tls: brokerServiceUrlTls }, tls);
+    const urls = { plain: response.brokerServiceUrl, tls: response.brokerServiceUrlTls };
+    // A proxy names the address of its own connection to the broker, which may differ from the client's in its use of TLS.
+    const isProxied = response.response === 1 && response.proxyThroughServiceUrl === true;
+    const host = advertisedHost(urls, tls) ?? (isProxied ? advertisedHost(urls, !tls) : undefined);
     if (host !== undefined) return host;
-    const url = tls ? brokerServiceUrlTls : brokerServiceUrl;
+    const url = tls ? urls.tls : urls.plain;
     throw connectionLost(
       `LOOKUP of ${topic}: the broker advertised no usable ${tls ? 'TLS ' : ''}address, "${url ?? ''}"`,
     );

@@ -31,7 +31,7 @@ const END_LIMIT_MS = 30_000;
 const PROBE_LIMIT_MS = 5_000;
 const PROBE_EVERY_MS = 250;
 
-const READY_LINE = /(messaging|storage) service is ready/i;
+const READY_LINE = /(messaging|storage|proxy) service is ready/i;
 const LOG_SETTINGS = fileURLToPath(new URL('log4j2-broker.xml', import.meta.url));
 
 /** A start that failed. `portTaken` says that another try with other ports may work. */
