@@ -5,7 +5,7 @@ import { decodeMessage, textCodec, type Codec } from '../core/message/codec.js';
 import { formatMessageId } from '../core/message/message-id.js';
 import type { MessageKey, ReceivedMessage } from '../core/message/message.js';
 import { fullTopicName } from '../core/message/topic-name.js';
-import { WriterSchemas } from '../runtime/base/writer-schemas.js';
+import { WriterSchemas } from '../core/client/writer-schemas.js';
 import { systemClock } from '../system/system-clock.js';
 import type { WireReader } from '../transports/wire/consumer/wire-reader.js';
 import type { WireTransport } from '../transports/wire/wire-transport.js';

@@ -11,7 +11,7 @@ import { LocalHandlers } from './local-handlers.js';
 import { Payloads } from './payloads.js';
 import { checkQuery } from './query.js';
 import { Redrive } from './redrive.js';
-import { Republisher } from './republisher.js';
+import { CopyPublisher } from '../../core/client/message-copies.js';
 import { Scan } from './scan.js';
 import { StoredLetter } from './stored-letter.js';
 import { Sweep, type SweepParts } from './sweep.js';
@@ -120,7 +120,7 @@ export class DeadLetters {
       options,
       scan: new Scan(this.#start, this.#transport, options),
       payloads: new Payloads(this.#transport, await installedAutoCodec()),
-      republisher: new Republisher(this.#transport),
+      copies: new CopyPublisher(this.#transport),
     };
   }
 }

@@ -4,7 +4,7 @@ import { decodeMessage, jsonCodec, type Codec, type EncodedPayload } from '../..
 import type { SchemaInfo } from '../../core/message/schema-info.js';
 import type { Transport } from '../../ports/transport.js';
 import { Undecodable, decodePayload } from '../../runtime/base/payload.js';
-import { WriterSchemas } from '../../runtime/base/writer-schemas.js';
+import { WriterSchemas } from '../../core/client/writer-schemas.js';
 import type { AutoCodec } from '../../schemas/auto-codec.js';
 import { losslessJsonCodec } from '../../schemas/lossless-json-codec.js';
 import { writesJsonSchema } from '../installed-codec.js';

@@ -4,7 +4,7 @@ import { retryTopicName } from '../../core/message/topic-name.js';
 import { STEP_PROPERTY, stepAddress } from '../../core/records/step-address.js';
 import type { BacklogCursor } from './backlog-cursor.js';
 import type { LocalHandlers } from './local-handlers.js';
-import { copyOf } from './republisher.js';
+import { copyOf } from '../../core/client/message-copies.js';
 import type { StoredLetter } from './stored-letter.js';
 import { Sweep, type SweepParts, type Work } from './sweep.js';
 import type { DeadLetterResult, RedriveRoute } from './types.js';
@@ -73,7 +73,11 @@ export class Redrive {
 
   async #publish(topic: string, message: EncodedMessage, subscription?: string): Promise<Work> {
     if (this.#parts.options.dryRun === true) return NO_WORK;
-    const publish = await this.#parts.republisher.prepare(topic, message, subscription);
+    const publish = await this.#parts.copies.prepare(
+      topic,
+      message,
+      subscription === undefined ? undefined : { subscription },
+    );
     return () => publish().then(() => 'completed');
   }
 }

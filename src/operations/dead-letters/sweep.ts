@@ -7,7 +7,7 @@ import type { MessageId } from '../../core/message/message-id.js';
 import { AckRanges } from './ack-ranges.js';
 import type { BacklogCursor, Entry } from './backlog-cursor.js';
 import type { Payloads } from './payloads.js';
-import { copyOf, type Republisher } from './republisher.js';
+import { copyOf, type CopyPublisher } from '../../core/client/message-copies.js';
 import type { Scan } from './scan.js';
 import { StoredLetter } from './stored-letter.js';
 import type { DeadLetterResult, RedriveOptions } from './types.js';
@@ -27,7 +27,7 @@ export type Work = () => Promise<LetterOutcome>;
 export interface SweepParts {
   readonly scan: Scan;
   readonly payloads: Payloads;
-  readonly republisher: Republisher;
+  readonly copies: CopyPublisher;
   readonly options: RedriveOptions;
 }
 
@@ -56,7 +56,7 @@ export class Sweep {
 
   /** Runs the scan from open to close. @param stop ends the action's resources while the queues are still open. */
   async run(stop?: () => Promise<void>): Promise<Omit<DeadLetterResult, 'routes'>> {
-    const { scan, republisher } = this.#parts;
+    const { scan, copies } = this.#parts;
     try {
       await scan.open();
       for (const cursor of scan.cursors) await this.#sweep(cursor);
@@ -65,7 +65,7 @@ export class Sweep {
     }
     while (this.#pending > 0) await this.#settlement();
     await stop?.();
-    await republisher.close();
+    await copies.close();
     await scan.close();
     const problems = [...this.#problems].map(([reason, id]) => ({ id, reason }));
     return { ...scan.counts, interrupted: scan.signal.aborted, problems, snapshot: scan.snapshot };
@@ -157,11 +157,11 @@ export class Sweep {
   }
 
   async #move(letter: StoredLetter): Promise<void> {
-    const { payloads, republisher } = this.#parts;
+    const { payloads, copies } = this.#parts;
     const stored = await payloads.stored(letter);
     if (typeof stored === 'string') throw new Error(`cannot move dead letter ${letter.id}: ${stored}`);
     const copy = copyOf(letter.message, stored, letter.movedProperties());
-    const publish = await republisher.prepare(letter.message.id.topic, copy, letter.queue.subscription);
+    const publish = await copies.prepare(letter.message.id.topic, copy, letter.queue);
     await publish();
   }
 

@@ -16,7 +16,7 @@ import { ProducerCache } from './producer-cache.js';
 import { isOutage, publishFailure, type PublishFailure } from '../base/publish-failure.js';
 import type { TelemetryHost } from '../hooks/telemetry-host.js';
 import type { Audience } from '../base/payload-encoder.js';
-import { schemaRegistry } from '../base/writer-schemas.js';
+import { schemaRegistry } from '../base/schema-registry.js';
 
 export interface PublishersParts {
   readonly calls: PortCalls;

@@ -3,7 +3,7 @@
 import { PulseworkError, isClosed, toError } from '../../core/base/errors.js';
 import type { ReceivedMessage } from '../../core/message/message.js';
 import type { Subscription, Transport } from '../../ports/transport.js';
-import { WriterSchemas } from '../base/writer-schemas.js';
+import { WriterSchemas } from '../../core/client/writer-schemas.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
 import type { SchemaInfo } from '../../core/message/schema-info.js';
 import { withoutPartition } from '../../core/message/topic-name.js';

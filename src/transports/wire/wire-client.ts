@@ -9,7 +9,7 @@ import { retryTransient } from './network/retry-transient.js';
 import { resolvePublisherOptions, type WirePublisherOptions } from './producer/publisher-options.js';
 import { alreadyClosed, connectionLost } from './network/server-errors.js';
 import { NamedTopics, PatternTopics } from './cluster/topic-source.js';
-import { fetchSchema, type TopicSchema } from './cluster/topic-schema.js';
+import { fetchSchema, withoutVersion, type TopicSchema } from './cluster/topic-schema.js';
 import { resolveTransactionOptions } from '../../transactions/transaction-options.js';
 import { WireTransactions } from './cluster/wire-transactions.js';
 import { ConsumerDeadLetters } from './consumer/dead-letter-policy.js';
@@ -219,8 +219,10 @@ export class WireClient {
       new ConsumerDeadLetters({
         policy: resolved.deadLetterPolicy,
         subscription: spec.subscription,
-        openPublisher: (topic, initialSubscription, encryptWith?: readonly string[]) =>
-          this.publisher(topic, { initialSubscription, encryptWith, batching: false, chunking: true }),
+        transport: {
+          publisher: (topic, request) => this.publisher(topic, { ...request, batching: false }),
+          schemaOf: async (topic, version) => withoutVersion(await this.topicSchema(topic, version)),
+        },
         acknowledge: (id) => consumer.acknowledge([id]),
       });
     const redelivery = new ConsumerRedelivery(

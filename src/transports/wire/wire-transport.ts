@@ -10,6 +10,7 @@ import type {
   TransportObserver,
 } from '../../ports/transport.js';
 import type { Transaction, TransactionOptions } from '../../ports/transaction.js';
+import { withoutVersion } from './cluster/topic-schema.js';
 import { WireClient } from './wire-client.js';
 import type { WireOptions } from './network/wire-options.js';
 import type { SchemaInfo } from '../../core/message/schema-info.js';
@@ -83,8 +84,7 @@ export class WireTransport implements Transport {
   }
 
   async schemaOf(topic: string, version?: string): Promise<SchemaInfo | undefined> {
-    const found = await this.client.topicSchema(topic, version);
-    return found && { type: found.type, definition: found.definition, properties: found.properties };
+    return withoutVersion(await this.client.topicSchema(topic, version));
   }
 
   observe(observer: TransportObserver): void {

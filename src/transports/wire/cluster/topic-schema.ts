@@ -88,6 +88,10 @@ export async function fetchSchema(
   return { ...schemaInfoOf(schema), version: Uint8Array.from(schemaVersion ?? []) };
 }
 
+export function withoutVersion(found: TopicSchema | undefined): SchemaInfo | undefined {
+  return found && { type: found.type, definition: found.definition, properties: found.properties };
+}
+
 /** The inverse of `schemaData`. */
 export function schemaInfoOf(schema: SchemaData): SchemaInfo {
   const type = TYPES[schema.type] ?? `type ${schema.type}`;

@@ -2,12 +2,13 @@
 // acknowledged. If it is due for redelivery instead, it is published to the dead letter topic.
 import type { OptionChecker } from '../../../core/base/options.js';
 import { EntryMap } from '../../../core/client/entry-map.js';
+import { CopyPublisher, copyOf, type CopyTransport } from '../../../core/client/message-copies.js';
+import { WriterSchemas } from '../../../core/client/writer-schemas.js';
 import { formatMessageId, type MessageId } from '../../../core/message/message-id.js';
 import type { ReceivedMessage } from '../../../core/message/message.js';
 import { copyProperties } from '../../../core/message/properties.js';
 import { redeliversSingly, type SubscriptionType } from '../../../core/message/subscription-spec.js';
 import { deadLetterTopicName, fullTopicName, withoutPartition } from '../../../core/message/topic-name.js';
-import type { Publisher } from '../../../ports/transport.js';
 
 export interface DeadLetterPolicy {
   /** Redeliveries after the first delivery, at least 1. A message is received `maxRedeliverCount + 1` times. */
@@ -45,11 +46,7 @@ export function checkDeadLetterPolicy(
 export interface ConsumerDeadLettersOptions {
   readonly policy: DeadLetterPolicy;
   readonly subscription: string;
-  readonly openPublisher: (
-    topic: string,
-    initialSubscription: string | undefined,
-    encryptWith?: readonly string[],
-  ) => Promise<Publisher>;
+  readonly transport: CopyTransport;
   readonly acknowledge: (id: MessageId) => Promise<void>;
 }
 
@@ -57,10 +54,13 @@ export class ConsumerDeadLetters {
   readonly #options: ConsumerDeadLettersOptions;
   /** Unacknowledged messages on their last delivery, by entry and batch index. */
   readonly #last: EntryMap<Map<number, ReceivedMessage>> = new EntryMap();
-  readonly #publishers: Map<string, Promise<Publisher>> = new Map();
+  readonly #copies: CopyPublisher;
+  readonly #schemas: WriterSchemas;
 
   constructor(options: ConsumerDeadLettersOptions) {
     this.#options = options;
+    this.#copies = new CopyPublisher(options.transport);
+    this.#schemas = new WriterSchemas(options.transport);
   }
 
   get size(): number {
@@ -91,48 +91,25 @@ export class ConsumerDeadLetters {
   }
 
   /** Publishes the dead letter, waits for its receipt, and then acknowledges the message. */
-  async move({
-    id,
-    payload,
-    key,
-    orderingKey,
-    eventTimeMs,
-    properties: original,
-    producer,
-  }: ReceivedMessage): Promise<void> {
-    const { policy, subscription, openPublisher, acknowledge } = this.#options;
+  async move(message: ReceivedMessage): Promise<void> {
+    const { id, payload, key } = message;
+    const { policy, subscription, acknowledge } = this.#options;
     const {
       deadLetterTopic: topic = deadLetterTopicName(id.topic, subscription),
       initialSubscriptionName: initial = subscription,
     } = policy;
-    const properties = copyProperties(original);
+    const properties = copyProperties(message.properties);
     properties['REAL_TOPIC'] ??= withoutPartition(id.topic);
     properties['ORIGIN_MESSAGE_ID'] ??= formatMessageId(id);
-    const encryptWith = producer?.encryptWith;
-    const name = JSON.stringify([topic, encryptWith]);
-    const opening =
-      this.#publishers.get(name) ?? openPublisher(topic, initial === false ? undefined : initial, encryptWith);
-    this.#publishers.set(name, opening);
-    try {
-      const publisher = await opening;
-      await publisher.publish({ payload, key, orderingKey, eventTimeMs, properties }, publisher.nextSequenceId());
-    } catch (error) {
-      // The broker may have closed the producer permanently.
-      if (this.#publishers.get(name) === opening) void this.#closePublisher(name);
-      throw error;
-    }
+    const schema = await this.#schemas.of(message);
+    const copy = copyOf(message, { payload, key, schema: schema === 'deleted' ? undefined : schema }, properties);
+    const publish = await this.#copies.prepare(topic, copy, { subscription: initial === false ? undefined : initial });
+    await publish();
     await acknowledge(id);
   }
 
   async close(): Promise<void> {
     this.#last.clear();
-    await Promise.all([...this.#publishers.keys()].map((name) => this.#closePublisher(name)));
-  }
-
-  /** Never rejects. A failure to open was already reported by `move`. */
-  async #closePublisher(name: string): Promise<void> {
-    const opening = this.#publishers.get(name);
-    this.#publishers.delete(name);
-    await opening?.then((publisher) => publisher.close()).catch(() => undefined);
+    await this.#copies.close();
   }
 }

@@ -1,9 +1,7 @@
 // Finds the schema that a received message was written with. Each version is fetched once.
-import type { ReceivedMessage } from '../../core/message/message.js';
-import { SCHEMA_PROPERTY, isSchemaInfo, type SchemaInfo } from '../../core/message/schema-info.js';
-import { withoutPartition } from '../../core/message/topic-name.js';
-import type { Transport } from '../../ports/transport.js';
-import type { PortCalls } from './port-calls.js';
+import type { ReceivedMessage } from '../message/message.js';
+import { SCHEMA_PROPERTY, isSchemaInfo, type SchemaInfo } from '../message/schema-info.js';
+import { withoutPartition } from '../message/topic-name.js';
 
 /** Undefined if the message has no schema, and `deleted` if the registry no longer has its version. */
 export type WriterSchema = SchemaInfo | undefined | 'deleted';
@@ -16,19 +14,17 @@ interface TopicVersions {
 /** Bounds the cache of a pattern subscription whose topics come and go. */
 const MAX_TOPICS = 10_000;
 
-/** The transport's schema lookup, if it has one, with the call timeout. */
-export function schemaRegistry(transport: Transport, calls: PortCalls): Pick<Transport, 'schemaOf'> {
-  const lookUp = transport.schemaOf?.bind(transport);
-  if (lookUp === undefined) return {};
-  return { schemaOf: (topic, version) => calls.run(`fetching the schema of ${topic}`, () => lookUp(topic, version)) };
+/** The part of a transport that fetches schemas. */
+export interface SchemaRegistry {
+  schemaOf?(topic: string, version?: string): Promise<SchemaInfo | undefined>;
 }
 
 /** Serves one subscription. */
 export class WriterSchemas {
-  readonly #registry: Pick<Transport, 'schemaOf'>;
+  readonly #registry: SchemaRegistry;
   readonly #topics: Map<string, TopicVersions> = new Map();
 
-  constructor(registry: Pick<Transport, 'schemaOf'>) {
+  constructor(registry: SchemaRegistry) {
     this.#registry = registry;
   }
 

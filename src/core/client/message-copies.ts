@@ -1,0 +1,120 @@
+// Publishes copies of received messages, such as dead letters, with the original's schema and encryption.
+import { PulseworkError } from '../base/errors.js';
+import type { EncodedPayload } from '../message/codec.js';
+import type { EncodedMessage } from '../message/message.js';
+import type { ProducerOptions } from '../message/producer-options.js';
+import { copyProperties, type MessageProperties } from '../message/properties.js';
+import { SCHEMA_PROPERTY, schemaIdentity, type SchemaInfo } from '../message/schema-info.js';
+import type { SchemaRegistry } from './writer-schemas.js';
+
+/** A subset of `Publisher`, because core must not import ports. */
+interface CopyProducer {
+  nextSequenceId(): number;
+  publish(message: EncodedMessage, sequenceId: number): Promise<unknown>;
+  close(): Promise<void>;
+}
+
+interface CopyRequest extends ProducerOptions {
+  readonly schema: SchemaInfo | undefined;
+  readonly initialSubscription: string | undefined;
+  readonly chunking: true;
+}
+
+/** A subset of `Transport`. */
+export interface CopyTransport extends SchemaRegistry {
+  publisher(topic: string, request: CopyRequest): Promise<CopyProducer>;
+}
+
+/** A retry or dead letter topic, which must store a copy even if it rejects the schema. */
+interface LetterTopic {
+  /** Created with the topic, so that the broker retains its messages. */
+  readonly subscription: string | undefined;
+}
+
+export function copyOf(
+  original: EncodedMessage,
+  content: EncodedPayload,
+  properties: MessageProperties,
+): EncodedMessage {
+  const { orderingKey, eventTimeMs, producer } = original;
+  return { ...content, properties, orderingKey, eventTimeMs, ...(producer && { producer }) };
+}
+
+export function isSchemaRejection(error: unknown): boolean {
+  return error instanceof PulseworkError && error.code === 'SCHEMA_INCOMPATIBLE';
+}
+
+/**
+ * Calls `send` with a copy for a retry or dead letter topic. If the topic rejects the copy's schema, tries without a schema
+ * and then with the topic's own. In both cases a property holds the original schema.
+ */
+export async function withSchemaFallback<T>(
+  topic: string,
+  copy: EncodedMessage,
+  registry: SchemaRegistry,
+  send: (message: EncodedMessage) => Promise<T>,
+): Promise<T> {
+  const sendAs = (schema: SchemaInfo | undefined): Promise<T> => {
+    const properties = copyProperties(copy.properties);
+    properties[SCHEMA_PROPERTY] = JSON.stringify(copy.schema ?? null);
+    return send({ ...copy, schema, properties });
+  };
+  try {
+    return await send(copy).catch((error: unknown) => {
+      if (!isSchemaRejection(error) || copy.schema === undefined) throw error;
+      return sendAs(undefined);
+    });
+  } catch (error) {
+    const required = isSchemaRejection(error) ? await registry.schemaOf?.(topic) : undefined;
+    if (required === undefined) throw error;
+    return sendAs(required);
+  }
+}
+
+/** Owns the producers for copies that are published outside a runtime. */
+export class CopyPublisher {
+  readonly #transport: CopyTransport;
+  /** Includes schema rejections, so that each copy does not ask the broker again. */
+  readonly #producers: Map<string, Promise<CopyProducer>> = new Map();
+
+  constructor(transport: CopyTransport) {
+    this.#transport = transport;
+  }
+
+  /**
+   * Opens the producer, and returns a function that publishes the copy and waits for its receipt.
+   * @param letterTopic undefined for a source topic, whose consumers rely on the schema.
+   */
+  async prepare(topic: string, copy: EncodedMessage, letterTopic?: LetterTopic): Promise<() => Promise<unknown>> {
+    const initialSubscription = letterTopic?.subscription;
+    const used = new Map<string, Promise<CopyProducer>>();
+    // The broker may have closed a producer permanently, or may accept the schema later.
+    const discardProducers = (error: unknown): never => {
+      for (const [key, opening] of used) if (this.#producers.get(key) === opening) void this.#close(key);
+      throw error;
+    };
+    const open = async (message: EncodedMessage): Promise<() => Promise<unknown>> => {
+      const { producer, schema } = message;
+      const key = JSON.stringify([topic, initialSubscription, producer?.encryptWith, schema && schemaIdentity(schema)]);
+      const opening =
+        this.#producers.get(key) ??
+        this.#transport.publisher(topic, { ...producer, schema, initialSubscription, chunking: true });
+      for (const producers of [this.#producers, used]) producers.set(key, opening);
+      const publisher = await opening;
+      return () => publisher.publish(message, publisher.nextSequenceId()).catch(discardProducers);
+    };
+    const prepared = letterTopic === undefined ? open(copy) : withSchemaFallback(topic, copy, this.#transport, open);
+    return prepared.catch(discardProducers);
+  }
+
+  async close(): Promise<void> {
+    await Promise.all([...this.#producers.keys()].map((key) => this.#close(key)));
+  }
+
+  /** Never rejects. A failure to open was already reported by `prepare`. */
+  async #close(key: string): Promise<void> {
+    const opening = this.#producers.get(key);
+    this.#producers.delete(key);
+    await opening?.then((publisher) => publisher.close()).catch(() => undefined);
+  }
+}
