@@ -1,6 +1,6 @@
 // The messages of transactions on a topic, by the records that a broker finds again: what is hidden and what is shown (T-07,
 // T-46), in which order things are recorded (T-44, T-45), and what is left when all is over.
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import type { MetadataStore } from '../../../../src/ports/metadata-store.js';
 import type { BrokerTransactions } from '../../../../src/broker/transactions/broker-transactions.js';
 import { TxnMetadataStore } from '../../../../src/broker/transactions/txn-metadata-store.js';
@@ -65,8 +65,8 @@ function reader(world: World): Promise<TestClient> {
   return world.broker.connect('shared', 'c');
 }
 
-describe('a topic in transactions', () => {
-  it('is read up to the first entry of the earliest open one, whichever ends first (T-46)', async () => {
+describe("a topic's transaction buffer", () => {
+  it('stops reads at the first entry of the earliest open transaction (T-46)', async () => {
     const world = new World();
     const client = await reader(world);
     const [one, two] = [await world.begin(), await world.begin()];
@@ -82,7 +82,7 @@ describe('a topic in transactions', () => {
     expect(client.take()).toBe('2a 9');
   });
 
-  it('takes nothing in a transaction that has ended, or never was, and leaves no record of it (T-44)', async () => {
+  it('rejects a publish in an ended or unknown transaction and records nothing (T-44)', async () => {
     const world = new World();
     const client = await reader(world);
     const committed = await world.begin();
@@ -95,7 +95,7 @@ describe('a topic in transactions', () => {
     expect(await world.records.writesTo(TOPIC)).toEqual([]);
   });
 
-  it('has the operation recorded before the first entry is there, and one for all of them (T-44)', async () => {
+  it('records one operation per transaction before storing its first entry (T-44)', async () => {
     let append = (): void => undefined;
     const appending = new Promise<void>((resolve) => (append = resolve));
     const world = new World((metadata) =>
@@ -116,7 +116,7 @@ describe('a topic in transactions', () => {
     expect(await world.records.writesTo(TOPIC)).toHaveLength(1);
   });
 
-  it('keeps operations, and with them the header, until the outcome is known without (T-45)', async () => {
+  it("keeps a transaction's operation until the watermark or an abort record makes it unnecessary (T-45)", async () => {
     const world = new World();
     const [open, committed, aborted] = [await world.begin(), await world.begin(), await world.begin()];
     await world.publishIn(open, 'o');
@@ -131,7 +131,7 @@ describe('a topic in transactions', () => {
     expect(await ops()).toEqual([]);
   });
 
-  it('is told at the next look what it was not told, and at the collection what nobody looks for', async () => {
+  it('finds a commit without notifications when a consumer next sends permits', async () => {
     const world = new World(untold);
     const client = await reader(world);
     const [one, two] = [await world.begin(), await world.begin()];
@@ -148,7 +148,7 @@ describe('a topic in transactions', () => {
     expect(client.take()).toBe('b');
   });
 
-  it('after all have ended and what they published is gone, leaves nothing behind but where it was', async () => {
+  it('leaves only its watermark after all transactions end, and nothing after the topic is deleted', async () => {
     const world = new World();
     const client = await reader(world);
     for (const action of ['commit', 'abort'] as const) {
@@ -172,8 +172,8 @@ describe('a topic in transactions', () => {
   });
 });
 
-describe('a topic that is loaded again', () => {
-  it('knows what is open, what was aborted and what is committed, the headers gone (T-45, T-46)', async () => {
+describe('a reloaded topic with transactions', () => {
+  it('distinguishes open, aborted and committed entries after their headers are deleted (T-45, T-46)', async () => {
     const world = new World();
     const first = await reader(world);
     const [committed, aborted, open] = [await world.begin(), await world.begin(), await world.begin(minutes(120))];
@@ -196,7 +196,7 @@ describe('a topic that is loaded again', () => {
     expect(again.take()).toBe('o behind');
   });
 
-  it('applies what ended while it was not loaded, however often the records could not be read before', async () => {
+  it('applies an outcome from while it was unloaded, after repeated read failures', async () => {
     let fails = false;
     const world = new World((metadata) =>
       changed(metadata, {
@@ -222,7 +222,7 @@ describe('a topic that is loaded again', () => {
     expect(again.take()).toBe('a');
   });
 
-  it('lets a transaction go on that was open, with the records it has', async () => {
+  it('lets an open transaction continue with its existing operation', async () => {
     const world = new World();
     const id = await world.begin();
     const client = await reader(world);
@@ -237,8 +237,8 @@ describe('a topic that is loaded again', () => {
   });
 });
 
-describe('around a transaction that is open', () => {
-  it('messages expire up to it and not further (S-29)', async () => {
+describe('transactions on a topic', () => {
+  it("message expiry stops at an open transaction's first entry (S-29)", async () => {
     const world = new World();
     await reader(world);
     const id = await world.begin();
@@ -253,9 +253,11 @@ describe('around a transaction that is open', () => {
     expect(world.broker.stats().backlog).toBe(0);
   });
 
-  it('a topic can be terminated, and its end is told once what was aborted is gone (G-13)', async () => {
+  it('a terminated topic signals its end once the open transaction aborts (G-13)', async () => {
     const world = new World();
     const client = await reader(world);
+    const endOfTopic = vi.fn();
+    Object.assign(client, { endOfTopic });
     const id = await world.begin();
     await world.publish('a');
     await world.publishIn(id, 'never');
@@ -263,11 +265,13 @@ describe('around a transaction that is open', () => {
     await expect(world.publishIn(id, 'late')).rejects.toMatchObject({ code: 'TOPIC_TERMINATED' });
     await client.ack('a');
     expect(world.broker.stats().backlog).toBe(1);
+    expect(endOfTopic).not.toHaveBeenCalled();
     await world.end(id, 'abort');
     expect(world.broker.stats().backlog).toBe(0);
+    expect(endOfTopic).toHaveBeenCalledOnce();
   });
 
-  it('a seek goes where it says, and what is hidden stays so', async () => {
+  it("a seek does not expose an open transaction's messages", async () => {
     const world = new World();
     const client = await reader(world);
     const id = await world.begin();
@@ -282,7 +286,7 @@ describe('around a transaction that is open', () => {
     expect(again.take()).toBe('hidden');
   });
 
-  it('a deleted topic forgets it, and one of the same name begins anew', async () => {
+  it('deleting a topic discards its transactional entries, and a new topic with the same name starts clean', async () => {
     const world = new World();
     const id = await world.begin();
     await world.publishIn(id, 'gone');
@@ -296,20 +300,20 @@ describe('around a transaction that is open', () => {
   });
 });
 
-it('nothing can wait on a topic that keeps nothing', async () => {
+it('a non-persistent topic rejects a transactional publish', async () => {
   const world = new World(undefined, 'non-persistent://public/default/t');
   const id = await world.begin();
   await expect(world.publishIn(id, 'x')).rejects.toMatchObject({ code: 'NOT_SUPPORTED' });
 });
 
-it('a broker without transactions says so', async () => {
+it('a broker without transactions rejects a transactional publish', async () => {
   const broker = new TestBroker();
   const producer = broker.broker.producer({ topic: TOPIC });
   const publishing = producer.publish(message('x'), 0, undefined, '0_1');
   await expect(publishing).rejects.toMatchObject({ code: 'NOT_ALLOWED' });
 });
 
-it('a batch is in its transaction as a whole', async () => {
+it('a batch is hidden as a whole until the commit', async () => {
   const world = new World();
   const client = await reader(world);
   const id = await world.begin();
@@ -320,7 +324,7 @@ it('a batch is in its transaction as a whole', async () => {
   expect(client.take()).toBe('a b');
 });
 
-it('before the first transaction nothing is opened, watched or timed, and nothing waits longer', async () => {
+it('the metadata store is not used before the first transaction', async () => {
   const calls: string[] = [];
   const spied = (metadata: MetadataStore): MetadataStore =>
     new Proxy(metadata, {

@@ -37,7 +37,7 @@ async function start(script: Script = {}, options: Partial<WireOptions> = {}) {
 }
 
 describe('a subscription', () => {
-  it('reads new partitions from their first message, whatever it began with', async () => {
+  it('reads new partitions from the earliest message, whatever its initial position', async () => {
     const { client, grow, passing, server } = await start();
     const subscription = await client.subscribe({ topics: [TOPIC], subscription: 's', initialPosition: 'latest' });
     grow(4);
@@ -50,24 +50,28 @@ describe('a subscription', () => {
     expect(positions).toEqual([0, 0, 1, 1]);
   });
 
-  it('asks no more once it is closed, and never where it is told so', async () => {
+  it('does not poll for partitions after close, or when partitionsUpdateMs is off', async () => {
     const { client, clock, server } = await start();
     const asked = (): number => server.received.filter(({ name }) => name === 'PARTITIONED_METADATA').length;
     const options = { topics: [TOPIC], subscription: 's' };
     await client.subscribe({ ...options, partitionsUpdateMs: false });
     await (await client.subscribe(options)).close();
 
-    await clock.advanceBy(600_000);
     await client.publisher(TOPIC, { partitionsUpdateMs: 0 });
-
     expect(asked()).toBe(3);
+
+    await clock.advanceBy(600_000);
+    // A poll would reach the server before this publisher's own request.
+    await client.publisher(TOPIC);
+
+    expect(asked()).toBe(4);
   });
 });
 
 describe('a publisher', () => {
   const message = { payload: Buffer.from('one'), properties: {} };
 
-  it('publishes to new partitions once all of them are there', async () => {
+  it('publishes to new partitions once their producers are open', async () => {
     const { client, grow, passing, server } = await start();
     const publisher = await client.publisher(TOPIC, { batching: false, routing: (_, partitions) => partitions - 1 });
     await expect(publisher.publish(message, publisher.nextSequenceId())).resolves.toMatchObject({ partition: 1 });
@@ -79,7 +83,7 @@ describe('a publisher', () => {
     expect(server.received.filter(({ name }) => name === 'PRODUCER')).toHaveLength(3);
   });
 
-  it('keeps the partitions that it has when new ones cannot be opened, and tries again', async () => {
+  it('keeps its current partitions and retries when new ones cannot be opened', async () => {
     const { client, grow, passing, answers, server, lines } = await start({}, { operationTimeoutMs: 0 });
     const publisher = await client.publisher(TOPIC);
     let refused = 0;
