@@ -26,8 +26,7 @@ function acknowledge(transaction: number): Step {
 
 export const REGRESSIONS: readonly { readonly title: string; readonly program: Program }[] = [
   {
-    title:
-      'a process that died between the operation of a transaction and its first message left the operation for ever',
+    title: 'an operation is removed after a crash between recording it and storing its first message',
     program: program([
       { do: 'crash', call: 11, isAfter: true, ticks: undefined },
       { ...begin, ticks: 1 },
@@ -36,25 +35,25 @@ export const REGRESSIONS: readonly { readonly title: string; readonly program: P
     ]),
   },
   {
-    title: 'a topic that nobody told of the end of its transactions never looked',
+    title: 'a topic finds the outcome of its transactions without a notification',
     program: program([begin, publish(0)], { notices: 'lost' }),
   },
   {
-    title: 'aborted messages were shown once their ledgers had been trimmed in memory alone',
+    title: 'aborted messages stay hidden after their ledgers are trimmed only in memory',
     program: program([begin, publish(0), { do: 'unload', at: 0, ticks: undefined }, publish(0)]),
   },
   {
-    title: 'aborted messages were shown whose ledgers had been trimmed in memory before the outcome was recorded',
+    title: 'aborted messages stay hidden if their ledgers are trimmed in memory before the abort is recorded',
     program: program([begin, begin, publish(0), { do: 'restart', at: 0, ticks: undefined }, publish(1)], {
       notices: 'lost',
     }),
   },
   {
-    title: 'aborted messages were shown where the last one of their transaction had been refused by the store',
+    title: "aborted messages stay hidden if the store rejected their transaction's last message",
     program: program([begin, publish(0), { do: 'fault', call: 1, isAfter: false, ticks: undefined }, publish(0)]),
   },
   {
-    title: 'the place up to which outcomes are in effect outlived its topic',
+    title: 'the transaction watermark is deleted with its topic',
     program: program([
       begin,
       publish(0, 20),
@@ -63,7 +62,7 @@ export const REGRESSIONS: readonly { readonly title: string; readonly program: P
     ]),
   },
   {
-    title: 'an acknowledgement whose header could not be read stayed pending behind the end of its transaction',
+    title: 'an ack does not stay pending after its transaction ends if reading the header failed',
     program: program([
       publish(undefined),
       begin,
@@ -72,7 +71,7 @@ export const REGRESSIONS: readonly { readonly title: string; readonly program: P
     ]),
   },
   {
-    title: 'the mark of an end outlived everything else where nothing had been kept of its transaction',
+    title: 'a commit or abort mark is removed even if its transaction recorded no acks',
     program: program([
       publish(undefined),
       begin,
@@ -86,11 +85,11 @@ export const REGRESSIONS: readonly { readonly title: string; readonly program: P
     ]),
   },
   {
-    title: 'a message of an open transaction was shown while its broker was closing',
+    title: "an open transaction's message stays hidden while the broker closes",
     program: program([begin, publish(0, 20), publish(undefined, 20), { do: 'close', at: 0, ticks: undefined }]),
   },
   {
-    title: 'a committed acknowledgement was lost where a plain one of the same message could not be stored before',
+    title: 'a committed ack survives an earlier plain ack of the same message that failed to store',
     program: program(
       [
         publish(undefined),
@@ -104,7 +103,7 @@ export const REGRESSIONS: readonly { readonly title: string; readonly program: P
     ),
   },
   {
-    title: 'what was aborted was shown where that could not be recorded before its topic was loaded again',
+    title: 'aborted messages stay hidden if the topic reloads before the abort is recorded',
     program: program([
       publish(undefined),
       begin,
@@ -115,8 +114,7 @@ export const REGRESSIONS: readonly { readonly title: string; readonly program: P
     ]),
   },
   {
-    title:
-      'the record of what was aborted outlived its topic where the process had died before the place of outcomes was written',
+    title: 'an abort record is deleted with its topic after a crash before the watermark was written',
     program: program(
       [
         { ...begin, timeoutMs: 10_000 },
@@ -132,7 +130,7 @@ export const REGRESSIONS: readonly { readonly title: string; readonly program: P
     ),
   },
   {
-    title: 'what was committed was recorded as aborted where the answer was lost that its operation is gone',
+    title: 'a commit is not recorded as an abort if the response to deleting its operation is lost',
     program: program(
       [
         { ...begin, timeoutMs: 1_000 },
