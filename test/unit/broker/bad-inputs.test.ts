@@ -21,7 +21,7 @@ async function codeOf(run: () => unknown): Promise<unknown> {
   }
 }
 
-describe('what is no option, request or list', () => {
+describe('invalid broker arguments', () => {
   const forced = [null, 5, { forse: true }, { force: 'no' }];
   const durations = [undefined, null, Number.NaN, -1, '1'];
   const calls: readonly (readonly [call: string, given: readonly unknown[]])[] = [
@@ -42,7 +42,7 @@ describe('what is no option, request or list', () => {
     ),
   ];
 
-  it.each(calls)('is refused by %s %j, and changes nothing', async (call, given) => {
+  it.each(calls)('%s rejects %j and changes nothing', async (call, given) => {
     const test = new TestBroker();
     test.broker.createSubscription('t', 's');
     await test.publish('1');
@@ -52,7 +52,7 @@ describe('what is no option, request or list', () => {
     expect(JSON.stringify([test.broker.topics(), test.stats(), test.broker.stats('t').producers])).toBe(before);
   });
 
-  it.each([undefined, null, 5, {}, 'batch'])('is refused as a batch: %j', async (batch) => {
+  it.each([undefined, null, 5, {}, 'batch'])('publishBatch rejects the batch %j', async (batch) => {
     const { broker } = new TestBroker();
     const producer = untyped(broker.producer({ topic: 't' }));
 
@@ -61,7 +61,7 @@ describe('what is no option, request or list', () => {
   });
 
   it.each([undefined, null, -1, 1.5, Number.NaN, '1', 2 ** 60])(
-    'is refused as a sequence id: %j',
+    'a producer rejects the sequence id %j',
     async (sequenceId) => {
       const { broker } = new TestBroker({ deduplication: true });
       const producer = untyped(broker.producer({ topic: 't', producerName: 'p' }));
@@ -73,7 +73,7 @@ describe('what is no option, request or list', () => {
   );
 });
 
-it('all that is wrong with a broker, or a consumer, is said at once', () => {
+it('all invalid broker or consumer options are reported together', () => {
   const make = (options: object) => (): unknown => new EmbeddedBroker(options as never);
 
   expect(make({ clock: 5, store: {}, roundRobinChunk: 0 })).toThrow(/"clock" must be a Clock[^]*"store"[^]*roundRobin/);
@@ -85,10 +85,10 @@ it('all that is wrong with a broker, or a consumer, is said at once', () => {
   );
 });
 
-describe('ids that are none', () => {
+describe('invalid message ids', () => {
   const wrong = [undefined, null, 5, {}, [5], [null], 'ids'];
 
-  it.each(wrong)('are refused by a consumer at the broker: %j', async (ids) => {
+  it.each(wrong)('are rejected by a broker consumer: %j', async (ids) => {
     const test = new TestBroker();
     const client = await test.connect('shared');
     const handle = untyped(client.handle);
@@ -99,7 +99,7 @@ describe('ids that are none', () => {
     expect([client.disconnects, test.stats().consumers.length]).toEqual([0, 1]);
   });
 
-  it.each(wrong)('are refused by a subscription: %j', async (ids) => {
+  it.each(wrong)('are rejected by a subscription: %j', async (ids) => {
     const { broker } = new TestBroker();
     const transport = embedded({ broker });
     const spec = { topics: ['t'], subscription: 's', type: 'failover', initialPosition: 'earliest' } as const;
@@ -110,7 +110,7 @@ describe('ids that are none', () => {
     await transport.close();
   });
 
-  it('beside good ones leave those as they are', async () => {
+  it('reject the whole call, leaving the valid ids in the list untouched', async () => {
     const test = new TestBroker();
     const client = await test.connect('shared');
     await test.publish('1');

@@ -14,11 +14,11 @@ function heapBytes(): number {
   return process.memoryUsage().heapUsed;
 }
 
-describe('names', () => {
+describe('the broker retains no memory', () => {
   const MANY = 20_000;
   const nameOf = (index: number): string => `${'x'.repeat(500)}-${index}`;
 
-  it('that were only asked about leave nothing', () => {
+  it('for topic names that were only looked up', () => {
     const { broker } = new TestBroker();
     const before = heapBytes();
     for (let index = 0; index < MANY; index++) broker.hasTopic(nameOf(index));
@@ -27,7 +27,7 @@ describe('names', () => {
     expect(broker.topics()).toEqual([]);
   });
 
-  it('of topics that were published to and deleted leave nothing', async () => {
+  it('for deleted topics', async () => {
     const { broker } = new TestBroker();
     const before = heapBytes();
     for (let index = 0; index < MANY / 10; index++) {
@@ -41,15 +41,15 @@ describe('names', () => {
   });
 });
 
-describe('faults', () => {
+describe('injected faults', () => {
   const late = { ms: hours(5) };
 
   it.each([
-    ['a connection that is silent', { drop: { silentMs: hours(5) } }],
-    ['a delivery that is late', { delay: late }],
-    ['a copy to come', { duplicate: { afterMs: hours(5) } }],
-    ['a receipt that is late', { slowAcknowledge: late }],
-  ])('leave no timer when the consumer goes: %s', async (_what, faults) => {
+    ['a silent connection', { drop: { silentMs: hours(5) } }],
+    ['a delayed delivery', { delay: late }],
+    ['a pending duplicate', { duplicate: { afterMs: hours(5) } }],
+    ['a delayed ack receipt', { slowAcknowledge: late }],
+  ])('leave no timer when the consumer closes during %s', async (_what, faults) => {
     const test = new TestBroker();
     test.broker.inject(faults);
     const client = await test.connect('shared');
@@ -65,7 +65,7 @@ describe('faults', () => {
     expect([test.clock.pendingTimers, await failed]).toEqual([[], receipt && 'CONNECTION_LOST']);
   });
 
-  it.each(['unload', 'restart'] as const)('leave none after an %s', async (call) => {
+  it.each(['unload', 'restart'] as const)('leave no timer after broker.%s()', async (call) => {
     const test = new TestBroker();
     test.broker.inject({ duplicate: { afterMs: hours(5) } });
     const client = await test.connect('shared');
@@ -76,7 +76,7 @@ describe('faults', () => {
     expect([client.disconnects, test.clock.pendingTimers]).toEqual([1, []]);
   });
 
-  it.each([true, false])('failPublish fails a batch too, stored: %s', async (stored) => {
+  it.each([true, false])('fail a batch with failPublish (stored: %s)', async (stored) => {
     const { broker } = new TestBroker();
     broker.inject({ failPublish: { stored } });
     const producer = broker.producer({ topic: 't' });
@@ -89,8 +89,8 @@ describe('faults', () => {
   });
 });
 
-describe('S-44', () => {
-  it('a name is not forgotten while its producer is there, though another one waited under it and left', async () => {
+describe('S-44: deduplication', () => {
+  it("remembers a connected producer's sequence id after a waiting producer with the same name leaves", async () => {
     const { broker, clock } = new TestBroker({ deduplication: true });
     const producer = broker.producer({ topic: 't', producerName: 'p' });
     await producer.publish(message('1'), 5);
@@ -102,7 +102,7 @@ describe('S-44', () => {
   });
 });
 
-it('a client that throws surfaces as an uncaught error, and takes nothing from the others', async () => {
+it('an exception in a client callback becomes an uncaught error and does not affect other clients', async () => {
   const test = new TestBroker();
   const others = process.listeners('uncaughtException');
   const uncaught: string[] = [];

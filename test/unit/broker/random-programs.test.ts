@@ -250,9 +250,9 @@ async function violationsOf(type: SubscriptionType, steps: readonly Step[]): Pro
   return program.ledger.violations;
 }
 
-describe('under random programs', () => {
+describe('the broker under random programs', () => {
   it.each(['shared', 'key-shared', 'exclusive', 'failover'] as const)(
-    '%s delivers everything until it is acknowledged, nothing afterwards, and permits add up',
+    '%s redelivers messages until they are acknowledged, never afterwards, and keeps permits consistent',
     async (type) => {
       const steps = onClient('ack', 'ack', 'ack', 'nack', 'flow', 'flow', 'open', 'close', 'advance');
       const program = fc.array(fc.oneof(onKey, steps), { minLength: 20, maxLength: 90 });
@@ -265,7 +265,7 @@ describe('under random programs', () => {
     },
   );
 
-  it('key-shared keeps the order of each key while consumers join and nobody nacks or leaves', async () => {
+  it('key-shared keeps each key in order while consumers join without nacks or disconnects', async () => {
     const steps = onClient('ack', 'ack', 'ack', 'flow', 'flow', 'open', 'advance');
     const program = fc.array(fc.oneof(onKey, steps), { minLength: 20, maxLength: 90 });
     await fc.assert(

@@ -9,7 +9,7 @@ async function restart(test: TestBroker): Promise<void> {
 }
 
 describe.each(SUBSCRIPTION_TYPES)('a restart of the broker, %s', (type) => {
-  it('disconnects all consumers of all topics and keeps what is stored and acknowledged', async () => {
+  it('disconnects all consumers and keeps messages and acknowledgements', async () => {
     const test = new TestBroker({ activeConsumerFailoverDelayMs: 0 });
     const other = 'persistent://public/default/other';
     const clients = [await test.connect(type), await test.connect(type, 'c', { topic: other })] as const;
@@ -26,7 +26,7 @@ describe.each(SUBSCRIPTION_TYPES)('a restart of the broker, %s', (type) => {
 });
 
 describe('a restart of the broker', () => {
-  it('A-19: resets counts', async () => {
+  it('A-19: resets redelivery counts', async () => {
     const test = new TestBroker();
     const client = await test.connect('shared');
     await test.publish('1');
@@ -35,7 +35,7 @@ describe('a restart of the broker', () => {
     expect([client.take(), (await test.connect('shared')).take()]).toEqual(['1 1*', '1']);
   });
 
-  it('keeps messages until their delivery time', async () => {
+  it('keeps delayed messages until their delivery time', async () => {
     const test = new TestBroker();
     await test.connect('shared');
     void test.broker.publish(TOPIC, message('late', { deliverAtMs: test.clock.now() + 5_000 }));
@@ -48,7 +48,7 @@ describe('a restart of the broker', () => {
     expect(next.take()).toBe('late');
   });
 
-  it('lets producers go on, into new ledgers; a terminated topic stays so', async () => {
+  it('moves producers to new ledgers, and keeps a terminated topic terminated', async () => {
     const test = new TestBroker();
     const producer = test.broker.producer({ topic: TOPIC });
     const first = await producer.publish(message('1'), 0);
@@ -60,7 +60,7 @@ describe('a restart of the broker', () => {
     await expect(producer.publish(message('3'), 2)).rejects.toMatchObject({ code: 'TOPIC_TERMINATED' });
   });
 
-  it('of an empty broker does nothing', () => {
+  it('creates no topics on an empty broker', () => {
     const test = new TestBroker();
     test.broker.restart();
     expect(test.broker.topics()).toEqual([]);

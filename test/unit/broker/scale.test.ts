@@ -10,7 +10,7 @@ const BYTES_PER_MESSAGE = 300;
 
 describe('the embedded broker with many messages', () => {
   it(
-    'takes steps per message, or per call, that grow at most with the logarithm of their number',
+    'takes at most logarithmically more steps per operation as the backlog grows',
     async () => {
       const { stdout, stderr } = await runProgram('test/campaign/broker-scale/scale-program.ts', {
         args: ['1000', '10000'],
@@ -24,7 +24,7 @@ describe('the embedded broker with many messages', () => {
   );
 
   it(
-    `keeps a message that waits in ${BYTES_PER_MESSAGE} bytes beyond its payload`,
+    `stores a backlog message in less than ${BYTES_PER_MESSAGE} bytes beyond its payload`,
     async () => {
       const { stdout } = await runProgram('test/campaign/broker-scale/memory-program.ts', { args: ['50000'] });
       const bytes = Object.values(JSON.parse(stdout) as Record<string, number>);
@@ -35,15 +35,15 @@ describe('the embedded broker with many messages', () => {
   );
 });
 
-describe('the check of growth', () => {
+describe('the scale check', () => {
   const grown = (...steps: number[]): string[] =>
     fasterThanLog({ name: 'x', per: 'call', sizes: [1_000, 10_000, 100_000], steps });
 
-  it('lets pass what grows with the logarithm', () => {
+  it('accepts logarithmic growth', () => {
     expect(grown(30, 40, 50)).toEqual([]);
   });
 
-  it('names what grows faster, and what was not counted', () => {
+  it('reports faster growth, and operations with no counted steps', () => {
     expect(grown(30, 60, 50)).toEqual(['x: 60.0 steps per call at 10000 messages, 30.0 at 1000']);
     expect(grown(0, 0, 0)).toEqual(['x: no steps were counted at 1000 messages']);
   });

@@ -8,7 +8,7 @@ import { MinHeap } from '../../../../src/broker/base/min-heap.js';
 import { PositionSet } from '../../../../src/broker/base/position-set.js';
 import { FakeClock } from '../../../../src/testing/faults/fake-clock.js';
 
-describe('a set of positions', () => {
+describe('PositionSet', () => {
   it('behaves like a sorted list without duplicates', () => {
     const kinds = ['add', 'add', 'add', 'addRun', 'delete', 'shift', 'removeRange'] as const;
     const step = fc.record({ kind: fc.constantFrom(...kinds), at: fc.nat(3_000), length: fc.nat(150) });
@@ -48,21 +48,21 @@ describe('a set of positions', () => {
     );
   });
 
-  it('passes over a million positions that are all there', () => {
+  it('finds the next missing position after a million consecutive ones', () => {
     const set = new PositionSet();
     for (let position = 5; position < 1_000_000; position++) set.add(position);
     expect([set.nextMissing(0), set.nextMissing(5), set.nextMissing(700_000)]).toEqual([0, 1_000_000, 1_000_000]);
   });
 
-  it('takes numbers beyond 32 bits', () => {
+  it('accepts positions beyond 32 bits', () => {
     const set = new PositionSet();
     for (const position of [2 ** 40, 2 ** 40 + 1, 2 ** 33]) set.add(position);
     expect([set.first, set.next(2 ** 33 + 1), set.nextMissing(2 ** 40)]).toEqual([2 ** 33, 2 ** 40, 2 ** 40 + 2]);
   });
 });
 
-describe('a heap', () => {
-  it('gives the values in the order of their keys', () => {
+describe('MinHeap', () => {
+  it('returns values in key order', () => {
     fc.assert(
       fc.property(fc.array(fc.nat(500), { maxLength: 300 }), (keys) => {
         const heap = new MinHeap();
@@ -79,8 +79,8 @@ describe('a heap', () => {
   });
 });
 
-describe('what waits on Key_Shared', () => {
-  it('is what a plain list would give, whoever may take the slots, and up to where', () => {
+describe('the Key_Shared replay queue', () => {
+  it('matches a plain list model under random operations and slot owners', () => {
     const kinds = [
       'add',
       'add',
@@ -143,13 +143,13 @@ describe('what waits on Key_Shared', () => {
 });
 
 describe('A-11: the ack set of a batch', () => {
-  it.each([1, 31, 32, 33, 64, 100])('of %d messages has all of them unacknowledged at first', (size) => {
+  it.each([1, 31, 32, 33, 64, 100])('starts with all %d messages unacknowledged', (size) => {
     const set = new AckSet(size);
     const has = Array.from({ length: size + 40 }, (_, i) => set.has(i)).filter(Boolean).length;
     expect([set.count, has]).toEqual([size, size]);
   });
 
-  it('counts an index once', () => {
+  it('counts a repeated acknowledgement of an index once', () => {
     const set = new AckSet(40);
     expect([set.clear(33), set.clear(33), set.count]).toEqual([true, false, 39]);
   });
@@ -166,14 +166,14 @@ describe('S-25: the cursor', () => {
     expect([cursor.markDelete, cursor.ackedAboveMarkDelete]).toEqual([2, 1]);
   });
 
-  it('drops single acknowledgements below a cumulative one and joins those behind it', () => {
+  it('drops individual acks below a cumulative ack and merges the adjacent ones above it', () => {
     const cursor = new Cursor(-1);
     for (const position of [1, 5, 6, 9]) cursor.acknowledge(position);
     cursor.acknowledgeUpTo(4);
     expect([cursor.markDelete, cursor.ackedAboveMarkDelete]).toEqual([6, 1]);
   });
 
-  it('acknowledges a batch with its last message', () => {
+  it('acknowledges a batch entry when its last message is acknowledged', () => {
     const cursor = new Cursor(-1);
     const effects = [1, 0, 0, 2].map((index) => cursor.acknowledgeIndex(0, index, 3));
     expect([effects, cursor.markDelete]).toEqual([['partial', 'partial', 'duplicate', 'whole'], 0]);
@@ -234,8 +234,8 @@ describe('S-25: the cursor', () => {
   });
 });
 
-describe('parked positions', () => {
-  it('are released in one go when due, never before', async () => {
+describe('delayed positions', () => {
+  it('are released together when due, never before', async () => {
     const clock = new FakeClock(0);
     const released: number[][] = [];
     const parked = new DelayedPositions(clock, (positions) => released.push(positions.toSorted()));
@@ -248,7 +248,7 @@ describe('parked positions', () => {
     expect(released).toEqual([[2], [1, 3]]);
   });
 
-  it('G-08: have one timer, moved earlier for an earlier due time', () => {
+  it('G-08: share one timer, set for the earliest due time', () => {
     const clock = new FakeClock(0);
     const parked = new DelayedPositions(clock, () => undefined);
     for (const dueMs of [500, 300, 400, 100]) parked.add(dueMs, dueMs);

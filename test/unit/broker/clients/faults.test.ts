@@ -8,8 +8,8 @@ import { TOPIC, TestBroker, message } from '../broker-kit.js';
 
 const NOTHING = { drop: 0, delay: 0, duplicate: 0, disconnect: 0, failPublish: 0, slowAcknowledge: 0 };
 
-describe('drop', () => {
-  it('loses a delivery and all that follows until the connection is given up; then all of it comes again, uncounted', async () => {
+describe('the drop fault', () => {
+  it('loses all deliveries until the connection closes, then redelivers them without raising the count', async () => {
     const test = new TestBroker();
     const client = await test.connect('shared');
     const faults = test.broker.inject({ drop: { times: 1, silentMs: seconds(5) }, topics: ['t'] });
@@ -23,7 +23,7 @@ describe('drop', () => {
     expect(faults.counts).toEqual({ ...NOTHING, drop: 1 });
   });
 
-  it('is found out after 30 s, the keep-alive interval of Pulsar, where nothing else is said', async () => {
+  it("disconnects the consumer after 30 s by default, like Pulsar's keep-alive", async () => {
     const test = new TestBroker();
     const client = await test.connect('exclusive');
     test.broker.inject({ drop: { times: 1 } });
@@ -35,7 +35,7 @@ describe('drop', () => {
     expect(client.disconnects).toBe(1);
   });
 
-  it('disconnects nobody who has left before it is found out', async () => {
+  it('disconnects no one if the affected consumer has already closed', async () => {
     const test = new TestBroker();
     const client = await test.connect('exclusive');
     test.broker.inject({ drop: { times: 1 } });
@@ -48,8 +48,8 @@ describe('drop', () => {
   });
 });
 
-describe('delay', () => {
-  it('lets a delivery arrive later, and nothing pass it', async () => {
+describe('the delay fault', () => {
+  it('delays a delivery and preserves order', async () => {
     const test = new TestBroker();
     const client = await test.connect('key-shared');
     test.broker.inject({ delay: { times: 1, ms: 700 } });
@@ -61,7 +61,7 @@ describe('delay', () => {
     expect(client.take()).toBe('1 2');
   });
 
-  it('never delivers what is late over a connection that has ended meanwhile', async () => {
+  it('discards a delayed delivery if its connection has closed', async () => {
     const test = new TestBroker();
     const client = await test.connect('shared');
     test.broker.inject({ delay: { times: 1, ms: 700 } });
@@ -73,7 +73,7 @@ describe('delay', () => {
     expect([client.take(), next.take()]).toEqual(['', '1']);
   });
 
-  it('keeps which messages of a batch were unacknowledged when it left', async () => {
+  it('delivers a batch with the ack set that it had when dispatched', async () => {
     const test = new TestBroker();
     const client = await test.connect('shared');
     await test.batch('a', 'b', 'c');
@@ -88,8 +88,8 @@ describe('delay', () => {
   });
 });
 
-describe('duplicate', () => {
-  it('delivers a message again without being asked, uncounted, also when it is acknowledged', async () => {
+describe('the duplicate fault', () => {
+  it('delivers a message twice with the same redelivery count, even after its ack', async () => {
     const test = new TestBroker();
     const client = await test.connect('shared');
     const faults = test.broker.inject({ duplicate: { times: 1, afterMs: seconds(20) } });
@@ -101,7 +101,7 @@ describe('duplicate', () => {
     expect([client.take(), test.stats().backlog, faults.counts.duplicate]).toEqual(['1', 0, 1]);
   });
 
-  it('counts against the permits, as every delivery', async () => {
+  it('uses a permit for the duplicate', async () => {
     const test = new TestBroker();
     const client = await test.connect('shared', 'c1', { permits: 10 });
     test.broker.inject({ duplicate: { times: 1 } });
@@ -111,7 +111,7 @@ describe('duplicate', () => {
   });
 });
 
-it('disconnect: ends the connection after a delivery, which comes again', async () => {
+it('the disconnect fault closes the connection after a delivery, and the message is redelivered', async () => {
   const test = new TestBroker();
   const client = await test.connect('failover', 'c1');
   await test.clock.advanceBy(seconds(1));
@@ -124,8 +124,8 @@ it('disconnect: ends the connection after a delivery, which comes again', async 
   expect(next.take()).toBe('1 2');
 });
 
-describe('slowAcknowledge', () => {
-  it('gives the receipt late; the message is acknowledged at once', async () => {
+describe('the slowAcknowledge fault', () => {
+  it('delays the receipt but applies the acknowledgement immediately', async () => {
     const test = new TestBroker();
     const client = await test.connect('shared');
     await test.publish('1');
@@ -151,11 +151,11 @@ describe('slowAcknowledge', () => {
   });
 });
 
-describe('failPublish', () => {
+describe('the failPublish fault', () => {
   it.each([
     { stored: false, backlog: 0 },
     { stored: true, backlog: 1 },
-  ])('fails with CONNECTION_LOST; stored $stored', async ({ stored, backlog }) => {
+  ])('fails a publish with CONNECTION_LOST (stored: $stored)', async ({ stored, backlog }) => {
     const test = new TestBroker();
     test.broker.createSubscription(TOPIC, 's');
     const publisher = await embedded({ broker: test.broker }).publisher(TOPIC);
@@ -167,7 +167,7 @@ describe('failPublish', () => {
     await expect(publisher.publish(message('2'), 1)).resolves.toBeDefined();
   });
 
-  it('spares what a test publishes by the broker itself', async () => {
+  it('does not affect broker.publish', async () => {
     const test = new TestBroker();
     test.broker.inject({ failPublish: 1 });
 
@@ -175,7 +175,7 @@ describe('failPublish', () => {
   });
 });
 
-describe('an injection', () => {
+describe('fault injection', () => {
   /** What reaches a consumer, and when, of twenty messages. */
   async function course(faults: FaultOptions): Promise<string> {
     const test = new TestBroker();
@@ -191,14 +191,14 @@ describe('an injection', () => {
   }
   const WILD: FaultOptions = { duplicate: 0.4, delay: { probability: 0.3, ms: [1, 200] } };
 
-  it('does the same for the same seed, and something else for another', async () => {
+  it('is repeatable for one seed and differs between seeds', async () => {
     const first = await course({ ...WILD, seed: 7 });
 
     expect(await course({ ...WILD, seed: 7 })).toBe(first);
     expect(await course({ ...WILD, seed: 8 })).not.toBe(first);
   });
 
-  it('concerns its topics and subscriptions only; a partitioned topic with its partitions', async () => {
+  it('affects only the listed topics, their partitions and the listed subscriptions', async () => {
     const test = new TestBroker();
     test.broker.createPartitionedTopic('p', 1);
     const spared = await test.connect('shared');
@@ -212,7 +212,7 @@ describe('an injection', () => {
     expect([spared.take(), hit.take()]).toEqual(['1', '2 2']);
   });
 
-  it('ends: nothing more goes wrong, and what is late still comes', async () => {
+  it('stops on end(), and delayed deliveries still arrive', async () => {
     const test = new TestBroker();
     const client = await test.connect('shared');
     const faults = test.broker.inject({ delay: { ms: 100 } });
@@ -224,7 +224,7 @@ describe('an injection', () => {
     expect([client.take(), faults.counts]).toEqual(['1 2', { ...NOTHING, delay: 1 }]);
   });
 
-  it('names all that is wrong with it at once', () => {
+  it('reports all invalid options together', () => {
     const { broker } = new TestBroker();
     const wrong = {
       seed: 0.5,

@@ -34,15 +34,15 @@ async function two(options: ConstructorParameters<typeof TestBroker>[0] = {}, pe
   return { test, a, b, chunks: new Chunks(test) };
 }
 
-describe('Shared', () => {
-  it('G-10: all chunks of a message go to the consumer that got the first one, whatever comes between them', async () => {
+describe('chunk dispatch on Shared', () => {
+  it('G-10: all chunks of a message go to the consumer that got the first, even when interleaved', async () => {
     const { a, b, chunks } = await two();
     await chunks.send('m0', 'n0', 'm1', 'n1', 'n2', 'm2');
 
     expect([a.take(), b.take()]).toEqual(['m0 m1 m2', 'n0 n1 n2']);
   });
 
-  it('G-10: chunks of two producers that call their messages the same are told apart', async () => {
+  it('G-10: chunks from two producers with the same uuid are kept separate', async () => {
     const { test, a, b, chunks } = await two();
     await chunks.send('m0');
     await new Chunks(test).send('m0', 'm1', 'm2');
@@ -51,7 +51,7 @@ describe('Shared', () => {
     expect([a.take(), b.take()]).toEqual(['m0 m1 m2', 'm0 m1 m2']);
   });
 
-  it('G-10: a chunk waits for its consumer while that has no permits, and nothing new is read meanwhile', async () => {
+  it("G-10: a chunk waits for its consumer's permits and blocks new messages meanwhile", async () => {
     const { test, a, b, chunks } = await two({}, 1);
     await chunks.send('m0', 'm1', 'm2');
     await test.publish('next');
@@ -63,7 +63,7 @@ describe('Shared', () => {
     expect([a.take(), b.take(), test.stats().replay]).toEqual(['m2', 'next', 0]);
   });
 
-  it('S-20: what anyone may get again goes before a later chunk that waits', async () => {
+  it('S-20: a redelivery goes before a later waiting chunk', async () => {
     const { test, a, b, chunks } = await two({}, 1);
     await chunks.send('m0', 'm1', 'm2');
     await test.publish('next');
@@ -74,7 +74,7 @@ describe('Shared', () => {
     expect([a.take(), b.take()]).toEqual(['m0* m1 m2', 'next']);
   });
 
-  it('S-24: what waits for a consumer that leaves goes to another one with what it held, in order', async () => {
+  it("S-24: a closed consumer's pending and waiting chunks go to another consumer in order", async () => {
     const { test, a, b, chunks } = await two({}, 1);
     await chunks.send('m0', 'm1', 'm2');
     await test.publish('next');
@@ -83,7 +83,7 @@ describe('Shared', () => {
     expect(b.take()).toBe('m0 m1 m2 next');
   });
 
-  it('a chunk that was acknowledged while it waited is not sent, and what is new is read', async () => {
+  it('a waiting chunk that is acknowledged is skipped, and dispatch continues', async () => {
     const { test, a, b, chunks } = await two({}, 1);
     await chunks.send('m0', 'm1', 'm2');
     await test.publish('next');
@@ -94,7 +94,7 @@ describe('Shared', () => {
     expect([a.take(), b.take(), test.stats().replay]).toEqual(['m0', 'next', 0]);
   });
 
-  it('what expires while it waits is gone (S-29)', async () => {
+  it('a waiting chunk that expires is skipped (S-29)', async () => {
     const { test, a, b, chunks } = await two({}, 1);
     await chunks.send('m0', 'm1', 'm2');
     await test.clock.advanceBy(2_000);
@@ -104,7 +104,7 @@ describe('Shared', () => {
     expect([a.take(), b.take(), test.stats().replay]).toEqual(['m0', 'next', 0]);
   });
 
-  it('an unload forgets who got the first chunk', async () => {
+  it('an unload clears the assignment of chunks to consumers', async () => {
     const { test, chunks } = await two({}, 1);
     await chunks.send('m0', 'm1', 'm2');
     test.broker.unload('t');
@@ -114,7 +114,7 @@ describe('Shared', () => {
     expect([next.take(), test.stats().replay]).toEqual(['m0 m1 m2', 0]);
   });
 
-  it('a chunk whose first one is acknowledged goes to anyone and blocks nobody', async () => {
+  it('a chunk whose first chunk is acknowledged goes to any consumer and blocks nothing', async () => {
     const { test, a, b, chunks } = await two();
     await chunks.send('m0', 'm1', 'm2');
     await a.ack('m0');
@@ -126,8 +126,8 @@ describe('Shared', () => {
   });
 });
 
-describe('other types', () => {
-  it('Key_Shared: chunks have one key, or one sequence id, so one consumer gets them all (K-01)', async () => {
+describe('chunk dispatch on other subscription types', () => {
+  it('Key_Shared sends all chunks of a message to one consumer (K-01)', async () => {
     const test = new TestBroker();
     const clients = [await test.connect('key-shared', 'a'), await test.connect('key-shared', 'b')];
     await new Chunks(test).send('m0', 'n0', 'o0', 'm1', 'n1', 'o1', 'm2', 'n2', 'o2');
@@ -141,7 +141,7 @@ describe('other types', () => {
     }
   });
 
-  it('Exclusive: chunks are sent as they lie there, each costs a permit and counts in the backlog', async () => {
+  it('Exclusive sends chunks in stored order, and each counts as a permit and a backlog entry', async () => {
     const test = new TestBroker();
     const client = await test.connect('exclusive', 'c', { permits: 5 });
     await new Chunks(test).send('m0', 'n0', 'm1', 'm2');
@@ -151,8 +151,8 @@ describe('other types', () => {
   });
 });
 
-describe('a broker that deduplicates', () => {
-  it('looks at the last chunk only (S-44)', async () => {
+describe('broker deduplication of chunks', () => {
+  it('checks only the last chunk (S-44)', async () => {
     const test = new TestBroker({ deduplication: true });
     const client = await test.connect('exclusive');
     const first = new Chunks(test, 'p');
@@ -164,20 +164,20 @@ describe('a broker that deduplicates', () => {
   });
 });
 
-describe('what is no chunk', () => {
+describe('chunk validation', () => {
   it.each([
     [{ uuid: '', index: 0, count: 2, totalBytes: 2 }, '"uuid"'],
     [{ uuid: 'm', index: 0, count: 1, totalBytes: 2 }, '"count" must be an integer of 2 or more, got 1'],
     [{ uuid: 'm', index: 2, count: 2, totalBytes: 2 }, '"index" must be an integer from 0 to "count" - 1, got 2'],
     [{ uuid: 'm', index: -1, count: 2, totalBytes: 2 }, '"index" must be'],
     [{ uuid: 'm', index: 0, count: 2, totalBytes: 1 }, '"totalBytes" must be an integer of 2 or more, got 1'],
-  ])('%j is refused', async (chunk, reason) => {
+  ])('the chunk metadata %j is rejected', async (chunk, reason) => {
     const producer = new TestBroker().broker.producer({ topic: TOPIC });
 
     await expect(producer.publish(message('m0'), 0, chunk)).rejects.toThrow(reason);
   });
 
-  it('is refused where entries have no place of their own', async () => {
+  it('a chunk is rejected on a non-persistent topic', async () => {
     const producer = new TestBroker().broker.producer({ topic: 'non-persistent://public/default/t' });
     const chunk = { uuid: 'm', index: 0, count: 2, totalBytes: 4 };
 

@@ -21,18 +21,18 @@ describe('K-02: the key hash is Murmur3 with seed 0, cut to 31 bits', () => {
     ['привет', 993413998],
     ['abc', 870159354],
     ['abcd', 1139631978],
-  ])('of %j', (key, hash) => {
+  ])('%j has the expected hash', (key, hash) => {
     expect(murmur3(key)).toBe(hash);
   });
 
-  it('is the same for a text and for its bytes', () => {
+  it('a string and its UTF-8 bytes have the same hash', () => {
     const long = 'ключ'.repeat(1000);
     expect(murmur3(long)).toBe(murmur3(new TextEncoder().encode(long)));
   });
 });
 
-describe('K-03: slots', () => {
-  it('run from 1 to 65,535: 0 would mean no slot', () => {
+describe('K-03: key hash slots', () => {
+  it('range from 1 to 65,535, because 0 means no slot', () => {
     expect([0, 65_534, 65_535, 0x7fffffff].map(slotOf)).toEqual([1, 65_535, 1, (0x7fffffff % 65_535) + 1]);
   });
 });
@@ -50,29 +50,29 @@ describe('K-04: slots of the consistent hash ring', () => {
     ['key-411', 52221],
     ['key-12', 25709],
     ['key-540', 25709],
-  ])('of %j', (key, slot) => {
+  ])('the key %j maps to the expected slot', (key, slot) => {
     expect(slotOf(murmur3(key))).toBe(slot);
   });
 });
 
-describe('K-05: who owns a key', () => {
+describe('K-05: the consistent hash ring', () => {
   const owners = (names: readonly string[], keys: readonly string[]): string => {
     const ring = new HashRing();
     for (const name of names) ring.add({ name });
     return keys.map((key) => (ring.select(slotOf(murmur3(key))) as { name: string }).name).join(' ');
   };
 
-  it('with two consumers', () => {
+  it('assigns known keys to the expected one of two consumers', () => {
     const keys = ['A', 'C', 'key1', 'key02', 'B', 'k1', 'k2', 'key2', 'key01'];
     expect(owners(['c1', 'c2'], keys)).toBe('c2 c1 c1 c1 c2 c2 c2 c2 c2');
   });
 
-  it('moves only to the third consumer when it joins', () => {
+  it('moves keys only to the new consumer when a third joins', () => {
     const keys = ['A', 'C', 'k1', 'key2', 'key1', 'key02', 'B', 'k2', 'key01'];
     expect(owners(['c1', 'c2', 'c3'], keys)).toBe('c3 c3 c3 c3 c1 c1 c2 c2 c2');
   });
 
-  it('is what it was before, once a consumer that joined has left', () => {
+  it('restores the earlier assignment when a new consumer leaves', () => {
     const ring = new HashRing<{ name: string }>();
     const [one, two, three] = [{ name: 'c1' }, { name: 'c2' }, { name: 'c1' }];
     const slots = Array.from({ length: 2_000 }, (_, i) => slotOf(murmur3(`key-${i}`)));
@@ -84,7 +84,7 @@ describe('K-05: who owns a key', () => {
     expect(slots.map((slot) => ring.select(slot))).toEqual(before);
   });
 
-  it('gives two consumers of one name their own points', () => {
+  it('gives keys to both of two consumers with the same name', () => {
     const ring = new HashRing<{ name: string }>();
     const [one, two] = [{ name: 'c' }, { name: 'c' }];
     ring.add(one);
@@ -93,7 +93,7 @@ describe('K-05: who owns a key', () => {
     expect(found.size).toBe(2);
   });
 
-  it('owns nothing without consumers', () => {
+  it('selects no owner when there are no consumers', () => {
     expect(new HashRing().select(1)).toBeUndefined();
   });
 });
@@ -110,11 +110,11 @@ describe('S-02: the active Failover consumer', () => {
     ['persistent://public/default/my-topic', ['a', 'b'], 'a'],
     ['persistent://public/default/my-topic', ['a', 'b', 'c'], 'c'],
     ['persistent://public/default/orders', ['consumer-1', 'consumer-2'], 'consumer-2'],
-  ])('of %s is by a hash ring over the topic name', (topic, names, chosen) => {
+  ])('of %s is chosen by a hash ring over the topic name', (topic, names, chosen) => {
     expect(active(topic, ...names)).toBe(chosen);
   });
 
-  it('of a partition is by its number over the names in order', () => {
+  it('of a partition is chosen by partition index from the sorted consumer names', () => {
     const of = (partition: number): string | undefined => active(`persistent://p/d/t-partition-${partition}`, 'b', 'a');
     expect([of(0), of(1), of(2)]).toEqual(['a', 'b', 'a']);
   });
@@ -127,7 +127,7 @@ describe('S-02: the active Failover consumer', () => {
     expect(chooseActive('persistent://public/default/t-partition-1', consumers)?.name).toBe('b');
   });
 
-  it('is nobody when there is none', () => {
+  it('is undefined when there are no consumers', () => {
     expect(active('persistent://public/default/t1')).toBeUndefined();
   });
 });
@@ -143,12 +143,12 @@ describe('routing to partitions', () => {
     expect(javaStringHash(key)).toBe(hash);
   });
 
-  it('hashes the base64 text of a key in bytes', () => {
+  it('hashes the base64 encoding of a binary key', () => {
     const bytes = new Uint8Array([0, 1, 250]);
     expect(partitionFor(message(bytes), 1000, 0)).toBe(javaStringHash('AAH6') % 1000);
   });
 
-  it('takes the partitions in turn without a key', () => {
+  it('uses round robin for messages without a key', () => {
     expect([0, 1, 2, 3].map((turn) => partitionFor(message(), 3, turn))).toEqual([0, 1, 2, 0]);
   });
 

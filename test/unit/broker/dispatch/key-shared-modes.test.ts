@@ -7,7 +7,7 @@ import { TestBroker } from '../broker-kit.js';
 
 const LOWER: readonly SlotRange[] = [{ start: 0, end: 40_000 }];
 
-describe('K-03, K-04: slots of selectors by range', () => {
+describe('K-03, K-04: slots of the range-based key selectors', () => {
   it.each([
     ['A', 63438],
     ['B', 27274],
@@ -19,16 +19,16 @@ describe('K-03, K-04: slots of selectors by range', () => {
     ['key-358', 25429],
     ['key-522', 25429],
     ['key-30884', 1],
-  ])('%s has %d', (key, slot) => {
+  ])('the key %s maps to slot %d', (key, slot) => {
     expect(rangeSlotOf(murmur3(key))).toBe(slot);
   });
 });
 
-describe('K-06: the split of the largest range', () => {
+describe('K-06: auto-split hash ranges', () => {
   const owners = (ranges: SplitRanges<string>): (string | undefined)[] =>
     [1, 16_384, 16_385, 32_768, 32_769, 65_535].map((slot) => ranges.select(slot));
 
-  it('gives a new consumer the lower half of it', () => {
+  it('a new consumer gets the lower half of the largest range', () => {
     const ranges = new SplitRanges<string>();
     expect(ranges.select(1)).toBeUndefined();
     ranges.add('a');
@@ -38,7 +38,7 @@ describe('K-06: the split of the largest range', () => {
     expect(owners(ranges)).toEqual(['c', 'c', 'b', 'b', 'a', 'a']);
   });
 
-  it('gives the range of one that leaves to the one above, and the last one to the one below', () => {
+  it("a leaving consumer's range merges upwards, or downwards if it is the last", () => {
     const ranges = new SplitRanges<string>();
     for (const owner of ['a', 'b', 'c']) ranges.add(owner);
     ranges.remove('c');
@@ -49,7 +49,7 @@ describe('K-06: the split of the largest range', () => {
     expect(ranges.select(1)).toBeUndefined();
   });
 
-  it('is what a broker with `keySharedConsistentHashing: false` goes by', async () => {
+  it('the broker uses them when `keySharedConsistentHashing` is false', async () => {
     const test = new TestBroker({ keySharedConsistentHashing: false });
     const [upper, lower] = [await test.connect('key-shared', 'x'), await test.connect('key-shared', 'y')];
     await test.publish('1@A', '2@B', '3@key1', '4@C');
@@ -58,7 +58,7 @@ describe('K-06: the split of the largest range', () => {
 });
 
 describe('G-09: sticky ranges', () => {
-  it('give each consumer the keys of its slots, and the others wait for one that takes them', async () => {
+  it('route each key to the consumer that declared its slot, and unclaimed keys wait', async () => {
     const test = new TestBroker();
     const lower = await test.connect('key-shared', 'x', { stickyRanges: LOWER });
     await test.publish('1@B', '2@A', '3@key1', '4@A');
@@ -67,7 +67,7 @@ describe('G-09: sticky ranges', () => {
     expect([lower.take(), upper.take()]).toEqual(['', '2@A 4@A']);
   });
 
-  it('may be several for one consumer', async () => {
+  it('can be declared several at a time by one consumer', async () => {
     const test = new TestBroker();
     const stickyRanges = [
       { start: 60_000, end: 64_000 },
@@ -78,7 +78,7 @@ describe('G-09: sticky ranges', () => {
     expect(client.take()).toBe('1@A 3@key1');
   });
 
-  it('wait again for a consumer once theirs has left, in order', async () => {
+  it('keep their messages in order for the next consumer after their owner leaves', async () => {
     const test = new TestBroker();
     const lower = await test.connect('key-shared', 'x', { stickyRanges: LOWER });
     await test.connect('key-shared', 'y', { stickyRanges: [{ start: 40_001, end: 65_535 }] });
@@ -89,7 +89,7 @@ describe('G-09: sticky ranges', () => {
     expect(next.take()).toBe('1@B 2@B 3@B');
   });
 
-  it('are refused where another consumer has a part of them, and nothing changes', async () => {
+  it("are rejected if they overlap another consumer's ranges", async () => {
     const test = new TestBroker();
     const first = await test.connect('key-shared', 'x', { stickyRanges: LOWER });
     const overlapping = test.connect('key-shared', 'y', { stickyRanges: [{ start: 40_000, end: 65_535 }] });
@@ -114,21 +114,21 @@ describe('G-09: sticky ranges', () => {
       ],
       '"stickyRanges" must not overlap, got [5, 9], which overlaps another range',
     ],
-  ])('%j are refused', async (ranges, problem) => {
+  ])('%j are rejected', async (ranges, problem) => {
     const test = new TestBroker();
     const asked = test.connect('key-shared', 'x', { stickyRanges: ranges as never });
     await expect(asked).rejects.toThrow(problem);
     expect(test.broker.topics()).toEqual([]);
   });
 
-  it('and `allowOutOfOrder` belong to Key_Shared', async () => {
+  it('and `allowOutOfOrder` are rejected on a Shared subscription', async () => {
     const asked = new TestBroker().connect('shared', 'x', { stickyRanges: LOWER, allowOutOfOrder: true });
     await expect(asked).rejects.toThrow('"stickyRanges" and "allowOutOfOrder" require a key-shared subscription');
   });
 });
 
-describe('K-07: a second consumer', () => {
-  it('must ask for the same mode', async () => {
+describe('K-07: a second Key_Shared consumer', () => {
+  it('must use the same Key_Shared mode', async () => {
     const test = new TestBroker();
     await test.connect('key-shared', 'x');
     await expect(test.connect('key-shared', 'y', { stickyRanges: LOWER })).rejects.toMatchObject({
@@ -138,7 +138,7 @@ describe('K-07: a second consumer', () => {
     });
   });
 
-  it('must ask for the same order', async () => {
+  it('must use the same allowOutOfOrder setting', async () => {
     const test = new TestBroker();
     await test.connect('key-shared', 'x', { allowOutOfOrder: true });
     await expect(test.connect('key-shared', 'y')).rejects.toThrow(
@@ -146,7 +146,7 @@ describe('K-07: a second consumer', () => {
     );
   });
 
-  it('S-05: may ask for another mode once nobody is connected', async () => {
+  it('S-05: may use another mode once the first has disconnected', async () => {
     const test = new TestBroker();
     const first = await test.connect('key-shared', 'x', { allowOutOfOrder: true });
     await test.publish('1@B', '2@A');
@@ -156,8 +156,8 @@ describe('K-07: a second consumer', () => {
   });
 });
 
-describe('K-15: where order is not asked for', () => {
-  it('a key that moves is not drained first', async () => {
+describe('K-15: with allowOutOfOrder', () => {
+  it('a key moves to a new consumer without draining', async () => {
     const test = new TestBroker();
     const c2 = await test.connect('key-shared', 'c2', { allowOutOfOrder: true });
     await test.publish('1@A');

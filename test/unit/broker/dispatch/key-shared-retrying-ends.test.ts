@@ -17,8 +17,8 @@ async function failing(): Promise<{ test: TestBroker; c1: TestClient; c2: TestCl
   return { test, c1, c2 };
 }
 
-describe('K-23: slots with the ordered set of what failed in them', () => {
-  it('behave like a list of positions and slots', () => {
+describe('K-23: the set of nacked positions per key hash', () => {
+  it('matches a plain list model under random operations', () => {
     const kinds = ['add', 'add', 'release', 'releaseRange', 'clear'] as const;
     const step = fc.record({ kind: fc.constantFrom(...kinds), at: fc.nat(60), length: fc.nat(8) });
     fc.assert(
@@ -50,21 +50,21 @@ describe('K-23: slots with the ordered set of what failed in them', () => {
     );
   });
 
-  it('nothing of it runs on a timer', async () => {
+  it('starts no timers', async () => {
     const { test } = await failing();
     expect(test.clock.pendingTimers).toEqual([]);
   });
 });
 
-describe('K-28: only an acknowledgement ends it', () => {
-  it('of the whole entry, by whoever it is', async () => {
+describe('K-28: a key blocked by an ordered nack', () => {
+  it('is released when any consumer acknowledges the nacked entry', async () => {
     const { c1, c2 } = await failing();
     await c1.handle.acknowledge([c2.id('1@A')]);
     await settlePromises();
     expect(c2.take()).toBe('2@A');
   });
 
-  it('of an entry that waits to be sent again too', async () => {
+  it('is released when the entry is acknowledged while it awaits redelivery', async () => {
     const { test, c2 } = await failing();
     const c3 = await test.connect('key-shared', 'c3', { permits: 0 });
     await c2.nack('1@A');
@@ -73,7 +73,7 @@ describe('K-28: only an acknowledgement ends it', () => {
     expect([c3.take(), test.stats().retryingHashes]).toEqual(['2@A', 0]);
   });
 
-  it('of the last message of a batch, each counted once', async () => {
+  it('is released only when every message of the nacked batch is acknowledged', async () => {
     const test = new TestBroker();
     const client = await test.connect('key-shared');
     await test.batch('1@A', '2@A', '3@A');
@@ -89,7 +89,7 @@ describe('K-28: only an acknowledgement ends it', () => {
     expect(client.take()).toBe('4@A');
   });
 
-  it('or a mark-delete position that passes it: its time is over', async () => {
+  it('is released when the nacked message expires', async () => {
     const { test, c2 } = await failing();
     await test.clock.advanceBy(seconds(60));
     await test.publish('3@A');
@@ -99,7 +99,7 @@ describe('K-28: only an acknowledgement ends it', () => {
     expect([c2.take(), test.stats()]).toMatchObject(['3@A', { retryingHashes: 0, retryingPositions: 0 }]);
   });
 
-  it('not a redelivery request, for this entry or for all', async () => {
+  it('is not released by a redelivery request', async () => {
     const { test, c2 } = await failing();
     await c2.nack('1@A');
     c2.handle.redeliverAll();
@@ -108,8 +108,8 @@ describe('K-28: only an acknowledgement ends it', () => {
   });
 });
 
-describe('K-29: what it outlives', () => {
-  it('its consumer: the failed message comes to the next owner at once, and the rest of the key waits for it', async () => {
+describe('K-29: a key blocked by an ordered nack stays blocked', () => {
+  it('when its consumer closes, and the next owner gets only the nacked message', async () => {
     const { test, c1, c2 } = await failing();
     await c2.close();
     await test.publish('3@A');
@@ -118,7 +118,7 @@ describe('K-29: what it outlives', () => {
     expect(c1.take()).toBe('2@A 3@A');
   });
 
-  it('a consumer that leaves after the retry was requested and before it was sent', async () => {
+  it('when a consumer leaves between the redelivery request and the redelivery', async () => {
     const { test, c2 } = await failing();
     const c3 = await test.connect('key-shared', 'c3', { permits: 0 });
     await c2.nack('1@A');
@@ -128,7 +128,7 @@ describe('K-29: what it outlives', () => {
     expect(c2.take()).toBe('2@A');
   });
 
-  it('a hash that moves and moves back, with disconnects and draining together', async () => {
+  it('when its hash moves between consumers during disconnects and draining', async () => {
     const { test, c1, c2 } = await failing();
     const c3 = await test.connect('key-shared', 'c3');
     expect([c3.take(), test.stats()]).toMatchObject(['', { drainingHashes: 1, retryingHashes: 1 }]);
@@ -143,10 +143,10 @@ describe('K-29: what it outlives', () => {
   });
 });
 
-describe('K-29: what drops it', () => {
+describe('K-29: ordered nack state is cleared', () => {
   const dropped = { retryingHashes: 0, retryingPositions: 0 };
 
-  it('the last consumer leaving', async () => {
+  it('when the last consumer leaves', async () => {
     const { test, c1, c2 } = await failing();
     await c1.close();
     await c2.close();
@@ -154,7 +154,7 @@ describe('K-29: what drops it', () => {
     expect((await test.connect('key-shared', 'c2')).take()).toBe('1@A 2@A');
   });
 
-  it('a seek', async () => {
+  it('by a seek', async () => {
     const { test, c2 } = await failing();
     c2.handle.seek('earliest');
     await settlePromises();
@@ -162,7 +162,7 @@ describe('K-29: what drops it', () => {
     expect((await test.connect('key-shared', 'c2')).take()).toBe('1@A 2@A');
   });
 
-  it.each(['unload', 'restart'] as const)('an %s', async (call) => {
+  it.each(['unload', 'restart'] as const)('by broker.%s()', async (call) => {
     const { test } = await failing();
     test.broker[call]('t');
     await settlePromises();

@@ -4,8 +4,8 @@ import { describe, expect, it } from 'vitest';
 import { settlePromises } from '../../../../src/testing/faults/fake-clock.js';
 import { TestBroker } from '../broker-kit.js';
 
-describe('K-55: a failed message, and what the client had of its key', () => {
-  it('come again in their place while other keys go on', async () => {
+describe('K-55: a nacked message and the returned messages of its key', () => {
+  it('are redelivered in order while other keys continue', async () => {
     const test = new TestBroker();
     const client = await test.connect('key-shared');
     await test.publish('A1@A', 'B1@B', 'A2@A', 'B2@B', 'A3@A', 'B3@B');
@@ -21,12 +21,12 @@ describe('K-55: a failed message, and what the client had of its key', () => {
   });
 });
 
-describe('K-20: after a nack nothing later of the key is delivered to anybody until it is acknowledged', () => {
+describe('K-20: an ordered nack', () => {
   it.each([
-    ['on the ring', {}, {}],
-    ['on split ranges', { keySharedConsistentHashing: false }, {}],
-    ['on ranges that consumers name', {}, { stickyRanges: [{ start: 0, end: 65_535 }] }],
-  ])('%s', async (_mode, options, more) => {
+    ['with consistent hashing', {}, {}],
+    ['with auto-split ranges', { keySharedConsistentHashing: false }, {}],
+    ['with sticky ranges', {}, { stickyRanges: [{ start: 0, end: 65_535 }] }],
+  ])('blocks later messages of the key until the ack, %s', async (_mode, options, more) => {
     const test = new TestBroker(options);
     const client = await test.connect('key-shared', 'c1', more);
     await test.publish('1@A', '2@A');
@@ -37,7 +37,7 @@ describe('K-20: after a nack nothing later of the key is delivered to anybody un
     expect(client.take()).toBe('2@A 3@A');
   });
 
-  it('but where a key may come out of order it is ignored', async () => {
+  it('is ignored with allowOutOfOrder', async () => {
     const test = new TestBroker();
     const client = await test.connect('key-shared', 'c1', { allowOutOfOrder: true });
     await test.publish('1@A', '2@A');
@@ -46,7 +46,7 @@ describe('K-20: after a nack nothing later of the key is delivered to anybody un
     expect([client.take(), test.stats().retryingHashes]).toEqual(['1@A 2@A 2@A 3@A', 0]);
   });
 
-  it.each(['shared', 'exclusive', 'failover'] as const)('and on %s too', async (type) => {
+  it.each(['shared', 'exclusive', 'failover'] as const)('is ignored on a subscription of type %s', async (type) => {
     const test = new TestBroker({ activeConsumerFailoverDelayMs: 0 });
     const client = await test.connect(type);
     await test.publish('1@A');
@@ -55,7 +55,7 @@ describe('K-20: after a nack nothing later of the key is delivered to anybody un
     expect([client.take(), test.stats().retryingHashes, test.stats().unacked]).toEqual(['1@A 2@A', 0, 2]);
   });
 
-  it('and on topics that keep nothing', async () => {
+  it('is ignored on a non-persistent topic', async () => {
     const topic = 'non-persistent://public/default/t';
     const test = new TestBroker();
     const client = await test.connect('key-shared', 'c1', { topic });
@@ -66,8 +66,8 @@ describe('K-20: after a nack nothing later of the key is delivered to anybody un
   });
 });
 
-describe('K-21: the command has no answer', () => {
-  it('and over a connection that the broker closed it asks nothing', async () => {
+describe('K-21: an ordered nack on a closed connection', () => {
+  it('is ignored if the broker closed it, and rejected if the client did', async () => {
     const test = new TestBroker();
     const client = await test.connect('key-shared');
     await test.publish('1@A');
@@ -79,8 +79,8 @@ describe('K-21: the command has no answer', () => {
   });
 });
 
-describe('K-22: no entry is negatively acknowledged and returned', () => {
-  it('not by two messages of one batch either: it is refused by name, and nothing has changed', async () => {
+describe('K-22: ordered nack validation', () => {
+  it('one batch entry cannot be both nacked and returned, and the request changes nothing', async () => {
     const test = new TestBroker();
     const client = await test.connect('key-shared');
     await test.batch('1@A', '2@A');
@@ -96,15 +96,15 @@ describe('K-22: no entry is negatively acknowledged and returned', () => {
     ['message ids must be an array', 5, []],
     ['message ids must be an array', [], null],
     ['message id must be an object', [], ['1:2:3']],
-  ])('%s', async (rule, nacked, returned) => {
+  ])('invalid ids are rejected with "%s"', async (rule, nacked, returned) => {
     const test = new TestBroker();
     const { handle } = await test.connect('key-shared');
     expect(() => handle.negativeAcknowledgeOrdered(nacked as never, returned as never)).toThrow(rule);
   });
 });
 
-describe('K-24: an entry of a retrying hash waits only when it is strictly later than the earliest that failed', () => {
-  it('so that what lies before it, at a consumer that leaves, comes first and does not wait for ever', async () => {
+describe("K-24: an ordered nack blocks only entries after the key's earliest nacked entry", () => {
+  it('an earlier entry from a closed consumer is still redelivered', async () => {
     const test = new TestBroker();
     const c1 = await test.connect('key-shared', 'c1');
     const c2 = await test.connect('key-shared', 'c2');
@@ -118,7 +118,7 @@ describe('K-24: an entry of a retrying hash waits only when it is strictly later
     expect(c1.take()).toBe('3@A');
   });
 
-  it('so that of two that failed the second waits for the first', async () => {
+  it('the second of two nacked messages waits for the first', async () => {
     const test = new TestBroker();
     const client = await test.connect('key-shared');
     await test.publish('1@A', '2@A', '3@A');
@@ -132,7 +132,7 @@ describe('K-24: an entry of a retrying hash waits only when it is strictly later
     expect(client.take()).toBe('3@A');
   });
 
-  it('so that a delayed entry from before it comes when its time has come', async () => {
+  it('an earlier delayed message is delivered when due', async () => {
     const test = new TestBroker();
     const client = await test.connect('key-shared');
     const deliverAtMs = test.clock.now() + 1_000;
@@ -145,8 +145,8 @@ describe('K-24: an entry of a retrying hash waits only when it is strictly later
   });
 });
 
-describe('K-25: at every gate, beside draining', () => {
-  it('what was put aside before waits as well when its consumer gets room', async () => {
+describe('K-25: ordered nacks with the replay queue and draining hashes', () => {
+  it('a message in the replay queue stays blocked when its consumer gets permits', async () => {
     const test = new TestBroker();
     const [c1, c2] = [await test.connect('key-shared', 'c1'), await test.connect('key-shared', 'c2', { permits: 1 })];
     await test.publish('1@A', '2@A', '3@C');
@@ -160,7 +160,7 @@ describe('K-25: at every gate, beside draining', () => {
     expect(c2.take()).toBe('2@A');
   });
 
-  it('what waits counts as put aside: reading ahead stops at its limit', async () => {
+  it('blocked messages count towards the look-ahead limit', async () => {
     const test = new TestBroker({ keySharedLookAheadPerConsumer: 2 });
     const client = await test.connect('key-shared');
     await test.publish('1@A');
@@ -171,7 +171,7 @@ describe('K-25: at every gate, beside draining', () => {
     expect(client.take()).toBe('2@A 3@A 4@B');
   });
 
-  it('draining wins: the failed one itself waits while its old owner holds another of the hash', async () => {
+  it('the nacked message waits while the previous owner still holds a message of its hash', async () => {
     const test = new TestBroker();
     const c2 = await test.connect('key-shared', 'c2');
     await test.publish('1@A', '2@A');
@@ -185,7 +185,7 @@ describe('K-25: at every gate, beside draining', () => {
     expect(c3.take()).toBe('2@A');
   });
 
-  it('and a hash that has drained still retries', async () => {
+  it('a hash stays blocked by the nack after it has drained', async () => {
     const test = new TestBroker();
     const c2 = await test.connect('key-shared', 'c2');
     await test.publish('1@A');
@@ -199,8 +199,8 @@ describe('K-25: at every gate, beside draining', () => {
   });
 });
 
-describe('K-26: only what is pending at the sender is taken up', () => {
-  it('the rest is passed over one by one', async () => {
+describe("K-26: an ordered nack applies only to the sender's pending messages", () => {
+  it('other ids in the request are skipped', async () => {
     const test = new TestBroker();
     const [c1, c2] = [await test.connect('key-shared', 'c1'), await test.connect('key-shared', 'c2')];
     await test.publish('1@A', '2@C', '3@C', '4@B');
@@ -216,7 +216,7 @@ describe('K-26: only what is pending at the sender is taken up', () => {
     ]);
   });
 
-  it('doing it again changes nothing, and one that was asked back meanwhile is no longer taken up', async () => {
+  it('a repeated nack, or a nack after a redelivery request, changes nothing', async () => {
     const test = new TestBroker();
     const client = await test.connect('key-shared', 'c1', { permits: 2 });
     await test.publish('1@A', '2@B');
@@ -227,7 +227,7 @@ describe('K-26: only what is pending at the sender is taken up', () => {
     expect(test.stats()).toMatchObject({ retryingHashes: 1, retryingPositions: 1 });
   });
 
-  it('the failed message stays pending, and counts as unacknowledged, until it is asked back', async () => {
+  it('the nacked message stays unacknowledged at its consumer until redelivery is requested', async () => {
     const test = new TestBroker();
     const client = await test.connect('key-shared');
     await test.publish('1@A', '2@A');
@@ -237,7 +237,7 @@ describe('K-26: only what is pending at the sender is taken up', () => {
     expect(client.take()).toBe('1@A 2@A');
   });
 
-  it('a message without a key has a hash too, of its producer and sequence id, and holds back no other one', async () => {
+  it('a nacked message without a key blocks no other message', async () => {
     const test = new TestBroker();
     const client = await test.connect('key-shared');
     await test.publish('1');
@@ -247,19 +247,22 @@ describe('K-26: only what is pending at the sender is taken up', () => {
   });
 });
 
-describe('K-27: what is returned comes again uncounted', () => {
-  it.each(['shared', 'key-shared'] as const)('on %s, though its rate counts', async (type) => {
-    const test = new TestBroker();
-    const client = await test.connect(type);
-    await test.publish('1@A', '2@A');
-    await client.nack('2@A');
-    await client.fail([], ['2@A']);
-    await client.fail([], ['1@A']);
-    expect(client.take()).toBe('1@A 2@A 2@A* 2@A* 1@A');
-    expect(test.stats()).toMatchObject({ redeliveries: 1, unacked: 2, consumers: [{ redelivered: 3 }] });
-  });
+describe('K-27: messages returned with an ordered nack', () => {
+  it.each(['shared', 'key-shared'] as const)(
+    "keep their redelivery count on %s, but count in the consumer's redelivery statistics",
+    async (type) => {
+      const test = new TestBroker();
+      const client = await test.connect(type);
+      await test.publish('1@A', '2@A');
+      await client.nack('2@A');
+      await client.fail([], ['2@A']);
+      await client.fail([], ['1@A']);
+      expect(client.take()).toBe('1@A 2@A 2@A* 2@A* 1@A');
+      expect(test.stats()).toMatchObject({ redeliveries: 1, unacked: 2, consumers: [{ redelivered: 3 }] });
+    },
+  );
 
-  it('an acknowledged one, or one of somebody else, is ignored', async () => {
+  it('are ignored if already acknowledged or held by another consumer', async () => {
     const test = new TestBroker();
     const [c1, c2] = [await test.connect('shared', 'c1'), await test.connect('shared', 'c2')];
     await test.publish('1', '2');
@@ -270,7 +273,7 @@ describe('K-27: what is returned comes again uncounted', () => {
     expect([c1.take(), c2.take(), test.stats().unacked]).toEqual(['1 2', '', 1]);
   });
 
-  it('it goes to the new owner of its hash, in its place', async () => {
+  it('go to the new owner of their hash, in order', async () => {
     const test = new TestBroker();
     const c2 = await test.connect('key-shared', 'c2');
     await test.publish('1@A', '2@A');
@@ -280,7 +283,7 @@ describe('K-27: what is returned comes again uncounted', () => {
     expect([c2.take(), c3.take()]).toEqual(['1@A 2@A', '1@A 2@A 3@A']);
   });
 
-  it('with the switch off too, where what failed holds back nothing', async () => {
+  it('are redelivered even when keySharedNegativeAckOrdering is off', async () => {
     const test = new TestBroker({ keySharedNegativeAckOrdering: false });
     const client = await test.connect('key-shared');
     await test.publish('1@A', '2@A');
@@ -290,8 +293,8 @@ describe('K-27: what is returned comes again uncounted', () => {
   });
 });
 
-describe('K-30: a retry is an ordinary redelivery request', () => {
-  it('that adds one to the count, as often as it fails', async () => {
+describe('K-30: a redelivery request after an ordered nack', () => {
+  it('raises the redelivery count by one each time', async () => {
     const test = new TestBroker();
     const client = await test.connect('key-shared');
     await test.publish('1@A');
@@ -303,9 +306,9 @@ describe('K-30: a retry is an ordinary redelivery request', () => {
   });
 });
 
-describe('K-32: keys that share a hash', () => {
+describe('K-32: an ordered nack with two keys that share a hash', () => {
   // key-107 and key-411 share slot 52221, key-12 and key-540 slot 25709 (K-04).
-  it('new messages of the other key wait too, those that are at the client do not', async () => {
+  it('blocks new messages of the other key, but not those already delivered', async () => {
     const test = new TestBroker();
     const client = await test.connect('key-shared');
     await test.publish('1@key-107', '2@key-411');
@@ -317,7 +320,7 @@ describe('K-32: keys that share a hash', () => {
     expect(client.take()).toBe('3@key-411');
   });
 
-  it('a failed message of the other key waits behind the earliest of the hash', async () => {
+  it('makes a nacked message of the other key wait for the earliest nacked message', async () => {
     const test = new TestBroker();
     const client = await test.connect('key-shared');
     await test.publish('1@key-12', '2@key-540');
@@ -333,8 +336,8 @@ describe('K-32: keys that share a hash', () => {
   });
 });
 
-describe('K-31: the ceiling of failed entries', () => {
-  it('lets pass only what retrying hashes wait for; nacks are taken up all the same', async () => {
+describe('K-31: the keySharedMaxRetryingPositions limit', () => {
+  it('once reached, allows only redeliveries of nacked messages, and still accepts nacks', async () => {
     const test = new TestBroker({ keySharedMaxRetryingPositions: 2 });
     const client = await test.connect('key-shared');
     await test.publish('1@A', '2@B', '3@C', '4@k1', '5@key1');
@@ -350,7 +353,7 @@ describe('K-31: the ceiling of failed entries', () => {
     expect([client.take(), test.stats().retryingPositions]).toEqual(['4@k1 5@key1 6@key2', 1]);
   });
 
-  it('what lies before the earliest one passes too, else it would come behind it', async () => {
+  it("once reached, still allows entries before a key's earliest nacked entry", async () => {
     const test = new TestBroker({ keySharedMaxRetryingPositions: 1 });
     const [c1, c2] = [await test.connect('key-shared', 'c1'), await test.connect('key-shared', 'c2')];
     await test.publish('1@A', '2@A', '3@A', '4@B');
@@ -361,7 +364,7 @@ describe('K-31: the ceiling of failed entries', () => {
     expect(c1.take()).toBe('3@A 4@B');
   });
 
-  it('the figures of partitions add up, and are none before the first consumer', async () => {
+  it('has statistics that start at zero and are summed over partitions', async () => {
     const test = new TestBroker();
     test.broker.createPartitionedTopic('t', 2);
     test.broker.createSubscription('t', 's');
@@ -378,7 +381,7 @@ describe('K-31: the ceiling of failed entries', () => {
   });
 
   it.each([{ keySharedMaxRetryingPositions: 0 }, { keySharedNegativeAckOrdering: 'no' as never }])(
-    'refuses %j',
+    'rejects the options %j',
     (options) => {
       expect(() => new TestBroker(options)).toThrow(Object.keys(options)[0]);
     },

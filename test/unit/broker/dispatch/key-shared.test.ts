@@ -10,7 +10,7 @@ describe('Key_Shared', () => {
     expect([c1.take(), c2.take()]).toEqual(['2@C 3@key1', '1@A 4@B']);
   });
 
-  it('K-01: the ordering key decides where there is one', async () => {
+  it('K-01: the ordering key takes precedence over the key', async () => {
     const test = new TestBroker();
     const [c1, c2] = [await test.connect('key-shared', 'c1'), await test.connect('key-shared', 'c2')];
     const orderingKey = new TextEncoder().encode('C');
@@ -36,7 +36,7 @@ describe('Key_Shared', () => {
     expect(c2.take()).toBe('2@A 4@A');
   });
 
-  it('K-09: the moved hash drains first, and goes to its new owner when the old one holds none of it', async () => {
+  it('K-09: a moved hash goes to its new owner only after the old owner has acknowledged its messages', async () => {
     const test = new TestBroker();
     const c2 = await test.connect('key-shared', 'c2');
     await test.publish('1@A', '2@A', '3@k2');
@@ -50,7 +50,7 @@ describe('Key_Shared', () => {
     expect([c3.take(), test.stats().drainingHashes]).toEqual(['4@A', 0]);
   });
 
-  it('K-10: what the old owner gives back drains too, and goes to the new owner first', async () => {
+  it('K-10: a nack by the old owner drains the hash, and the message goes first to the new owner', async () => {
     const test = new TestBroker();
     const c2 = await test.connect('key-shared', 'c2');
     await test.publish('1@A');
@@ -60,7 +60,7 @@ describe('Key_Shared', () => {
     expect(c3.take()).toBe('1@A* 2@A');
   });
 
-  it('K-10: a hash that comes back to the one that drains it is free at once', async () => {
+  it('K-10: a draining hash that returns to its old owner is unblocked immediately', async () => {
     const test = new TestBroker();
     const c2 = await test.connect('key-shared', 'c2');
     await test.publish('1@A');
@@ -70,7 +70,7 @@ describe('Key_Shared', () => {
     expect([c2.take(), test.stats().drainingHashes]).toEqual(['1@A 2@A', 0]);
   });
 
-  it('K-10: one message of a batch does not free the hash', async () => {
+  it('K-10: acknowledging part of a batch does not drain the hash', async () => {
     const test = new TestBroker();
     const c2 = await test.connect('key-shared', 'c2');
     await test.batch('1@A', '2@A');
@@ -80,7 +80,7 @@ describe('Key_Shared', () => {
     expect([c3.take(), test.stats().drainingHashes]).toEqual(['', 1]);
   });
 
-  it('K-12: what waits for its consumer keeps later messages of its key behind it', async () => {
+  it('K-12: a message that waits for permits stays ahead of later messages of its key', async () => {
     const test = new TestBroker();
     await test.connect('key-shared', 'c1', { permits: 0 });
     const c2 = await test.connect('key-shared', 'c2', { permits: 2 });
@@ -99,7 +99,7 @@ describe('Key_Shared', () => {
     expect(c2.take()).toBe('1@A 1@A* 2@A');
   });
 
-  it('K-13: what a leaving consumer held comes to the next owner in order, before later ones', async () => {
+  it("K-13: a closed consumer's messages go to the next owner in order, before later ones", async () => {
     const test = new TestBroker();
     const c1 = await test.connect('key-shared', 'c1', { permits: 2 });
     const c2 = await test.connect('key-shared', 'c2', { permits: 3 });
@@ -110,7 +110,7 @@ describe('Key_Shared', () => {
     expect(c1.take()).toBe('1@A 3@A 4@A');
   });
 
-  it('K-14: reads ahead no further than the limit for consumers that cannot take', async () => {
+  it('K-14: reading ahead stops at the look-ahead limit when a consumer has no permits', async () => {
     const test = new TestBroker({ keySharedLookAheadPerConsumer: 1 });
     const c1 = await test.connect('key-shared', 'c1');
     const c2 = await test.connect('key-shared', 'c2', { permits: 0 });

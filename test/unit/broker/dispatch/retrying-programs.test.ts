@@ -28,16 +28,13 @@ async function ran(steps: readonly Step[], options: ProgramOptions): Promise<Ret
   return run;
 }
 
-describe('under random programs', () => {
+describe('ordered nacks under random programs', () => {
   it.each<[string, ProgramOptions]>([
-    ['with the limits as they are', {}],
-    ['with a ceiling of two failed entries', { keySharedMaxRetryingPositions: 2 }],
-    [
-      'where few may be unacknowledged or put aside',
-      { maxUnackedPerConsumer: 6, keySharedLookAheadPerSubscription: 5 },
-    ],
+    ['with default limits', {}],
+    ['with a limit of two nacked entries', { keySharedMaxRetryingPositions: 2 }],
+    ['with low unacked and look-ahead limits', { maxUnackedPerConsumer: 6, keySharedLookAheadPerSubscription: 5 }],
   ])(
-    'K-20: nothing later of a hash is sent while an earlier failed one is not acknowledged, and all drains: %s',
+    'K-20: no message overtakes an unacknowledged nacked message of its hash, and the backlog empties %s',
     async (_what, options) => {
       await fc.assert(
         fc.asyncProperty(program, async (steps) => {
@@ -48,7 +45,7 @@ describe('under random programs', () => {
     },
   );
 
-  it('K-31: with the switch off all is sent as if nobody had named what failed', async () => {
+  it('K-31: with keySharedNegativeAckOrdering off, dispatch is the same as without ordered nacks', async () => {
     let differences = 0;
     await fc.assert(
       fc.asyncProperty(program, async (steps) => {

@@ -2,8 +2,8 @@ import { describe, expect, it } from 'vitest';
 import { settlePromises } from '../../../../src/testing/faults/fake-clock.js';
 import { TOPIC, TestBroker, message } from '../broker-kit.js';
 
-describe('Shared: who gets what', () => {
-  it('S-04: goes round the consumers in chunks', async () => {
+describe('Shared dispatch', () => {
+  it('S-04: rotates between consumers every roundRobinChunk messages', async () => {
     const test = new TestBroker({ roundRobinChunk: 2 });
     await test.publish('1', '2', '3', '4', '5', '6');
     const [a, b] = [
@@ -38,7 +38,7 @@ describe('Shared: who gets what', () => {
     expect(client.take()).toBe('1 2');
   });
 
-  it('S-11: sends a whole batch for one permit and takes permits below zero', async () => {
+  it('S-11: sends a whole batch for one permit, making the permits negative', async () => {
     const test = new TestBroker();
     await test.batch('a', 'b', 'c');
     await test.publish('d');
@@ -60,12 +60,12 @@ describe('Shared: who gets what', () => {
     expect([client.take(), test.stats().consumers[0]?.permits]).toEqual(['a b c a* c*', 2]);
   });
 
-  it.each([0, -1, 1.5, Number.NaN])('S-13: refuses a flow of %s permits', async (permits) => {
+  it.each([0, -1, 1.5, Number.NaN])('S-13: rejects a flow of %s permits', async (permits) => {
     const client = await new TestBroker().connect('shared');
     expect(() => client.handle.flow(permits)).toThrow('permits must be a positive integer');
   });
 
-  it('S-12: blocks a consumer at the limit and unblocks it at half, with the permits that came meanwhile', async () => {
+  it('S-12: blocks a consumer at the unacked limit and unblocks it at half, keeping permits sent meanwhile', async () => {
     const test = new TestBroker({ maxUnackedPerConsumer: 4 });
     await test.publish('1', '2', '3', '4', '5', '6', '7');
     const client = await test.connect('shared', 'c', { permits: 4 });
@@ -77,7 +77,7 @@ describe('Shared: who gets what', () => {
     expect(client.take()).toBe('5 6');
   });
 
-  it('S-12: a blocked subscription reads no new entries but sends again what was asked for', async () => {
+  it('S-12: a blocked subscription reads no new entries but still redelivers', async () => {
     const test = new TestBroker({ maxUnackedPerSubscription: 4 });
     await test.publish('1', '2', '3', '4', '5', '6');
     const client = await test.connect('shared');
@@ -89,8 +89,8 @@ describe('Shared: who gets what', () => {
   });
 });
 
-describe('Shared: redelivery and its counts', () => {
-  it('S-20: sends again before new ones, smallest position first', async () => {
+describe('Shared redelivery', () => {
+  it('S-20: redeliveries go before new messages, lowest position first', async () => {
     const test = new TestBroker();
     await test.publish('1', '2', '3', '4');
     const client = await test.connect('shared', 'c', { permits: 3 });
@@ -99,7 +99,7 @@ describe('Shared: redelivery and its counts', () => {
     expect(client.take()).toBe('1 2 3 1* 3* 4');
   });
 
-  it('S-21: does not send again what was acknowledged meanwhile', async () => {
+  it('S-21: a message acknowledged after its nack is not redelivered', async () => {
     const test = new TestBroker();
     await test.publish('1', '2');
     const client = await test.connect('shared', 'c', { permits: 2 });
@@ -110,7 +110,7 @@ describe('Shared: redelivery and its counts', () => {
     expect(client.take()).toBe('1 2 2*');
   });
 
-  it('S-22: ignores ids that are not pending at the sender, and counts nothing', async () => {
+  it("S-22: a request for another consumer's message is ignored and not counted", async () => {
     const test = new TestBroker({ roundRobinChunk: 1 });
     await test.publish('1', '2');
     const a = await test.connect('shared', 'a', { permits: 1 });
@@ -120,7 +120,7 @@ describe('Shared: redelivery and its counts', () => {
     expect([b.take(), test.stats().redeliveries]).toEqual(['2', 0]);
   });
 
-  it('A-17: counts each request once', async () => {
+  it('A-17: each request raises the redelivery count by one', async () => {
     const test = new TestBroker();
     await test.publish('1');
     const client = await test.connect('shared');
@@ -129,7 +129,7 @@ describe('Shared: redelivery and its counts', () => {
     expect(client.take()).toBe('1 1* 1**');
   });
 
-  it('A-18: does not count when a consumer leaves', async () => {
+  it('A-18: a closing consumer does not raise the redelivery count', async () => {
     const test = new TestBroker();
     await test.publish('1', '2');
     const a = await test.connect('shared', 'a', { permits: 2 });
@@ -140,7 +140,7 @@ describe('Shared: redelivery and its counts', () => {
     expect(b.take()).toBe('1');
   });
 
-  it('A-19: starts again at 0 after one message of the entry was acknowledged', async () => {
+  it("A-19: acknowledging one message of a batch resets the batch's redelivery count", async () => {
     const test = new TestBroker();
     await test.batch('a', 'b');
     const client = await test.connect('shared');
@@ -150,7 +150,7 @@ describe('Shared: redelivery and its counts', () => {
     expect(client.take()).toBe('a b a* b* b*');
   });
 
-  it('A-19, S-06: forgets all counts when the last consumer leaves, nothing is acknowledged, and the next finds a fresh state', async () => {
+  it('A-19, S-06: redelivery counts reset when the last consumer leaves, and the message stays in the backlog', async () => {
     const test = new TestBroker();
     await test.publish('1');
     const client = await test.connect('shared');
@@ -160,7 +160,7 @@ describe('Shared: redelivery and its counts', () => {
     expect([client.take(), next.take(), test.stats().backlog]).toEqual(['1 1*', '1', 1]);
   });
 
-  it('A-20: asking for everything counts what the client had not handed on', async () => {
+  it('A-20: redeliverAll raises the count of every pending message', async () => {
     const test = new TestBroker();
     await test.publish('1', '2');
     const client = await test.connect('shared');
@@ -179,8 +179,8 @@ describe('Shared: redelivery and its counts', () => {
   });
 });
 
-describe('Shared: acknowledgement', () => {
-  it('A-11: a batch goes with its last message, and what was acknowledged does not come again', async () => {
+describe('Shared acknowledgement', () => {
+  it('A-11: a batch leaves the backlog with its last ack, and acknowledged indexes are not redelivered', async () => {
     const test = new TestBroker();
     await test.batch('a', 'b', 'c');
     const client = await test.connect('shared');
@@ -191,7 +191,7 @@ describe('Shared: acknowledgement', () => {
     expect([test.stats().backlog, test.stats().unacked]).toEqual([0, 0]);
   });
 
-  it('A-14: any consumer may acknowledge what another one holds', async () => {
+  it("A-14: a consumer may acknowledge another consumer's message", async () => {
     const test = new TestBroker({ roundRobinChunk: 1 });
     await test.publish('1');
     const a = await test.connect('shared', 'a');
@@ -200,7 +200,7 @@ describe('Shared: acknowledgement', () => {
     expect([test.stats().backlog, test.stats().unacked]).toEqual([0, 0]);
   });
 
-  it('A-15: acknowledging again, or an entry that is not there, changes nothing', async () => {
+  it('A-15: a repeated ack, or an ack of an unknown entry, changes nothing', async () => {
     const test = new TestBroker();
     await test.publish('1', '2');
     const client = await test.connect('shared');
@@ -209,7 +209,7 @@ describe('Shared: acknowledgement', () => {
     expect([test.stats().backlog, test.stats().unacked]).toEqual([1, 1]);
   });
 
-  it('A-13: refuses a cumulative one', async () => {
+  it('A-13: a cumulative ack is rejected', async () => {
     const test = new TestBroker();
     await test.publish('1');
     const client = await test.connect('shared');
@@ -221,26 +221,32 @@ describe('delayed delivery', () => {
   const later = (test: TestBroker, text: string, delayMs: number): Promise<unknown> =>
     test.broker.publish(TOPIC, message(text, { deliverAtMs: test.clock.now() + delayMs, key: 'k' }));
 
-  it.each(['shared', 'key-shared'] as const)('Y-02: %s gets it when it is due, never before', async (type) => {
-    const test = new TestBroker();
-    const client = await test.connect(type);
-    await later(test, 'late', 1_000);
-    await test.publish('now@k');
-    await test.clock.advanceBy(999);
-    expect(client.take()).toBe('now@k');
-    await test.clock.advanceBy(1);
-    expect(client.take()).toBe('late');
-  });
+  it.each(['shared', 'key-shared'] as const)(
+    'Y-02: a %s consumer gets a delayed message when it is due, never before',
+    async (type) => {
+      const test = new TestBroker();
+      const client = await test.connect(type);
+      await later(test, 'late', 1_000);
+      await test.publish('now@k');
+      await test.clock.advanceBy(999);
+      expect(client.take()).toBe('now@k');
+      await test.clock.advanceBy(1);
+      expect(client.take()).toBe('late');
+    },
+  );
 
-  it.each(['exclusive', 'failover'] as const)('Y-02: %s gets it at once', async (type) => {
-    const test = new TestBroker({ activeConsumerFailoverDelayMs: 0 });
-    const client = await test.connect(type);
-    await later(test, 'late', 1_000);
-    await settlePromises();
-    expect(client.take()).toBe('late');
-  });
+  it.each(['exclusive', 'failover'] as const)(
+    'Y-02: a %s consumer gets a delayed message immediately',
+    async (type) => {
+      const test = new TestBroker({ activeConsumerFailoverDelayMs: 0 });
+      const client = await test.connect(type);
+      await later(test, 'late', 1_000);
+      await settlePromises();
+      expect(client.take()).toBe('late');
+    },
+  );
 
-  it('Y-05: takes no permit and counts as neither unacknowledged nor acknowledged while it is parked', async () => {
+  it('Y-05: a waiting message uses no permit and counts in the backlog but not as unacknowledged', async () => {
     const test = new TestBroker();
     await test.connect('shared', 'c', { permits: 1 });
     await later(test, 'late', 1_000);
@@ -248,7 +254,7 @@ describe('delayed delivery', () => {
     expect(test.stats()).toMatchObject({ delayed: 1, unacked: 0, backlog: 1, consumers: [{ permits: 1 }] });
   });
 
-  it('Y-05: comes in position order among those due, with the count unchanged', async () => {
+  it('Y-05: due messages arrive in position order with an unchanged redelivery count', async () => {
     const test = new TestBroker();
     const client = await test.connect('shared', 'c', { permits: 0 });
     await client.flow(1);
@@ -261,7 +267,7 @@ describe('delayed delivery', () => {
     expect(client.take()).toBe('first b a');
   });
 
-  it('Y-06: a time in the past means at once, and a nack does not delay again', async () => {
+  it('Y-06: a past delivery time means immediate delivery, and a nack adds no delay', async () => {
     const test = new TestBroker();
     const client = await test.connect('shared');
     await later(test, 'x', -5);
@@ -270,7 +276,7 @@ describe('delayed delivery', () => {
     expect(client.take()).toBe('x x*');
   });
 
-  it('Y-08: a new first consumer parks it anew, and no timer outlives the last one', async () => {
+  it('Y-08: the timer stops with the last consumer and restarts with the next', async () => {
     const test = new TestBroker();
     const client = await test.connect('shared');
     await later(test, 'late', 1_000);
@@ -282,7 +288,7 @@ describe('delayed delivery', () => {
     expect(next.take()).toBe('late');
   });
 
-  it('Y-01: a batch with a delayed message is refused', async () => {
+  it('Y-01: a batch with a delayed message is rejected', async () => {
     const test = new TestBroker();
     const batch = test.broker.publishBatch(TOPIC, [message('x', { deliverAtMs: 5 })]);
     await expect(batch).rejects.toThrow('a batch cannot contain delayed messages; send them individually');

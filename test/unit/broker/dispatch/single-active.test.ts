@@ -3,13 +3,13 @@ import { settlePromises } from '../../../../src/testing/faults/fake-clock.js';
 import { TestBroker } from '../broker-kit.js';
 
 describe('Exclusive', () => {
-  it('S-01: refuses a second consumer', async () => {
+  it('S-01: rejects a second consumer', async () => {
     const test = new TestBroker();
     await test.connect('exclusive');
     await expect(test.connect('exclusive')).rejects.toThrow('Exclusive consumer is already connected');
   });
 
-  it('K-07: refuses a consumer of another type while one is connected', async () => {
+  it('K-07: rejects a consumer of another type while one is connected', async () => {
     const test = new TestBroker();
     await test.connect('exclusive');
     await expect(test.connect('key-shared')).rejects.toThrow(
@@ -17,7 +17,7 @@ describe('Exclusive', () => {
     );
   });
 
-  it('S-05: takes another type once nobody is connected', async () => {
+  it('S-05: accepts another subscription type once no consumer is connected', async () => {
     const test = new TestBroker();
     await test.publish('1');
     const first = await test.connect('exclusive');
@@ -26,7 +26,7 @@ describe('Exclusive', () => {
     expect(second.take()).toBe('1');
   });
 
-  it('S-23, A-16: sends everything unacknowledged again, without a count', async () => {
+  it('S-23, A-16: redelivers all unacknowledged messages on a nack, without raising their count', async () => {
     const test = new TestBroker();
     await test.publish('1', '2', '3');
     const client = await test.connect('exclusive');
@@ -35,7 +35,7 @@ describe('Exclusive', () => {
     expect(client.take()).toBe('1 2 3 1 3');
   });
 
-  it('S-25: acknowledges everything up to a message', async () => {
+  it('S-25: acknowledges all earlier messages with a cumulative ack', async () => {
     const test = new TestBroker();
     await test.publish('1', '2', '3');
     const client = await test.connect('exclusive');
@@ -54,7 +54,7 @@ describe('Exclusive', () => {
     expect([client.take(), test.stats().backlog, test.stats().unacked]).toEqual(['1 a b c c', 1, 1]);
   });
 
-  it('S-24: gives what it held to whoever comes next', async () => {
+  it("S-24: delivers a closed consumer's unacknowledged messages to the next consumer", async () => {
     const test = new TestBroker();
     await test.publish('1', '2');
     const first = await test.connect('exclusive');
@@ -65,7 +65,7 @@ describe('Exclusive', () => {
 });
 
 describe('Failover', () => {
-  it('S-03: the first message comes after the takeover delay', async () => {
+  it('S-03: the first message arrives after the failover delay', async () => {
     const test = new TestBroker();
     await test.publish('1');
     const client = await test.connect('failover');
@@ -75,7 +75,7 @@ describe('Failover', () => {
     expect([client.take(), client.active]).toEqual(['1', [true]]);
   });
 
-  it('S-02, S-03: a consumer whose name comes first on the partition takes over, and unacknowledged messages come again', async () => {
+  it('S-02, S-03: a consumer whose name sorts first takes over the partition and gets its unacknowledged messages', async () => {
     const test = new TestBroker();
     test.broker.createPartitionedTopic('p', 1);
     const topic = 'persistent://public/default/p-partition-0';
@@ -89,7 +89,7 @@ describe('Failover', () => {
     expect([b.take(), a.take(), b.active, a.active]).toEqual(['1 2', '2', [true, false], [true]]);
   });
 
-  it('tells a consumer that stands by so at once', async () => {
+  it('notifies a standby consumer immediately', async () => {
     const test = new TestBroker();
     const topic = 'persistent://public/default/q-partition-0';
     await test.connect('failover', 'a', { topic });
@@ -98,7 +98,7 @@ describe('Failover', () => {
     expect(b.active).toEqual([false]);
   });
 
-  it('S-13: keeps the permits of a consumer that stands by', async () => {
+  it("S-13: keeps a standby consumer's permits until it becomes active", async () => {
     const test = new TestBroker();
     const topic = 'persistent://public/default/q-partition-0';
     const a = await test.connect('failover', 'a', { topic });
@@ -111,7 +111,7 @@ describe('Failover', () => {
     expect([b.received.length, test.stats(topic).consumers[0]?.permits]).toEqual([1, 6]);
   });
 
-  it('S-23: only the active one may ask for redelivery', async () => {
+  it('S-23: ignores a redelivery request from a standby consumer', async () => {
     const test = new TestBroker();
     const topic = 'persistent://public/default/q-partition-0';
     await test.broker.publish(topic, { payload: new TextEncoder().encode('1'), properties: {} });

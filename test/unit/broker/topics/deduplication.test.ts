@@ -16,13 +16,13 @@ const publish = async (producer: ProducerHandle, sequenceId: number): Promise<st
   place(await producer.publish(message(`${sequenceId}`), sequenceId));
 
 describe('S-44: deduplication', () => {
-  it('is off unless asked for: a repeated sequence id is stored twice (S-45)', async () => {
+  it('is off by default, so a repeated sequence id is stored twice (S-45)', async () => {
     const test = new TestBroker();
     const producer = open(test);
     expect([await publish(producer, 0), await publish(producer, 0)]).toEqual(['1:0', '1:1']);
   });
 
-  it('answers a repetition with -1:-1 and stores nothing', async () => {
+  it('answers a duplicate with the id -1:-1 and stores nothing', async () => {
     const test = deduplicating();
     const client = await test.connect('shared');
     const producer = open(test);
@@ -31,7 +31,7 @@ describe('S-44: deduplication', () => {
     expect([client.take(), test.broker.stats('t').messagesIn]).toEqual(['0 1', 2]);
   });
 
-  it('goes by the highest id, so gaps are fine and what is below it is a repetition', async () => {
+  it('allows gaps, and treats any sequence id up to the highest as a duplicate', async () => {
     const producer = open(deduplicating());
     expect([await publish(producer, 7), await publish(producer, 3), await publish(producer, 8)]).toEqual([
       '1:0',
@@ -40,7 +40,7 @@ describe('S-44: deduplication', () => {
     ]);
   });
 
-  it('is by producer name and topic', async () => {
+  it('tracks sequence ids per producer name and topic', async () => {
     const test = deduplicating();
     await publish(open(test, 'a'), 5);
     expect(await publish(open(test, 'b'), 5)).toBe('1:1');
@@ -48,7 +48,7 @@ describe('S-44: deduplication', () => {
     expect(place(await elsewhere.publish(message('x'), 5))).toBe('2:0');
   });
 
-  it('tells a producer of a known name its last sequence id', async () => {
+  it('gives a returning producer its last sequence id', async () => {
     const test = deduplicating();
     const first = open(test);
     expect(first.lastSequenceId).toBe(-1);
@@ -58,7 +58,7 @@ describe('S-44: deduplication', () => {
     expect([second.lastSequenceId, await publish(second, 4), await publish(second, 5)]).toEqual([4, NOWHERE, '1:1']);
   });
 
-  it('compares the lowest id of a batch and records the highest: an overlap by one drops all of it', async () => {
+  it('drops a whole batch if its lowest sequence id is a duplicate', async () => {
     const test = deduplicating();
     const producer = open(test);
     const batch = async (sequenceId: number): Promise<string[]> =>
@@ -79,7 +79,7 @@ describe('S-44: deduplication', () => {
     expect([await publish(producer, 0), open(test, 'other').lastSequenceId]).toEqual([NOWHERE, -1]);
   });
 
-  it('forgets a name 6 hours after its last producer left, not while it is there', async () => {
+  it('forgets a producer 6 hours after it disconnects, never while it is connected', async () => {
     const test = deduplicating();
     const first = open(test);
     await publish(first, 4);
@@ -94,7 +94,7 @@ describe('S-44: deduplication', () => {
     expect(open(test).lastSequenceId).toBe(-1);
   });
 
-  it('forgets a name 6 hours after a newer producer shut it out', async () => {
+  it('forgets a producer 6 hours after it is fenced', async () => {
     const test = deduplicating();
     await publish(open(test), 4);
     const newer = test.broker.producer({ topic: TOPIC, producerName: 'newer', accessMode: 'exclusive-with-fencing' });
@@ -105,7 +105,7 @@ describe('S-44: deduplication', () => {
     expect(open(test).lastSequenceId).toBe(-1);
   });
 
-  it('forgets a name that publishes without a connection 6 hours after its last message', async () => {
+  it('forgets a producer name used with broker.publish 6 hours after its last publish', async () => {
     const test = deduplicating();
     const once = async (): Promise<string> =>
       place(await test.broker.publish('t', message('x'), { producerName: 'n', sequenceId: 4 }));
@@ -118,7 +118,7 @@ describe('S-44: deduplication', () => {
     expect(await once()).not.toBe(NOWHERE);
   });
 
-  it('takes what is published without a producer, each once', async () => {
+  it('never drops messages published without a producer', async () => {
     const test = deduplicating();
     await test.publish('1', '2');
     await test.batch('3', '4');
@@ -127,7 +127,7 @@ describe('S-44: deduplication', () => {
   });
 });
 
-describe('S-44: deduplication on a store that takes its time', () => {
+describe('S-44: deduplication on a slow store', () => {
   function slow() {
     const appends: { resolve: () => void; reject: (error: Error) => void }[] = [];
     const store: BrokerStore = {
@@ -138,7 +138,7 @@ describe('S-44: deduplication on a store that takes its time', () => {
     return { appends, producer: open(test), test };
   }
 
-  it('cannot tell before the store has answered, and says so: the call may succeed later', async () => {
+  it('rejects a duplicate with a retriable error while the original is being stored', async () => {
     const { appends, producer } = slow();
     const first = publish(producer, 0);
     await expect(publish(producer, 0)).rejects.toMatchObject({ code: 'BROKER_ERROR', retriable: true });
@@ -146,7 +146,7 @@ describe('S-44: deduplication on a store that takes its time', () => {
     expect([await first, await publish(producer, 0)]).toEqual(['1:0', NOWHERE]);
   });
 
-  it('takes a message again that the store refused', async () => {
+  it('accepts a retry of a message that the store rejected', async () => {
     const { appends, producer, test } = slow();
     const first = publish(producer, 0);
     appends[0]?.reject(new Error('disk full'));

@@ -11,7 +11,7 @@ const refused = (connected: number): Error =>
 const notFound = expect.objectContaining({ code: 'TOPIC_NOT_FOUND' }) as Error;
 
 describe('deleting a topic', () => {
-  it('removes it with its subscriptions and what they had not acknowledged', async () => {
+  it('removes its subscriptions and their backlog', async () => {
     const test = new TestBroker();
     await (await test.connect('shared')).close();
     await test.publish('1');
@@ -21,7 +21,7 @@ describe('deleting a topic', () => {
     expect((await test.connect('shared')).take()).toBe('');
   });
 
-  it('is refused while consumers or producers are connected', async () => {
+  it('is rejected while consumers or producers are connected', async () => {
     const test = new TestBroker();
     const client = await test.connect('shared');
     const producer = test.broker.producer({ topic: 't' });
@@ -33,7 +33,7 @@ describe('deleting a topic', () => {
     expect(test.broker.topics()).toEqual([]);
   });
 
-  it('by force disconnects them; who comes again makes it anew', async () => {
+  it('by force disconnects its clients, and a reconnecting client recreates the topic', async () => {
     const test = new TestBroker();
     const client = await test.connect('shared');
     await test.publish('1');
@@ -54,7 +54,7 @@ describe('deleting a topic', () => {
     expect([again.take(), test.broker.stats('t').messagesIn]).toEqual(['2', 1]);
   });
 
-  it('takes all partitions; a partition that somebody comes back to is a topic without a parent then', async () => {
+  it('removes all partitions, and a reconnecting consumer recreates only its own partition', async () => {
     const test = new TestBroker();
     test.broker.createPartitionedTopic('p', 2);
     const [, second] = test.broker.partitionsOf('p') as [string, string];
@@ -81,7 +81,7 @@ describe('deleting a topic', () => {
 });
 
 describe('deleting a subscription', () => {
-  it('forgets what it had not acknowledged, and ledgers that were kept for it alone', async () => {
+  it('discards its backlog and the ledgers that only it needed', async () => {
     const test = new TestBroker({ maxLedgerEntries: 1 });
     test.broker.createSubscription('t', 's');
     await test.publish('1', '2', '3');
@@ -90,7 +90,7 @@ describe('deleting a subscription', () => {
     expect(test.broker.stats('t')).toMatchObject({ entries: 1, subscriptions: new Map() });
   });
 
-  it('is refused while consumers are connected, on any partition, and changes nothing then', async () => {
+  it('is rejected without effect while any partition has a consumer', async () => {
     const test = new TestBroker();
     test.broker.createPartitionedTopic('p', 2);
     test.broker.createSubscription('p', 's');
@@ -101,7 +101,7 @@ describe('deleting a subscription', () => {
     expect(test.broker.partitionsOf('p').map((name) => test.stats(name).backlog)).toEqual([0, 0]);
   });
 
-  it('by force disconnects them', async () => {
+  it('by force disconnects its consumers', async () => {
     const test = new TestBroker();
     const client = await test.connect('shared');
     test.broker.deleteSubscription('t', 's', { force: true });
@@ -109,7 +109,7 @@ describe('deleting a subscription', () => {
     expect([client.disconnects, test.broker.stats('t').subscriptions.size]).toEqual([1, 0]);
   });
 
-  it('that does not exist is an error', async () => {
+  it('fails if it does not exist', async () => {
     const test = new TestBroker();
     await test.publish('1');
     expect(() => test.broker.deleteSubscription('t', 'nobody')).toThrow(notFound);
@@ -127,7 +127,7 @@ describe('S-30: unsubscribing', () => {
     expect(() => client.handle.flow(1)).toThrow(expect.objectContaining({ code: 'ALREADY_CLOSED' }));
   });
 
-  it.each(['shared', 'failover'] as const)('takes exactly one connected consumer, %s', async (type) => {
+  it.each(['shared', 'failover'] as const)('is rejected while a second %s consumer is connected', async (type) => {
     const test = new TestBroker();
     const clients = [await test.connect(type, 'a'), await test.connect(type, 'b')] as const;
     for (const { handle } of clients) {
@@ -138,7 +138,7 @@ describe('S-30: unsubscribing', () => {
     expect(test.broker.stats('t').subscriptions.size).toBe(0);
   });
 
-  it('needs a consumer that is still connected', async () => {
+  it('fails for a disconnected consumer', async () => {
     const test = new TestBroker();
     const client = await test.connect('shared');
     test.broker.unload('t');

@@ -7,8 +7,8 @@ import { TOPIC, TestBroker, message } from '../broker-kit.js';
 
 const TTL = { messageTtlMs: minutes(7) };
 
-describe('S-29: time to live', () => {
-  it('is looked at every 5 minutes and takes what was published more than that long ago', async () => {
+describe('S-29: message TTL', () => {
+  it('is checked every 5 minutes and expires older messages', async () => {
     const test = new TestBroker(TTL);
     test.broker.createSubscription('t', 's');
     await test.publish('old');
@@ -21,7 +21,7 @@ describe('S-29: time to live', () => {
     expect((await test.connect('shared')).take()).toBe('young');
   });
 
-  it('keeps what is exactly that old', async () => {
+  it('keeps a message whose age equals the TTL', async () => {
     const test = new TestBroker({ messageTtlMs: minutes(5) });
     test.broker.createSubscription('t', 's');
     await test.publish('1');
@@ -29,7 +29,7 @@ describe('S-29: time to live', () => {
     expect(test.stats().backlog).toBe(1);
   });
 
-  it('of 0 is off and needs no timer', async () => {
+  it('is off by default and starts no timer', async () => {
     const test = new TestBroker();
     test.broker.createSubscription('t', 's');
     await test.publish('1');
@@ -38,7 +38,7 @@ describe('S-29: time to live', () => {
     expect(test.stats().backlog).toBe(1);
   });
 
-  it('goes by publish time, also for what waits for its delivery time (Y-09)', async () => {
+  it('counts from the publish time, even for delayed messages (Y-09)', async () => {
     const test = new TestBroker(TTL);
     const client = await test.connect('shared');
     void test.broker.publish(TOPIC, message('late', { deliverAtMs: test.clock.now() + hours(1) }));
@@ -46,7 +46,7 @@ describe('S-29: time to live', () => {
     expect([client.take(), test.stats().backlog, test.stats().delayed]).toEqual(['', 0, 0]);
   });
 
-  it('holds for each subscription by itself and leaves a topic without any alone', async () => {
+  it('applies per subscription, and leaves topics without subscriptions alone', async () => {
     const test = new TestBroker({ ...TTL, maxLedgerEntries: 1 });
     await test.broker.publish('other', message('kept'));
     test.broker.createSubscription('t', 's');
@@ -58,7 +58,7 @@ describe('S-29: time to live', () => {
     expect([backlogs, test.broker.stats('other').entries]).toEqual([[1, 1], 1]);
   });
 
-  it('records what it took, so that a store knows it', async () => {
+  it('records expiry in the store as a cumulative acknowledgement', async () => {
     const records: unknown[] = [];
     const store = { append: () => undefined, acknowledge: (record: unknown) => void records.push(record) };
     const test = new TestBroker({ ...TTL, store });
@@ -70,7 +70,7 @@ describe('S-29: time to live', () => {
 });
 
 describe('expireMessages', () => {
-  it('takes nothing too young where the store refused a message beside it', async () => {
+  it('keeps recent messages next to an entry that the store rejected', async () => {
     const refusing = { append: (): Stored => undefined, acknowledge: () => undefined };
     const test = new TestBroker({ store: refusing });
     const client = await test.connect('shared', 'c', { permits: 0 });
@@ -87,8 +87,8 @@ describe('expireMessages', () => {
   });
 });
 
-describe.each(SUBSCRIPTION_TYPES)('a message that expires in a consumer’s hands, %s', (type) => {
-  it('is not told to it, is not sent again, and makes room', async () => {
+describe.each(SUBSCRIPTION_TYPES)('a message that expires while a %s consumer holds it', (type) => {
+  it('is not redelivered and frees its unacked slot, without notifying the consumer', async () => {
     const test = new TestBroker({ ...TTL, activeConsumerFailoverDelayMs: 0, maxUnackedPerConsumer: 2 });
     const client = await test.connect(type);
     await test.publish('1', '2');
@@ -101,7 +101,7 @@ describe.each(SUBSCRIPTION_TYPES)('a message that expires in a consumer’s hand
     expect([client.take(), test.stats().redeliveries]).toEqual(['3', 0]);
   });
 
-  it('goes to nobody else either when its consumer leaves', async () => {
+  it('is not delivered to the next consumer', async () => {
     const test = new TestBroker({ ...TTL, activeConsumerFailoverDelayMs: 0 });
     const client = await test.connect(type);
     await test.publish('1');
@@ -112,11 +112,11 @@ describe.each(SUBSCRIPTION_TYPES)('a message that expires in a consumer’s hand
   });
 });
 
-describe('Y-08: how far ahead a delivery time may lie', () => {
+describe('Y-08: the delivery delay', () => {
   const at = (test: TestBroker, ms: number) =>
     test.broker.publish(TOPIC, message('x', { deliverAtMs: test.clock.now() + ms }));
 
-  it('has a limit where one is set', async () => {
+  it('is limited by maxDeliveryDelayMs', async () => {
     const test = new TestBroker({ maxDeliveryDelayMs: 5_000 });
     await expect(at(test, 5_001)).rejects.toMatchObject({
       code: 'NOT_ALLOWED',
@@ -131,7 +131,7 @@ describe('Y-08: how far ahead a delivery time may lie', () => {
     expect(test.broker.stats('t').messagesIn).toBe(2);
   });
 
-  it('has none otherwise', async () => {
+  it('is unlimited by default', async () => {
     const test = new TestBroker();
     await at(test, hours(10_000));
     expect(test.broker.stats('t').messagesIn).toBe(1);

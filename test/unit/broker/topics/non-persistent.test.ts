@@ -11,11 +11,11 @@ async function publish(test: TestBroker, ...texts: string[]): Promise<void> {
   await settlePromises();
 }
 
-describe.each(SUBSCRIPTION_TYPES)('a topic that is not persistent, %s', (type) => {
+describe.each(SUBSCRIPTION_TYPES)('a non-persistent topic with a %s subscription', (type) => {
   const connect = (test: TestBroker, permits?: number): Promise<TestClient> =>
     test.connect(type, 'c', { topic, ...(permits !== undefined && { permits }) });
 
-  it('sends at once, and only what there are permits for; the rest is gone', async () => {
+  it('delivers messages immediately, and drops those without permits', async () => {
     const test = new TestBroker();
     const client = await connect(test, 2);
     await publish(test, '1', '2', '3');
@@ -24,7 +24,7 @@ describe.each(SUBSCRIPTION_TYPES)('a topic that is not persistent, %s', (type) =
     expect(client.take()).toBe('1 2 4');
   });
 
-  it('keeps nothing: not what nobody reads, nor what is not acknowledged', async () => {
+  it('stores neither unread nor unacknowledged messages', async () => {
     const test = new TestBroker();
     await publish(test, 'before');
     const client = await connect(test);
@@ -36,7 +36,7 @@ describe.each(SUBSCRIPTION_TYPES)('a topic that is not persistent, %s', (type) =
     expect(test.broker.stats(topic)).toMatchObject({ entries: 0, ledgers: 0, messagesIn: 3 });
   });
 
-  it('A-16: counts nothing and sends nothing again, whatever is asked for', async () => {
+  it('A-16: ignores redelivery requests and seeks', async () => {
     const test = new TestBroker();
     const client = await connect(test);
     await publish(test, '1');
@@ -49,7 +49,7 @@ describe.each(SUBSCRIPTION_TYPES)('a topic that is not persistent, %s', (type) =
     expect(client.take()).toBe('2');
   });
 
-  it('Y-02: sends delayed messages at once', async () => {
+  it('Y-02: delivers delayed messages immediately', async () => {
     const test = new TestBroker();
     const client = await connect(test);
     await test.broker.publish(topic, message('late', { deliverAtMs: test.clock.now() + 5_000 }));
@@ -57,7 +57,7 @@ describe.each(SUBSCRIPTION_TYPES)('a topic that is not persistent, %s', (type) =
     expect([client.take(), test.clock.pendingTimers]).toEqual(['late', []]);
   });
 
-  it('goes on after an unload, of which subscriptions do not survive anything', async () => {
+  it('loses its subscriptions on unload, and works again afterwards', async () => {
     const test = new TestBroker();
     const client = await connect(test);
     test.broker.unload(topic);
@@ -69,8 +69,8 @@ describe.each(SUBSCRIPTION_TYPES)('a topic that is not persistent, %s', (type) =
   });
 });
 
-describe('a topic that is not persistent', () => {
-  it('gives all messages the place 0:0', async () => {
+describe('a non-persistent topic', () => {
+  it('gives every message the id 0:0', async () => {
     const test = new TestBroker();
     const client = await test.connect('shared', 'c', { topic });
     const ids = await Promise.all([1, 2].map((n) => test.broker.publish(topic, message(`${n}`))));
@@ -80,14 +80,14 @@ describe('a topic that is not persistent', () => {
     );
   });
 
-  it('gives each subscription what it publishes, and divides it among consumers of one', async () => {
+  it("divides messages among a Shared subscription's consumers", async () => {
     const test = new TestBroker();
     const clients = [await test.connect('shared', 'a', { topic }), await test.connect('shared', 'b', { topic })];
     await publish(test, ...Array.from({ length: 40 }, (_, n) => `${n}`));
     expect(clients.map((client) => client.received.length)).toEqual([20, 20]);
   });
 
-  it('keeps a key at one consumer, and drops what that one cannot take', async () => {
+  it('sends a key to one consumer, and drops messages when that consumer has no permits', async () => {
     const test = new TestBroker();
     const clients = [
       await test.connect('key-shared', 'a', { topic, permits: 1 }),
@@ -99,7 +99,7 @@ describe('a topic that is not persistent', () => {
     expect([clients.map((client) => client.take()), test.stats(topic).replay]).toEqual([['', ''], 0]);
   });
 
-  it('knows producers and their names, but no repetitions', async () => {
+  it('enforces unique producer names but does not deduplicate', async () => {
     const test = new TestBroker({ deduplication: true });
     const producer = test.broker.producer({ topic, producerName: 'n' });
     expect(() => test.broker.producer({ topic, producerName: 'n' })).toThrow(
@@ -110,7 +110,7 @@ describe('a topic that is not persistent', () => {
     expect(test.broker.stats(topic).messagesIn).toBe(2);
   });
 
-  it('asks no store', async () => {
+  it('never calls the store', async () => {
     let calls = 0;
     const count = (): undefined => void (calls += 1);
     const store: BrokerStore = { append: count, acknowledge: count };
@@ -120,7 +120,7 @@ describe('a topic that is not persistent', () => {
     expect(calls).toBe(0);
   });
 
-  it('can have partitions, cannot be terminated, and takes no subscription without a consumer', async () => {
+  it('can be partitioned, but rejects terminate and createSubscription', async () => {
     const { broker } = new TestBroker();
     broker.createPartitionedTopic(topic, 2);
     expect((await broker.publish(topic, message('x'))).topic).toBe(`${topic}-partition-0`);

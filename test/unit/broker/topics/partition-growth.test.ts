@@ -6,8 +6,8 @@ import { TestBroker, message } from '../broker-kit.js';
 const NAME = 'persistent://public/default/p';
 const partition = (index: number): string => `${NAME}-partition-${index}`;
 
-describe('S-43: a partitioned topic that grows', () => {
-  it('has the new partitions at once, and keys are spread over all of them', async () => {
+describe('S-43: growPartitions', () => {
+  it('adds partitions immediately and routes keys across all of them', async () => {
     const test = new TestBroker();
     test.broker.createPartitionedTopic('p', 2);
     test.broker.growPartitions('p', 4);
@@ -17,7 +17,7 @@ describe('S-43: a partitioned topic that grows', () => {
     expect(ids.map((id) => id.partition)).toEqual([1, 2]);
   });
 
-  it('gives new partitions the subscriptions that there are, so that nothing published to them is lost', async () => {
+  it('creates the existing subscriptions on new partitions, so no message is lost', async () => {
     const test = new TestBroker();
     test.broker.createPartitionedTopic('p', 1);
     test.broker.createSubscription('p', 's');
@@ -27,7 +27,7 @@ describe('S-43: a partitioned topic that grows', () => {
     expect(client.take()).toBe('early');
   });
 
-  it('keeps what was stored in the old ones', async () => {
+  it('keeps the messages of existing partitions', async () => {
     const test = new TestBroker();
     test.broker.createPartitionedTopic('p', 1);
     await test.broker.publish('p', message('1'));
@@ -35,7 +35,7 @@ describe('S-43: a partitioned topic that grows', () => {
     expect(test.broker.stats('p')).toMatchObject({ partitions: 3, messagesIn: 1, entries: 1 });
   });
 
-  it('is not changed by the number that it has, and refuses a smaller one', () => {
+  it('ignores the current partition count and rejects a smaller one', () => {
     const { broker } = new TestBroker();
     broker.createPartitionedTopic('p', 2);
     broker.growPartitions('p', 2);
@@ -44,7 +44,7 @@ describe('S-43: a partitioned topic that grows', () => {
     expect(broker.partitionsOf('p')).toHaveLength(2);
   });
 
-  it('must be partitioned', async () => {
+  it('rejects a non-partitioned or missing topic', async () => {
     const test = new TestBroker();
     await test.publish('1');
     const notPartitioned = expect.objectContaining({ code: 'NOT_SUPPORTED' }) as Error;
@@ -54,15 +54,15 @@ describe('S-43: a partitioned topic that grows', () => {
     expect(() => test.broker.growPartitions('nobody', 2)).toThrow('nobody" does not exist');
   });
 
-  it.each([0, 1.5, undefined])('cannot grow to %s', (partitions) => {
+  it.each([0, 1.5, undefined])('rejects the partition count %s', (partitions) => {
     const { broker } = new TestBroker();
     broker.createPartitionedTopic('p', 1);
     expect(() => broker.growPartitions('p', partitions as number)).toThrow(ConfigurationError);
   });
 });
 
-describe('watching topics', () => {
-  it('tells of those that come and go, in a turn of its own and together', async () => {
+describe('watchTopics', () => {
+  it('reports created and deleted topics asynchronously in batches, until it is stopped', async () => {
     const test = new TestBroker();
     const told: (readonly string[])[] = [];
     const end = test.broker.watchTopics((names) => void told.push(names));

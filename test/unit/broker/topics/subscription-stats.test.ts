@@ -3,8 +3,8 @@ import { seconds } from '../../../../src/core/base/options.js';
 import { settlePromises } from '../../../../src/testing/faults/fake-clock.js';
 import { TOPIC, TestBroker, message } from '../broker-kit.js';
 
-describe('statistics of redelivery', () => {
-  it('count what each consumer asked back, each time anew', async () => {
+describe('redelivery statistics', () => {
+  it('count the messages that each consumer nacked', async () => {
     const test = new TestBroker({ roundRobinChunk: 2 });
     const [a, b] = [await test.connect('shared', 'a'), await test.connect('shared', 'b')];
     await test.batch('1', '2');
@@ -15,7 +15,7 @@ describe('statistics of redelivery', () => {
     expect([ofA?.redelivered, ofB?.redelivered, test.stats().redeliveries]).toEqual([2, 1, 2]);
   });
 
-  it('say the rate of the last full minute', async () => {
+  it('report the rate of the last full minute', async () => {
     const test = new TestBroker();
     const client = await test.connect('shared', 'a');
     await test.publish('1', '2', '3');
@@ -27,7 +27,7 @@ describe('statistics of redelivery', () => {
     expect([test.stats().redeliveryRate, test.stats().consumers[0]?.redelivered]).toEqual([0, 3]);
   });
 
-  it('forget the count of an entry with its acknowledgement', async () => {
+  it("drop an entry's count when it is acknowledged", async () => {
     const test = new TestBroker();
     const client = await test.connect('shared', 'a');
     await test.publish('1', '2');
@@ -38,7 +38,7 @@ describe('statistics of redelivery', () => {
     expect(test.stats().redeliveries).toBe(1);
   });
 
-  it('count on Exclusive too, where messages carry no count (A-16)', async () => {
+  it('count per consumer on Exclusive, where messages carry no redelivery count (A-16)', async () => {
     const test = new TestBroker();
     const client = await test.connect('exclusive');
     await test.publish('1', '2');
@@ -47,8 +47,8 @@ describe('statistics of redelivery', () => {
   });
 });
 
-describe('what a passed mark-delete position takes with it', () => {
-  it.each(['shared', 'key-shared'] as const)('S-26: %s forgets what waits and what is held', async (type) => {
+describe('expiry that moves the mark-delete position', () => {
+  it.each(['shared', 'key-shared'] as const)('S-26: clears the replay queue and pending acks on %s', async (type) => {
     const test = new TestBroker({ messageTtlMs: seconds(60) });
     const client = await test.connect(type, 'c', { permits: 3 });
     await test.publish('1@A', '2@A', '3@A', '4@A');
@@ -63,7 +63,7 @@ describe('what a passed mark-delete position takes with it', () => {
 });
 
 describe('seek', () => {
-  it('G-07: empties what is parked, waits and is held, and forgets the counts', async () => {
+  it('G-07: clears delayed, replay and pending messages and their redelivery counts', async () => {
     const test = new TestBroker();
     const client = await test.connect('shared', 'c', { permits: 2 });
     await test.publish('1', '2');
@@ -80,7 +80,7 @@ describe('seek', () => {
     expect(next.take()).toBe('');
   });
 
-  it('S-28: to a time goes to the first message published then or later', async () => {
+  it('S-28: to a time moves to the first message published at or after it', async () => {
     const test = new TestBroker({ maxLedgerEntries: 2 });
     test.broker.createSubscription(TOPIC, 's');
     const times: Date[] = [];

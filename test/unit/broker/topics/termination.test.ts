@@ -20,15 +20,15 @@ async function connect(test: TestBroker, type: 'shared' | 'exclusive', name = 'c
   return client;
 }
 
-describe('G-13: a topic that is terminated', () => {
-  it('gives its last id, the same each time', async () => {
+describe('G-13: a terminated topic', () => {
+  it('returns the same last message id each time it is terminated', async () => {
     const test = new TestBroker();
     const [, last] = await test.publish('1', '2');
     const first = test.broker.terminate('t');
     expect([first, test.broker.terminate('t')]).toEqual([new Map([[TOPIC, last]]), first]);
   });
 
-  it('whose last messages the store refused gives the last one that is there', async () => {
+  it('reports the last stored id if the store rejected later messages', async () => {
     const appends: { readonly resolve: () => void; readonly reject: (error: Error) => void }[] = [];
     const append = (): Promise<void> => new Promise((resolve, reject) => appends.push({ resolve, reject }));
     const test = new TestBroker({ store: { append, acknowledge: () => undefined } });
@@ -40,18 +40,18 @@ describe('G-13: a topic that is terminated', () => {
     expect(stored).toMatchObject({ status: 'fulfilled', value: { entryId: 0 } });
   });
 
-  it('without messages has no last id', () => {
+  it('has no last id if it is empty', () => {
     const test = new TestBroker();
     test.broker.createSubscription('t', 's');
     expect(test.broker.terminate('t')).toEqual(new Map([[TOPIC, undefined]]));
   });
 
-  it('that does not exist is an error', () => {
+  it('must exist, or terminate fails with TOPIC_NOT_FOUND', () => {
     const { broker } = new TestBroker();
     expect(() => broker.terminate('t')).toThrow(expect.objectContaining({ code: 'TOPIC_NOT_FOUND' }));
   });
 
-  it('takes no message any more, whoever publishes, also after an unload', async () => {
+  it('rejects all publishes and new producers, even after an unload', async () => {
     const test = new TestBroker();
     const producer = test.broker.producer({ topic: 't' });
     await producer.publish(message('1'), 0);
@@ -66,7 +66,7 @@ describe('G-13: a topic that is terminated', () => {
   });
 
   it.each(['shared', 'exclusive'] as const)(
-    'is told to its end after the last acknowledgement only, %s',
+    'signals the end of the topic to a %s consumer only after the last acknowledgement',
     async (type) => {
       const test = new TestBroker();
       const client = await connect(test, type);
@@ -80,7 +80,7 @@ describe('G-13: a topic that is terminated', () => {
     },
   );
 
-  it('is told to its end at once where everything is acknowledged, and to who comes later', async () => {
+  it('signals the end of the topic immediately to current and later consumers if the backlog is empty', async () => {
     const test = new TestBroker();
     const client = await connect(test, 'shared');
     await test.publish('1');
@@ -92,7 +92,7 @@ describe('G-13: a topic that is terminated', () => {
     expect([ends, (await connect(test, 'shared')).ends]).toEqual([1, 1]);
   });
 
-  it('is read again after a seek, and a new subscription reads all of it', async () => {
+  it('can be read again after a seek', async () => {
     const test = new TestBroker();
     const client = await connect(test, 'shared');
     await test.publish('1');
@@ -106,7 +106,7 @@ describe('G-13: a topic that is terminated', () => {
     expect(again.ends).toBe(1);
   });
 
-  it('is terminated with all its partitions', async () => {
+  it('includes all partitions of a partitioned topic', async () => {
     const test = new TestBroker();
     test.broker.createPartitionedTopic('p', 2);
     const id = await test.broker.publish('p', message('x', { key: 'a' }));

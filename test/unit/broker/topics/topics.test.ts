@@ -6,8 +6,8 @@ import { NO_PROPERTIES, copyProperties } from '../../../../src/core/message/prop
 import { FakeClock, settlePromises } from '../../../../src/testing/faults/fake-clock.js';
 import { TOPIC, TestBroker, message } from '../broker-kit.js';
 
-describe('where a subscription begins', () => {
-  it('S-27: latest gets what comes after it was created', async () => {
+describe("a subscription's initial position", () => {
+  it('S-27: latest receives only later messages', async () => {
     const test = new TestBroker();
     await test.publish('1');
     const client = await test.connect('shared', 'c', { from: 'latest' });
@@ -15,14 +15,14 @@ describe('where a subscription begins', () => {
     expect(client.take()).toBe('2');
   });
 
-  it('S-27: the position asked for is ignored when it exists', async () => {
+  it('S-27: is ignored for an existing subscription', async () => {
     const test = new TestBroker();
     await (await test.connect('shared')).close();
     await test.publish('1');
     expect((await test.connect('shared', 'c', { from: 'latest' })).take()).toBe('1');
   });
 
-  it('every subscription gets every message', async () => {
+  it('earliest includes messages that another subscription has acknowledged', async () => {
     const test = new TestBroker();
     const first = await test.connect('shared');
     await test.publish('1');
@@ -54,11 +54,11 @@ describe('S-28: seek', () => {
     ...{ ledgerId, entryId, partition: -1, batchIndex: -1, batchSize: 0, topic: TOPIC },
   });
 
-  it('to an id sends that message first, acknowledged ones included', async () => {
+  it('to an id delivers that message first, even if it was acknowledged', async () => {
     expect(await seeked(() => id(1, 1))).toBe('1 1 2 3');
   });
 
-  it('to an id before the first or after the last means these ends', async () => {
+  it('to an out-of-range id moves to the start or the end', async () => {
     expect([await seeked(() => id(0, 0)), await seeked(() => id(99, 0))]).toEqual(['1 0 1 2 3', '1 ']);
   });
 
@@ -66,11 +66,11 @@ describe('S-28: seek', () => {
     expect(await seeked((test) => new Date(test.clock.now() - 2_500))).toBe('1 2 3');
   });
 
-  it('to earliest and latest', async () => {
+  it('to earliest replays everything, and to latest skips everything', async () => {
     expect([await seeked(() => 'earliest'), await seeked(() => 'latest')]).toEqual(['1 0 1 2 3', '1 ']);
   });
 
-  it('drops pending acknowledgements and counts', async () => {
+  it('clears pending acknowledgements and redelivery counts', async () => {
     const test = new TestBroker();
     await test.publish('1');
     const client = await test.connect('shared');
@@ -80,7 +80,7 @@ describe('S-28: seek', () => {
     expect(test.stats()).toMatchObject({ unacked: 0, redeliveries: 0, replay: 0, consumers: [] });
   });
 
-  it('keeps a Failover consumer that stands by connected', async () => {
+  it('leaves a standby Failover consumer connected', async () => {
     const test = new TestBroker();
     const topic = 'persistent://public/default/q-partition-0';
     const a = await test.connect('failover', 'a', { topic });
@@ -105,7 +105,7 @@ describe('ledgers', () => {
     ]);
   });
 
-  it('roll over at a number of bytes', async () => {
+  it('roll over at maxLedgerBytes', async () => {
     const test = new TestBroker({ maxLedgerBytes: 8 });
     await test.publish('12345', '12345', '12345');
     expect((await test.publish('1')).map(({ ledgerId }) => ledgerId)).toEqual([2]);
@@ -121,13 +121,13 @@ describe('ledgers', () => {
     expect(test.broker.stats('t')).toMatchObject({ ledgers: 1, entries: 1 });
   });
 
-  it('are trimmed without any subscription, but for the last one', async () => {
+  it('are trimmed, except for the last, on a topic without subscriptions', async () => {
     const test = new TestBroker({ maxLedgerEntries: 2 });
     await test.publish('1', '2', '3', '4', '5');
     expect((await test.connect('shared')).take()).toBe('5');
   });
 
-  it('that are gone take acknowledgements without a word', async () => {
+  it('that were trimmed silently ignore acknowledgements', async () => {
     const test = new TestBroker({ maxLedgerEntries: 1 });
     const client = await test.connect('shared');
     await test.publish('1', '2');
@@ -139,7 +139,7 @@ describe('ledgers', () => {
 });
 
 describe('partitions', () => {
-  it('S-40: are topics of their own; a key always goes to the same one', async () => {
+  it('S-40: always receive the same key on the same partition', async () => {
     const test = new TestBroker();
     test.broker.createPartitionedTopic('p', 3);
     const ids = await Promise.all(['a', 'a', 'a'].map((key) => test.broker.publish('p', message('x', { key }))));
@@ -147,25 +147,25 @@ describe('partitions', () => {
     expect(new Set(ids.map(({ topic }) => topic))).toEqual(new Set(['persistent://public/default/p-partition-1']));
   });
 
-  it('are taken in turn without a key', async () => {
+  it('receive messages without a key in round robin order', async () => {
     const test = new TestBroker();
     test.broker.createPartitionedTopic('p', 3);
     const ids = await Promise.all([1, 2, 3, 4].map(() => test.broker.publish('p', message('x'))));
     expect(ids.map(({ partition }) => partition)).toEqual([0, 1, 2, 0]);
   });
 
-  it('beyond the number created do not exist', async () => {
+  it('beyond the partition count fail with TOPIC_NOT_FOUND', async () => {
     const test = new TestBroker();
     test.broker.createPartitionedTopic('p', 2);
     await expect(test.broker.publish('p-partition-2', message('x'))).rejects.toMatchObject({ code: 'TOPIC_NOT_FOUND' });
   });
 
-  it.each([0, -1, 1.5, undefined])('cannot be %s in number', (partitions) => {
+  it.each([0, -1, 1.5, undefined])('cannot be created with the count %s', (partitions) => {
     const create = () => new TestBroker().broker.createPartitionedTopic('p', partitions as number);
     expect(create).toThrow(ConfigurationError);
   });
 
-  it('cannot be given to a topic that exists', async () => {
+  it('cannot be created for an existing non-partitioned topic', async () => {
     const test = new TestBroker();
     await test.publish('1');
     expect(() => test.broker.createPartitionedTopic('t', 2)).toThrow(
@@ -173,7 +173,7 @@ describe('partitions', () => {
     );
   });
 
-  it('show their sums in the figures of the topic', async () => {
+  it("are summed in the topic's statistics", async () => {
     const test = new TestBroker();
     test.broker.createPartitionedTopic('p', 2);
     for (const topic of test.broker.partitionsOf('p')) await test.connect('shared', 'c', { topic, permits: 1 });
@@ -183,15 +183,15 @@ describe('partitions', () => {
   });
 });
 
-describe('what is published', () => {
-  it('S-41: goes to one topic under its short and its full name', async () => {
+describe('a published message', () => {
+  it('S-41: reaches the same topic under its short and full names', async () => {
     const test = new TestBroker();
     await test.broker.publish('t', message('1'));
     await test.broker.publish('public/default/t', message('2'));
     expect([test.broker.topics(), test.broker.stats('t').messagesIn]).toEqual([[TOPIC], 2]);
   });
 
-  it('is refused when it is larger than the limit, naming both', async () => {
+  it('is rejected above the size limit, with an error that gives both sizes', async () => {
     const test = new TestBroker({ maxMessageBytes: 10 });
     const publish = test.broker.publish('t', message('12345678', { key: 'k', properties: { é: '' } }));
     await expect(publish).rejects.toMatchObject({
@@ -208,7 +208,7 @@ describe('what is published', () => {
     [{ payload: null, properties: {}, orderingKey: 'x' }, 'orderingKey'],
     [{ payload: null, properties: {}, deliverAtMs: Number.NaN }, 'deliverAtMs'],
     [null, 'an object'],
-  ])('is refused when it is no message: %j', async (wrong, named) => {
+  ])('is rejected if it is malformed: %j', async (wrong, named) => {
     const publish = new TestBroker().broker.publish('t', wrong as never);
     await expect(publish).rejects.toMatchObject({
       code: 'CONFIGURATION_INVALID',
@@ -216,7 +216,7 @@ describe('what is published', () => {
     });
   });
 
-  it('keeps no tie to the caller: bytes and properties are copied', async () => {
+  it('is copied, so later changes to its payload and properties have no effect', async () => {
     const test = new TestBroker();
     const payload = Buffer.from('before');
     const properties = { a: 'before' };
@@ -236,7 +236,7 @@ describe('what is published', () => {
   });
 });
 
-describe('a store that takes its time', () => {
+describe('a slow broker store', () => {
   function slowStore() {
     const appends: { resolve: () => void; reject: (error: Error) => void }[] = [];
     const acks: (() => void)[] = [];
@@ -247,7 +247,7 @@ describe('a store that takes its time', () => {
     return { store, appends, acks };
   }
 
-  it('holds receipt and delivery back until the append completed', async () => {
+  it('delays the receipt and the delivery until the append completes', async () => {
     const { store, appends } = slowStore();
     const test = new TestBroker({ store });
     const client = await test.connect('shared');
@@ -260,7 +260,7 @@ describe('a store that takes its time', () => {
     expect([client.take(), receipts]).toEqual(['1', 1]);
   });
 
-  it('fails one publish alone when it refuses the append, and leaves no hole in the backlog', async () => {
+  it('fails only the publish whose append it rejects, leaving no gap in the backlog', async () => {
     const { store, appends } = slowStore();
     const test = new TestBroker({ store });
     const client = await test.connect('exclusive');
@@ -275,7 +275,7 @@ describe('a store that takes its time', () => {
     expect([client.take(), test.stats().backlog]).toEqual(['2', 1]);
   });
 
-  it('holds the receipt of an acknowledgement back', async () => {
+  it('delays the receipt of an acknowledgement', async () => {
     const { store, appends, acks } = slowStore();
     const test = new TestBroker({ store });
     const client = await test.connect('shared');
@@ -292,25 +292,25 @@ describe('a store that takes its time', () => {
   });
 });
 
-describe('the options of the broker', () => {
-  it('are all checked at once', () => {
+describe('broker options', () => {
+  it('are validated together', () => {
     const options = { maxLedgerEntries: 0, maxMesageBytes: 1, roundRobinChunk: 'x' };
     const make = () => new EmbeddedBroker({ clock: new FakeClock(), ...options } as never);
     expect(make).toThrow(/maxMesageBytes.*did you mean "maxMessageBytes"[^]*maxLedgerEntries[^]*roundRobinChunk/);
   });
 
-  it('need a clock', () => {
+  it('must include a clock', () => {
     expect(() => new EmbeddedBroker({} as never)).toThrow('"clock" must be a Clock');
   });
 
-  it('count undefined as absent', () => {
+  it('use their default when undefined', () => {
     const broker = new EmbeddedBroker({ clock: new FakeClock(), maxMessageBytes: undefined });
     expect(broker.options.maxMessageBytes).toBe(5 * 1024 * 1024);
   });
 });
 
-describe('calls on the broker', () => {
-  it('never reach a client inside the call', async () => {
+describe('broker calls', () => {
+  it('never invoke a consumer synchronously', async () => {
     const test = new TestBroker();
     const client = await test.connect('shared');
     void test.broker.publish('t', message('1'));
@@ -341,8 +341,8 @@ describe('calls on the broker', () => {
   });
 });
 
-describe('ids of messages', () => {
-  it('do not come again with the next broker: what outlives this one would take its messages for those it knows', async () => {
+describe('message ids', () => {
+  it('are not reused by a later broker instance', async () => {
     const clock = new FakeClock();
     const first = await new EmbeddedBroker({ clock }).publish('t', message('1'));
     await clock.advanceBy(1_000);
@@ -350,7 +350,7 @@ describe('ids of messages', () => {
     expect(second.ledgerId).toBeGreaterThan(first.ledgerId);
   });
 
-  it('are the same in each run of a test, and small', async () => {
+  it('start at 1:0 on a fake clock', async () => {
     const ids = [new FakeClock(), new FakeClock(0)].map((clock) =>
       new EmbeddedBroker({ clock }).publish('t', message('1')),
     );

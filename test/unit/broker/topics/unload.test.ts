@@ -8,8 +8,8 @@ async function unload(test: TestBroker, topic = TOPIC): Promise<void> {
   await settlePromises();
 }
 
-describe.each(SUBSCRIPTION_TYPES)('an unload, %s', (type) => {
-  it('disconnects the consumer; what it held comes again to the next one, and what it acknowledged does not', async () => {
+describe.each(SUBSCRIPTION_TYPES)('a topic unload with a %s subscription', (type) => {
+  it('disconnects the consumer and redelivers only its unacknowledged messages', async () => {
     const test = new TestBroker({ activeConsumerFailoverDelayMs: 0 });
     const client = await test.connect(type);
     await test.publish('1', '2', '3');
@@ -21,7 +21,7 @@ describe.each(SUBSCRIPTION_TYPES)('an unload, %s', (type) => {
     expect((await test.connect(type, 'c2')).take()).toBe('1 3');
   });
 
-  it('sends nothing more to the consumer, whose permits are void and whose calls fail until it subscribes again', async () => {
+  it("voids the old consumer's permits and fails its calls", async () => {
     const test = new TestBroker({ activeConsumerFailoverDelayMs: 0 });
     const client = await test.connect(type);
     await test.publish('1');
@@ -41,8 +41,8 @@ describe.each(SUBSCRIPTION_TYPES)('an unload, %s', (type) => {
   });
 });
 
-describe('an unload', () => {
-  it('A-19: loses all counts', async () => {
+describe('a topic unload', () => {
+  it('A-19: resets redelivery counts', async () => {
     const test = new TestBroker();
     const client = await test.connect('shared');
     await test.publish('1');
@@ -57,14 +57,14 @@ describe('an unload', () => {
     expect(next.take()).toBe('1*');
   });
 
-  it('disconnects those that stand by, too', async () => {
+  it('disconnects standby consumers too', async () => {
     const test = new TestBroker();
     const clients = [await test.connect('failover', 'a'), await test.connect('failover', 'b')];
     await unload(test);
     expect(clients.map(({ disconnects }) => disconnects)).toEqual([1, 1]);
   });
 
-  it('forgets the type, so that another one may come first', async () => {
+  it('lets the next consumer choose another subscription type', async () => {
     const test = new TestBroker();
     await test.connect('exclusive');
     test.broker.unload(TOPIC);
@@ -72,7 +72,7 @@ describe('an unload', () => {
     expect((await test.connect('shared', 'other')).take()).toBe('1');
   });
 
-  it('begins a new ledger with the next entry, and the order stays', async () => {
+  it('starts a new ledger and preserves message order', async () => {
     const test = new TestBroker();
     const client = await test.connect('shared');
     const [first] = await test.publish('1');
@@ -84,7 +84,7 @@ describe('an unload', () => {
     expect((await test.connect('shared', 'c2')).take()).toBe('1 2');
   });
 
-  it('A-11: forgets what was acknowledged of a batch that is not done', async () => {
+  it('A-11: forgets the batch index acks of partly acknowledged batches', async () => {
     const test = new TestBroker();
     const client = await test.connect('shared');
     await test.batch('1', '2', '3');
@@ -110,7 +110,7 @@ describe('an unload', () => {
     expect(next.take()).toBe('late');
   });
 
-  it('reaches each partition, or the one that is named', async () => {
+  it('affects all partitions, or only the named one', async () => {
     const test = new TestBroker();
     test.broker.createPartitionedTopic('p', 2);
     const names = test.broker.partitionsOf('p');
@@ -121,7 +121,7 @@ describe('an unload', () => {
     expect(clients.map(({ disconnects }) => disconnects)).toEqual([1, 1]);
   });
 
-  it('S-25: removes what everybody has acknowledged, also where it is all that there is', async () => {
+  it('S-25: trims fully acknowledged ledgers, including the last', async () => {
     const test = new TestBroker();
     const client = await test.connect('shared');
     await test.publish('1', '2');
@@ -136,7 +136,7 @@ describe('an unload', () => {
     expect((await test.connect('shared', 'c3')).take()).toBe('3');
   });
 
-  it('S-25: leaves what is acknowledged afterwards until a message of the next ledger is', async () => {
+  it('S-25: keeps a ledger acknowledged afterwards until a message of the next ledger is acknowledged', async () => {
     const test = new TestBroker();
     await test.connect('shared');
     await test.publish('1', '2');
@@ -150,7 +150,7 @@ describe('an unload', () => {
     expect(test.broker.stats(TOPIC)).toMatchObject({ ledgers: 1, entries: 2 });
   });
 
-  it('of a topic that does not exist is an error', () => {
+  it('fails for a missing topic', () => {
     const test = new TestBroker();
     expect(() => test.broker.unload('nobody')).toThrow(expect.objectContaining({ code: 'TOPIC_NOT_FOUND' }));
   });

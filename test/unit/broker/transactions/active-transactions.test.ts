@@ -8,7 +8,7 @@ import { faultyStore, worldOf } from './transaction-kit.js';
 
 const OPEN: TxnHeader = { state: 'OPEN', timeoutMs: 60_000, createdAtMs: 1_000, finalizedAtMs: null, owner: null };
 
-it('T-06: it forgets those that others ended, and none that began while it looked', async () => {
+it('T-06: the active transaction count drops those ended elsewhere, but not those begun during its scan', async () => {
   const memory = memoryMetadataStore();
   await memory.open();
   let goOn: () => void = () => undefined;
@@ -42,7 +42,7 @@ it('T-06: it forgets those that others ended, and none that began while it looke
   expect(active.isEmpty).toBe(true);
 });
 
-it('knows of none that a sweep ended', async () => {
+it('a coordinator no longer counts a transaction as active after a sweep aborts it', async () => {
   const memory = memoryMetadataStore();
   await memory.open();
   const world = worldOf(memory);

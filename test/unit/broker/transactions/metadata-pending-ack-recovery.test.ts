@@ -7,8 +7,8 @@ import { changed, SegmentWorld, untold } from './segment-world.js';
 
 const FAILED = new PulseworkError('STORE_FAILED', 'no answer');
 
-describe('a process that starts', () => {
-  it('has what is open pending again, with the messages of batches, and commits it (T-41, T-42)', async () => {
+describe('pending ack recovery', () => {
+  it("restores an open transaction's acks, including batch indexes, and applies its commit (T-41, T-42)", async () => {
     const world = await SegmentWorld.with(A, B);
     const before = await world.subscribed({ batches: { 2: 3 } });
     await before.acks.acknowledge(A, places(1, '2/0'));
@@ -25,7 +25,7 @@ describe('a process that starts', () => {
     expect(after.subscription.take()).toEqual(['acknowledged 1', 'acknowledged 2/0', 'acknowledged up to 0']);
   });
 
-  it('applies what ended meanwhile before it is ready, an abort without any consumer (T-41, T-42)', async () => {
+  it('applies commits and aborts that happened during the downtime before becoming ready (T-41, T-42)', async () => {
     const world = await SegmentWorld.with(A, B, C);
     const before = await world.subscribed();
     await before.acks.acknowledge(A, places(1));
@@ -41,7 +41,7 @@ describe('a process that starts', () => {
     expect(await world.recorded()).toEqual(['1_3: 3']);
   });
 
-  it('takes over what is open behind what committed: both may have acknowledged up to a message (T-41)', async () => {
+  it('restores an open cumulative ack that follows a committed one (T-41)', async () => {
     const world = await SegmentWorld.with(A, B);
     const before = await world.subscribed({}, untold(world.metadata));
     await before.acks.acknowledgeUpTo(B, places(2));
@@ -58,7 +58,7 @@ describe('a process that starts', () => {
     expect(after.subscription.cursor.markDelete).toBe(4);
   });
 
-  it('does it in order: watch, scan, headers, ends, ready, and then what waits (T-41)', async () => {
+  it('watches, scans, reads headers and applies outcomes before it serves queued calls (T-41)', async () => {
     const world = await SegmentWorld.with(A, B);
     const before = await world.subscribed();
     await before.acks.acknowledge(A, places(1));
@@ -86,7 +86,7 @@ describe('a process that starts', () => {
     expect(steps).toEqual([...recovery, 'header, ready', 'append', 'header, ready']);
   });
 
-  it('hears of what ended while it read, though events before it is ready count for nothing (T-41)', async () => {
+  it('applies a commit that happens while it reads the headers (T-41)', async () => {
     const world = await SegmentWorld.with(A);
     const before = await world.subscribed();
     await before.acks.acknowledge(A, places(1));
@@ -111,7 +111,7 @@ describe('a process that starts', () => {
   });
 
   it.each(['watch', 'scanIndex', 'get'] as const)(
-    'is not ready where %s fails, and watches no more (T-41)',
+    "fails and stops watching if the store's %s call fails (T-41)",
     async (call) => {
       const world = await SegmentWorld.with(A);
       const before = await world.subscribed();
@@ -141,7 +141,7 @@ describe('a process that starts', () => {
     },
   );
 
-  it('and is closed while it reads applies nothing more', async () => {
+  it('applies nothing after it is closed during recovery', async () => {
     const world = await SegmentWorld.with(A);
     const before = await world.subscribed();
     await before.acks.acknowledge(A, places(1));

@@ -8,8 +8,8 @@ import { changed, SegmentWorld, untold } from './segment-world.js';
 
 const FAILED = new PulseworkError('STORE_FAILED', 'no answer');
 
-describe('how a transaction ended', () => {
-  it('is read from its header when an event comes, and applied (T-38)', async () => {
+describe("a transaction's outcome for pending acks", () => {
+  it('is read from its header and applied when an event arrives (T-38)', async () => {
     const world = await SegmentWorld.with(A, B);
     const { acks, subscription } = await world.subscribed();
     await acks.acknowledge(A, places(1));
@@ -21,7 +21,7 @@ describe('how a transaction ended', () => {
     expect(subscription.take()).toEqual(['acknowledged 1', 'redelivered 2']);
   });
 
-  it('is found for all that are open at any event, whichever it was for: events collapse (T-38)', async () => {
+  it('is checked for all open transactions on any event (T-38)', async () => {
     const world = await SegmentWorld.with(A, B);
     const { acks, subscription } = await world.subscribed();
     await acks.acknowledge(A, places(1));
@@ -38,7 +38,7 @@ describe('how a transaction ended', () => {
     expect(subscription.take()).toEqual(['left 1', 'left 2', 'acknowledged 1', 'acknowledged 2']);
   });
 
-  it('of one without a header is aborted (T-38)', async () => {
+  it('is an abort if the header is missing (T-38)', async () => {
     const world = await SegmentWorld.with(A);
     const { acks, subscription, store } = await world.subscribed();
     await acks.acknowledge(A, places(1));
@@ -47,7 +47,7 @@ describe('how a transaction ended', () => {
     expect(subscription.take()).toEqual(['left 1', 'redelivered 1']);
   });
 
-  it('is not taken from an event: what that says and the header does not is not so (T-38)', async () => {
+  it("comes from the header, not from the event's contents (T-38)", async () => {
     const world = await SegmentWorld.with(A);
     const { acks, subscription } = await world.subscribed();
     await acks.acknowledge(A, places(1));
@@ -58,7 +58,7 @@ describe('how a transaction ended', () => {
   });
 });
 
-it('an end that comes just when an acknowledgement was found to be in time is heard (T-38, T-42)', async () => {
+it('is applied if the transaction ends just after an ack was validated (T-38, T-42)', async () => {
   const world = await SegmentWorld.with(A);
   let reads = 0;
   const { metadata } = world;
@@ -77,8 +77,8 @@ it('an end that comes just when an acknowledgement was found to be in time is he
   expect(await world.recorded()).toEqual([]);
 });
 
-describe('where no event arrives', () => {
-  it('using the subscription finds out, once a second at most', async () => {
+describe('pending acks without store notifications', () => {
+  it('learn outcomes when the subscription is used, at most once a second', async () => {
     const world = await SegmentWorld.with(A, B);
     const { acks, subscription, clock } = await world.subscribed({}, untold(world.metadata));
     await acks.acknowledge(A, places(1));
@@ -96,7 +96,7 @@ describe('where no event arrives', () => {
     expect(subscription.take()).toEqual(['acknowledged 2']);
   });
 
-  it('a conflict with what has ended is none', async () => {
+  it('do not conflict with the acks of a transaction that has ended', async () => {
     const world = await SegmentWorld.with(A, B);
     const { acks, subscription } = await world.subscribed({}, untold(world.metadata));
     await acks.acknowledge(A, places(1));
@@ -108,8 +108,8 @@ describe('where no event arrives', () => {
   });
 });
 
-describe('what is recorded', () => {
-  it('is one operation per position, null or true for cumulative, with the messages of batches (T-39, T-42)', async () => {
+describe('the metadata pending ack store', () => {
+  it('writes one operation per position, with batch indexes and a cumulative flag (T-39, T-42)', async () => {
     const world = await SegmentWorld.with(A, B);
     const { acks } = await world.subscribed({ batches: { 2: 3, 5: 3 } });
     await acks.acknowledge(A, places(1, '2/0', '2/2', 4));
@@ -117,7 +117,7 @@ describe('what is recorded', () => {
     expect(await world.recorded()).toEqual(['1_1: 1', '1_1: 2/0,2 of 3', '1_1: 4', '1_2: …5/0,1 of 3']);
   });
 
-  it('is not for a commit or an abort: these write nothing (T-39)', async () => {
+  it('writes nothing for commit and abort marks (T-39)', async () => {
     const world = await SegmentWorld.with(A);
     const { store } = await world.subscribed();
     const before = await world.metadata.scan({});
@@ -126,7 +126,7 @@ describe('what is recorded', () => {
     expect(await world.metadata.scan({})).toEqual(before);
   });
 
-  it('is nothing after it was closed (T-39)', async () => {
+  it('rejects calls after close (T-39)', async () => {
     const world = await SegmentWorld.with(A);
     const { store, acks } = await world.subscribed();
     await acks.close();
@@ -137,9 +137,9 @@ describe('what is recorded', () => {
   });
 
   it.each([
-    ['is not known', C, 'Transaction not found: (1,3)'],
+    ['is unknown', C, 'Transaction not found: (1,3)'],
     ['has ended', A, 'Transaction (1,1) is COMMITTED and no longer accepts acknowledgements'],
-  ])('is nothing of a transaction that %s, and nothing is pending (T-42)', async (_, transaction, message) => {
+  ])('records no ack for a transaction that %s (T-42)', async (_, transaction, message) => {
     const world = await SegmentWorld.with(A);
     const subscribed = await world.subscribed();
     await world.end(A, 'COMMITTED');
@@ -150,7 +150,7 @@ describe('what is recorded', () => {
     expect(withheld(subscribed)).toEqual([]);
   });
 
-  it('goes again where the transaction ended while it was written (T-42)', async () => {
+  it('removes an ack whose transaction ended during the write (T-42)', async () => {
     const world = await SegmentWorld.with(A);
     const append = world.metadata.append.bind(world.metadata);
     const metadata = changed(world.metadata, {
@@ -167,7 +167,7 @@ describe('what is recorded', () => {
     expect(subscribed.subscription.take()).toEqual([]);
   });
 
-  it('and fails is applied with the rest of its transaction, for part of it may be there (T-13)', async () => {
+  it('keeps a partly written ack pending until its transaction ends (T-13)', async () => {
     const world = await SegmentWorld.with(A);
     let calls = 0;
     const append = world.metadata.append.bind(world.metadata);
@@ -184,8 +184,8 @@ describe('what is recorded', () => {
   });
 });
 
-describe('an end is applied', () => {
-  it('first, and then its operations are deleted, of this subscription only (T-40)', async () => {
+describe("a transaction's outcome on a subscription", () => {
+  it("is applied before that subscription's operations are deleted (T-40)", async () => {
     const world = await SegmentWorld.with(A);
     const { acks, subscription } = await world.subscribed();
     const op = {
@@ -210,7 +210,7 @@ describe('an end is applied', () => {
     expect((await world.records.opsOf(A)).map(({ op: { kind } }) => kind)).toEqual(['ACK']);
   });
 
-  it('again at the next event where it failed, and its operations stay until then (T-40)', async () => {
+  it('is retried at the next event after a failure, keeping its operations until then (T-40)', async () => {
     const world = await SegmentWorld.with(A);
     const { acks, subscription, reported } = await world.subscribed();
     await acks.acknowledge(A, places(1));
@@ -226,7 +226,7 @@ describe('an end is applied', () => {
     expect(subscription.restarted().cursor.isAcked(1)).toBe(true);
   });
 
-  it('and operations that could not be deleted are deleted at the next event: nobody else would (T-40)', async () => {
+  it('has its undeleted operations removed at the next event (T-40)', async () => {
     const world = await SegmentWorld.with(A);
     let fails = true;
     const remove = world.metadata.delete.bind(world.metadata);
@@ -245,7 +245,7 @@ describe('an end is applied', () => {
     expect(subscription.take()).toEqual(['left 1', 'acknowledged 1']);
   });
 
-  it('once, however many events come at once (T-40)', async () => {
+  it('is applied once for concurrent events (T-40)', async () => {
     const world = await SegmentWorld.with(A);
     const { acks, subscription, store } = await world.subscribed();
     await acks.acknowledge(A, places(1));

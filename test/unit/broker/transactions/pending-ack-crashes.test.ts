@@ -146,11 +146,11 @@ async function eachCrash(step: number, program: (crash: Crash) => Promise<boolea
 }
 
 describe.each<[string, () => Promise<Home>]>([
-  ['in a metadata store that tells', () => segmentHome(true)],
-  ['in a metadata store of which nothing is heard', () => segmentHome(false)],
-  ['in a log of their own', () => loggedHome()],
+  ['in a metadata store with notifications', () => segmentHome(true)],
+  ['in a metadata store without notifications', () => segmentHome(false)],
+  ['in a pending ack log', () => loggedHome()],
 ])('pending acknowledgements %s', (_, home) => {
-  it('are all there or none after a crash at any call', async () => {
+  it('are atomic after a crash at any store call', async () => {
     const calls = await eachCrash(1, async (crash) => {
       const run = new Run(await home());
       const hasCrashed = await run.first(crash);
@@ -160,7 +160,7 @@ describe.each<[string, () => Promise<Home>]>([
     expect(calls).toBeGreaterThan(15);
   });
 
-  it('are all there or none after a crash, and one of the next process', async () => {
+  it('are atomic after a second crash during recovery', async () => {
     await eachCrash(7, async (first) => {
       let hasCrashed = false;
       await eachCrash(3, async (second) => {

@@ -293,8 +293,8 @@ async function taken(call: Promise<void>): Promise<boolean> {
 
 it.each<[string, () => Promise<Home>]>([
   ['a metadata store', segmentHome],
-  ['a log of their own', loggedHome],
-])('pending acknowledgements in %s are as a plain list has them, under random programs', async (_, home) => {
+  ['a pending ack log', loggedHome],
+])('pending acknowledgements in %s match a plain list model under random programs', async (_, home) => {
   await fc.assert(
     fc.asyncProperty(fc.array(step, { minLength: 10, maxLength: 40, size: 'max' }), async (steps) =>
       new Program(await home()).run(steps),

@@ -25,13 +25,13 @@ function providerOver(world: SegmentWorld, logs: PendingAckLogs): DispatchingPen
   return new DispatchingPendingAckStoreProvider({ records: world.records, logs, report });
 }
 
-describe('pending acknowledgements are kept', () => {
+describe('pending ack storage', () => {
   it.each([
     [SEGMENT, true],
     [TOPIC, false],
     ['topic://public/default/orders', false],
     ['non-persistent://public/default/orders', false],
-  ])('of %s in the metadata store: %s, and else in a log (T-43)', async (topic, isInMetadata) => {
+  ])('for %s uses the metadata store (%s) or otherwise a log (T-43)', async (topic, isInMetadata) => {
     const world = await SegmentWorld.with(A);
     const logs = memoryPendingAckLogs();
     const { acks } = pendingAcksOf(new TestSubscription(topic), providerOver(world, logs));
@@ -44,7 +44,7 @@ describe('pending acknowledgements are kept', () => {
   });
 });
 
-describe('a log', () => {
+describe('a pending ack log', () => {
   const logs = (): { world: PendingWorld; next: () => PendingWorld; kept: () => Promise<unknown> } => {
     const all = memoryPendingAckLogs();
     let subscription = new TestSubscription(TOPIC, { batches: { 4: 3 } });
@@ -60,7 +60,7 @@ describe('a log', () => {
     };
   };
 
-  it('brings back what is open, with the messages of batches, for whoever coordinates to end (T-16)', async () => {
+  it('restores open transactions with their batch indexes after a restart (T-16)', async () => {
     const { world, next } = logs();
     await world.acks.acknowledge(A, places(1, '4/0'));
     await world.acks.acknowledgeUpTo(B, places(0));
@@ -76,7 +76,7 @@ describe('a log', () => {
     expect(after.subscription.take()).toEqual(['acknowledged 1', 'acknowledged 4/0']);
   });
 
-  it('skips what was acknowledged without the transaction meanwhile (T-13, T-14)', async () => {
+  it('does not redeliver a message that was also acknowledged outside the transaction (T-13, T-14)', async () => {
     const { world, next } = logs();
     await world.acks.acknowledge(A, places(1, 2));
     world.subscription.normalAck(1);
@@ -86,7 +86,7 @@ describe('a log', () => {
     expect(after.subscription.take()).toEqual(['redelivered 2']);
   });
 
-  it('applies an end again whose mark is there: perhaps it was not applied before (T-16)', async () => {
+  it('reapplies a recorded commit after a restart (T-16)', async () => {
     const { world, next, kept } = logs();
     await world.acks.acknowledge(A, places(1));
     world.subscription.storeFails = true;
@@ -99,7 +99,7 @@ describe('a log', () => {
     expect(await kept()).toEqual([]);
   });
 
-  it('keeps nothing of a transaction whose end was applied', async () => {
+  it("drops a transaction's records once its outcome is applied", async () => {
     const { world, kept } = logs();
     await world.acks.acknowledge(A, places(1));
     await world.acks.acknowledge(B, places(2));

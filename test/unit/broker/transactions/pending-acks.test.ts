@@ -21,8 +21,8 @@ function conflict(text: string): object {
   return { code: 'TRANSACTION_CONFLICT', retriable: false, message: `${SUBJECT}${text}` };
 }
 
-describe('an acknowledgement of single messages in a transaction', () => {
-  it('of a message that is acknowledged is a conflict (T-10)', async () => {
+describe('an individual ack in a transaction', () => {
+  it('conflicts if the message is already acknowledged (T-10)', async () => {
     const { acks, subscription } = loggedWorld();
     subscription.normalAck(3);
     const text = '(1,1) try to ack message:7:3 already acked before.';
@@ -32,20 +32,20 @@ describe('an acknowledgement of single messages in a transaction', () => {
   it.each([
     ['another transaction', B, '(1,2)'],
     ['its own transaction', A, '(1,1)'],
-  ])('of a message that is pending in %s is a conflict (T-10)', async (_, transaction, text) => {
+  ])('conflicts if the message is pending in %s (T-10)', async (_, transaction, text) => {
     const { acks } = loggedWorld();
     await acks.acknowledge(A, places(3));
     const refused = conflict(`${text} try to ack message:7:3 in pending ack status.`);
     await expect(acks.acknowledge(transaction, places(3))).rejects.toMatchObject(refused);
   });
 
-  it('of a message that is being recorded is a conflict too: both would be (T-10)', async () => {
+  it('conflicts with a concurrent ack of the same message (T-10)', async () => {
     const { acks } = loggedWorld();
     const both = await Promise.allSettled([acks.acknowledge(A, places(3)), acks.acknowledge(B, places(3))]);
     expect(both.map(({ status }) => status)).toEqual(['fulfilled', 'rejected']);
   });
 
-  it('of a batch conflicts only where the messages are the same (T-10)', async () => {
+  it('conflicts within a batch only for the same batch index (T-10)', async () => {
     const { acks, subscription } = loggedWorld({ batches: { 3: 4 } });
     await acks.acknowledge(A, places('3/0', '3/1'));
     await acks.acknowledge(B, places('3/2'));
@@ -56,14 +56,14 @@ describe('an acknowledgement of single messages in a transaction', () => {
     await expect(acks.acknowledge(B, places('3/3'))).rejects.toMatchObject(acked);
   });
 
-  it('of a whole batch conflicts with any message of it that is pending (T-10)', async () => {
+  it('of a whole batch conflicts with any pending index of that batch (T-10)', async () => {
     const { acks } = loggedWorld({ batches: { 3: 4 } });
     await acks.acknowledge(A, places('3/0'));
     const refused = conflict('(1,2) try to ack message:7:3 in pending ack status.');
     await expect(acks.acknowledge(B, places(3))).rejects.toMatchObject(refused);
   });
 
-  it('takes all of a list or nothing (T-11)', async () => {
+  it('applies to all ids in a list or to none (T-11)', async () => {
     const world = loggedWorld();
     const { acks, subscription } = world;
     await acks.acknowledge(A, places(3));
@@ -74,7 +74,7 @@ describe('an acknowledgement of single messages in a transaction', () => {
     await acks.acknowledge(C, places(1, 2, 4));
   });
 
-  it('takes the same message twice in one list as once (T-11)', async () => {
+  it('counts a repeated id in one list once (T-11)', async () => {
     const { acks, subscription } = loggedWorld();
     await acks.acknowledge(A, places(3, 3));
     await acks.commit(A);
@@ -83,7 +83,7 @@ describe('an acknowledgement of single messages in a transaction', () => {
 });
 
 describe('a cumulative acknowledgement in a transaction', () => {
-  it('is of one message: more are not allowed (T-12)', async () => {
+  it('must name exactly one message (T-12)', async () => {
     const { acks } = loggedWorld();
     const message = `${SUBJECT}(1,1) invalid cumulative ack received with multiple message ids.`;
     const refused = { code: 'NOT_ALLOWED', message };
@@ -99,7 +99,7 @@ describe('a cumulative acknowledgement in a transaction', () => {
     await acks.acknowledgeUpTo(A, places(5));
   });
 
-  it('while another transaction has one is a conflict, until that one ends (T-12)', async () => {
+  it("conflicts with another transaction's cumulative ack until that transaction ends (T-12)", async () => {
     const { acks } = loggedWorld();
     await acks.acknowledgeUpTo(A, places(4));
     const text = '(1,2) try to cumulative batch ack position: 7:6 within range of current currentPosition: 7:4';
@@ -108,7 +108,7 @@ describe('a cumulative acknowledgement in a transaction', () => {
     await acks.acknowledgeUpTo(B, places(6));
   });
 
-  it('of the same transaction only goes further, inside a batch too (T-12)', async () => {
+  it('can only move forward within one transaction, including inside a batch (T-12)', async () => {
     const { acks, subscription } = loggedWorld({ batches: { 6: 3 } });
     await acks.acknowledgeUpTo(A, places(4));
     await expect(acks.acknowledgeUpTo(A, places(4))).rejects.toMatchObject({ code: 'TRANSACTION_CONFLICT' });
@@ -123,8 +123,8 @@ describe('a cumulative acknowledgement in a transaction', () => {
   });
 });
 
-describe('what is recorded', () => {
-  it('is checked before: what conflicts leaves no record (T-13)', async () => {
+describe('recording a transactional ack', () => {
+  it('is skipped for an ack that conflicts (T-13)', async () => {
     const appended: string[] = [];
     const appendIndividual = async (transaction: string): Promise<void> => void appended.push(transaction);
     const { acks } = loggedWorld({}, { appendIndividual });
@@ -133,7 +133,7 @@ describe('what is recorded', () => {
     expect(appended).toEqual([A]);
   });
 
-  it('and fails stays pending, since it may be recorded, until the transaction ends (T-13)', async () => {
+  it('leaves the message pending until the transaction ends if the write fails (T-13)', async () => {
     const failed = new PulseworkError('STORE_FAILED', 'no answer');
     const world = loggedWorld({}, { appendIndividual: () => Promise.reject(failed) });
     const { acks, subscription } = world;
@@ -146,7 +146,7 @@ describe('what is recorded', () => {
   });
 
   it.each(['acknowledge', 'acknowledgeUpTo'] as const)(
-    'in a transaction that is not open any more is not: nothing of %s is pending',
+    'leaves nothing pending when %s finds that the transaction has ended',
     async (call) => {
       const ended = new TransportError('TRANSACTION_ENDED', 'late', { retriable: false });
       const append = (): Promise<void> => Promise.reject(ended);
@@ -159,7 +159,7 @@ describe('what is recorded', () => {
 });
 
 describe('an acknowledgement without a transaction', () => {
-  it('of a pending message counts, and an abort does not bring it back (T-14)', async () => {
+  it('takes effect on a pending message, and an abort does not redeliver it (T-14)', async () => {
     const { acks, subscription } = loggedWorld();
     await acks.acknowledge(A, places(3, 4));
     subscription.normalAck(3);
@@ -168,7 +168,7 @@ describe('an acknowledgement without a transaction', () => {
     expect(subscription.take()).toEqual(['redelivered 4']);
   });
 
-  it('leaves nothing pending of it, so that the transaction is not known any more (T-14)', async () => {
+  it("removes the message from its transaction's pending acks (T-14)", async () => {
     const { acks, subscription } = loggedWorld({ batches: { 3: 2 } });
     await acks.acknowledge(A, places('3/0', 4));
     subscription.normalAck(3, 0);
@@ -176,7 +176,7 @@ describe('an acknowledgement without a transaction', () => {
     expect(acks.transactions).toEqual([]);
   });
 
-  it('of a message that is just being recorded counts too (T-14)', async () => {
+  it("during a transactional ack's write leaves the other messages to be redelivered on abort (T-14)", async () => {
     const world = loggedWorld();
     await world.acks.open();
     const recording = world.acks.acknowledge(A, places(3, 4));
@@ -186,7 +186,7 @@ describe('an acknowledgement without a transaction', () => {
     expect(world.subscription.take()).toContain('redelivered 4');
   });
 
-  it('of one message of a batch leaves the others pending (T-14)', async () => {
+  it('of one batch index leaves the other indexes pending (T-14)', async () => {
     const { acks, subscription } = loggedWorld({ batches: { 3: 3 } });
     await acks.acknowledge(A, places('3/0', '3/1'));
     subscription.normalAck(3, 0);
@@ -197,8 +197,8 @@ describe('an acknowledgement without a transaction', () => {
   });
 });
 
-describe('what is pending', () => {
-  it('is not sent: of a batch the messages that are, and the entry when nothing is left (T-15)', async () => {
+describe('a message with a pending transactional ack', () => {
+  it('is withheld from dispatch, and a batch is withheld once all its indexes are pending (T-15)', async () => {
     const world = loggedWorld({ batches: { 3: 3 } });
     const { acks, subscription } = world;
     await acks.acknowledge(A, places('3/0', 5));
@@ -210,22 +210,22 @@ describe('what is pending', () => {
     expect(acks.unackedOf(4)).toBeUndefined();
   });
 
-  it('up to a message is not sent either (T-15)', async () => {
+  it('is also withheld when a cumulative ack covers it (T-15)', async () => {
     const world = loggedWorld({ batches: { 3: 3 } });
     await world.acks.acknowledgeUpTo(A, places('3/1'));
     expect(withheld(world)).toEqual([0, 1, 2]);
     expect([0, 1, 2].filter((index) => world.acks.unackedOf(3)?.has(index))).toEqual([2]);
   });
 
-  it('leaves what its consumer holds as soon as it is recorded, not at the commit (T-19)', async () => {
+  it("leaves its consumer's unacknowledged messages before the commit (T-19)", async () => {
     const { acks, subscription } = loggedWorld({ batches: { 4: 3 } });
     await acks.acknowledge(A, places(3, '4/1', '4/0'));
     expect(subscription.take()).toEqual(['left 3', 'left 4/0/1']);
   });
 });
 
-describe('the end of a transaction', () => {
-  it('that commits acknowledges what it acknowledged, and up to where (T-16)', async () => {
+describe('ending a transaction with pending acks', () => {
+  it('by commit applies its individual and cumulative acks (T-16)', async () => {
     const world = loggedWorld();
     const { acks, subscription } = world;
     await acks.acknowledgeUpTo(A, places(2));
@@ -236,13 +236,16 @@ describe('the end of a transaction', () => {
     expect(withheld(world)).toEqual([]);
   });
 
-  it.each(['commit', 'abort'] as const)('that is not known succeeds: %s (T-16)', async (end) => {
-    const { acks, subscription } = loggedWorld();
-    await acks[end](A);
-    expect(subscription.take()).toEqual([]);
-  });
+  it.each(['commit', 'abort'] as const)(
+    'succeeds without effect if %s names an unknown transaction (T-16)',
+    async (end) => {
+      const { acks, subscription } = loggedWorld();
+      await acks[end](A);
+      expect(subscription.take()).toEqual([]);
+    },
+  );
 
-  it('that aborts brings back single messages, but nothing that was acknowledged up to (T-17)', async () => {
+  it('by abort redelivers individually acknowledged messages, but not cumulatively acknowledged ones (T-17)', async () => {
     const world = loggedWorld();
     const { acks, subscription } = world;
     await acks.acknowledgeUpTo(A, places(2));
@@ -254,7 +257,7 @@ describe('the end of a transaction', () => {
   });
 
   it.each(['commit', 'abort'] as const)(
-    'applies its single messages also while another has acknowledged up to one: %s (T-18)',
+    'by %s applies its individual acks while another transaction has a cumulative ack (T-18)',
     async (end) => {
       const { acks, subscription } = loggedWorld();
       await acks.acknowledge(A, places(5));
@@ -267,7 +270,7 @@ describe('the end of a transaction', () => {
     },
   );
 
-  it('waits for what is being recorded of it, and lets nothing more in', async () => {
+  it('waits for acks being written and rejects new ones', async () => {
     const { acks, subscription } = loggedWorld();
     await acks.open();
     const recording = acks.acknowledge(A, places(3));
@@ -277,7 +280,7 @@ describe('the end of a transaction', () => {
     expect(subscription.take()).toEqual(['left 3', 'acknowledged 3']);
   });
 
-  it('that commits and cannot be stored is repeated, and stores all of it then', async () => {
+  it('by a commit that fails to store applies all acks when retried', async () => {
     const { acks, subscription } = loggedWorld();
     await acks.acknowledge(A, places(3, 4));
     subscription.storeFails = true;
@@ -290,8 +293,8 @@ describe('the end of a transaction', () => {
   });
 });
 
-describe('before it is known what was kept', () => {
-  it('calls wait and start in their order, and it opens for the first of them (T-20)', async () => {
+describe('pending acks before recovery completes', () => {
+  it('queue calls in order, and the first call starts recovery (T-20)', async () => {
     const { acks, subscription } = loggedWorld();
     expect(acks.state).toBe('none');
     const calls = [acks.acknowledge(A, places(3)), acks.commit(A), acks.acknowledge(B, places(4)), acks.abort(B)];
@@ -301,7 +304,7 @@ describe('before it is known what was kept', () => {
     expect(subscription.take()).toEqual(['left 3', 'left 4', 'acknowledged 3', 'redelivered 4']);
   });
 
-  it.each(['open', 'replay'] as const)('and cannot be, at %s, everything is refused (T-20)', async (step) => {
+  it.each(['open', 'replay'] as const)('reject all calls if recovery fails at %s (T-20)', async (step) => {
     const cause = new Error('unreadable');
     const world = step === 'open' ? unopenable(cause) : loggedWorld({}, { replay: () => Promise.reject(cause) });
     const { acks } = world;
@@ -313,7 +316,7 @@ describe('before it is known what was kept', () => {
     for (const call of calls(world)) await expect(call()).rejects.toMatchObject(refused);
   });
 
-  it('and it is closed meanwhile, what waits is refused, and its store is closed (T-20)', async () => {
+  it('reject queued calls and close their store when closed (T-20)', async () => {
     let closed = 0;
     const world = loggedWorld({}, { replay: settlePromises, close: async () => void (closed += 1) });
     const refused = { code: 'BROKER_ERROR', retriable: true, message: 'PendingAckHandle have been closed!' };
@@ -326,7 +329,7 @@ describe('before it is known what was kept', () => {
   });
 });
 
-it('closing waits for what is being recorded', async () => {
+it('wait for a write in progress when closed', async () => {
   const order: string[] = [];
   const appendIndividual = async (): Promise<void> => {
     await settlePromises();

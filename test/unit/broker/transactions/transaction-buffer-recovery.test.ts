@@ -37,7 +37,7 @@ async function topicWith(...transactions: readonly string[]) {
   return { world, records, op, opened };
 }
 
-it('where an operation is left the header decides, also before the watermark: the note of the abort was still to come', async () => {
+it('transaction buffer recovery reads the header of a leftover operation, even before the watermark', async () => {
   const { world, records, op, opened } = await topicWith(A, B);
   await op(A);
   await records.writeWatermark(SEGMENT, { ledgerId: 1, entryId: 1 });
@@ -47,7 +47,7 @@ it('where an operation is left the header decides, also before the watermark: th
   expect(await records.writesTo(SEGMENT)).toEqual([]);
 });
 
-it('with neither operation nor note, what is before the watermark is committed, and what is behind it is none', async () => {
+it('transaction buffer recovery treats an entry without records as committed before the watermark and aborted after it', async () => {
   const { records, opened } = await topicWith('9_1', '9_2');
   await records.writeWatermark(SEGMENT, { ledgerId: 1, entryId: 0 });
   expect(await opened()).toEqual({ dropped: [1], readEnd: 2 });
@@ -56,7 +56,7 @@ it('with neither operation nor note, what is before the watermark is committed, 
 it.each<[FinalState, number[]]>([
   ['COMMITTED', []],
   ['ABORTED', [0]],
-])('what is %s is in effect once it is open, and its operation is gone', async (state, dropped) => {
+])('transaction buffer recovery applies a %s transaction and deletes its operation', async (state, dropped) => {
   const { world, records, op, opened } = await topicWith(A);
   await op(A);
   await world.end(A, state);
@@ -64,7 +64,7 @@ it.each<[FinalState, number[]]>([
   expect(await records.writesTo(SEGMENT)).toEqual([]);
 });
 
-it('what is open hides what is behind it', async () => {
+it('transaction buffer recovery stops reads at the first entry of an open transaction', async () => {
   const { world, op, opened } = await topicWith(A, B);
   await op(A);
   await op(B);
@@ -72,7 +72,7 @@ it('what is open hides what is behind it', async () => {
   expect(await opened()).toEqual({ dropped: [], readEnd: 1 });
 });
 
-it('what was noted as aborted is none, whatever else is known', async () => {
+it('transaction buffer recovery drops an entry with an abort record, even before the watermark', async () => {
   const { records, opened } = await topicWith('9_1');
   await records.writeAborted(SEGMENT, { transaction: '9_1', ledgerId: 1, entryId: 0 });
   await records.writeWatermark(SEGMENT, { ledgerId: 1, entryId: 0 });

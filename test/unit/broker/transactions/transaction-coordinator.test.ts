@@ -38,7 +38,7 @@ describe.each(Object.entries(metadataPlaces))('a transaction coordinator (%s)', 
     return found.map((path) => path.slice('/txn/'.length, path.lastIndexOf('-')));
   }
 
-  it('T-30, T-34: a new transaction is OPEN, with its timeout, the time and its owner', async () => {
+  it('T-30, T-34: creates an OPEN transaction with its timeout, creation time and owner', async () => {
     const id = await coordinator.newTransaction({ timeoutMs: 30_000, owner: 'anna' });
 
     expect(await headerOf(id)).toEqual({
@@ -50,7 +50,7 @@ describe.each(Object.entries(metadataPlaces))('a transaction coordinator (%s)', 
     });
   });
 
-  it('T-06, T-35: ids are the number of the coordinator and one that it counts, from 0', async () => {
+  it('T-06, T-35: builds ids from the coordinator number and a counter that starts at 0', async () => {
     const third = world.coordinator({ coordinator: 3 });
 
     const ids = [await coordinator.newTransaction(TIMEOUT), await coordinator.newTransaction(TIMEOUT)];
@@ -59,7 +59,7 @@ describe.each(Object.entries(metadataPlaces))('a transaction coordinator (%s)', 
     await third.close();
   });
 
-  it('T-35: no id is given twice, by how many coordinators of one number ever, nor after a restart', async () => {
+  it('T-35: never reuses an id across concurrent coordinators or restarts', async () => {
     const others = [world.coordinator(), world.coordinator()];
     const first = await Promise.all(
       [coordinator, ...others].flatMap((one) => Array.from({ length: 100 }, () => one.newTransaction(TIMEOUT))),
@@ -75,7 +75,7 @@ describe.each(Object.entries(metadataPlaces))('a transaction coordinator (%s)', 
     );
   });
 
-  it('T-35: numbers are taken by compare-and-set, so that none is given twice, not even one whose header is gone', async () => {
+  it('T-35: reserves id ranges by compare-and-set, so concurrent counters never overlap', async () => {
     let isLost = false;
     const losing = faultyStore(store, (_call, name) => {
       if (name !== 'put' || isLost) return undefined;
@@ -89,14 +89,14 @@ describe.each(Object.entries(metadataPlaces))('a transaction coordinator (%s)', 
     expect(new Set(given).size).toBe(450);
   });
 
-  it('T-35: a number whose header is there already, because the count was lost, is passed over', async () => {
+  it('T-35: skips an id whose header exists after the counter was lost', async () => {
     await coordinator.newTransaction(TIMEOUT);
     await store.delete('/txn/tc-seq/0');
 
     expect(transactionKey(await world.coordinator().newTransaction(TIMEOUT))).toBe('0_1');
   });
 
-  it('T-35: participants need not be registered: their operations are what names them', async () => {
+  it('T-35: finds participants from their operations, without registration', async () => {
     const id = await coordinator.newTransaction(TIMEOUT);
     await world.records.appendOp(transactionKey(id), ackOn('billing'));
     await coordinator.end(id, 'commit');
@@ -107,7 +107,7 @@ describe.each(Object.entries(metadataPlaces))('a transaction coordinator (%s)', 
   it.each([
     ['commit', 'COMMITTED'],
     ['abort', 'ABORTED'],
-  ] as const)('T-30, T-34: %s makes it %s, with the time, in one write of the header', async (action, state) => {
+  ] as const)('T-30, T-34: on %s sets the state to %s with the time, in one header write', async (action, state) => {
     const puts: string[] = [];
     const watched = worldOf(
       faultyStore(store, (_call, name) => {
@@ -125,7 +125,7 @@ describe.each(Object.entries(metadataPlaces))('a transaction coordinator (%s)', 
     expect(await headerOf(id)).toMatchObject({ state, createdAtMs: 1_000_000, finalizedAtMs: 1_000_250 });
   });
 
-  it('T-01, T-30: there is nothing between OPEN and its end, and an end never changes', async () => {
+  it("T-01, T-30: never changes a transaction's outcome", async () => {
     const [first, second] = [await coordinator.newTransaction(TIMEOUT), await coordinator.newTransaction(TIMEOUT)];
     await coordinator.end(first, 'commit');
     await coordinator.end(second, 'abort');
@@ -139,7 +139,7 @@ describe.each(Object.entries(metadataPlaces))('a transaction coordinator (%s)', 
     expect([await headerOf(first), await headerOf(second)]).toEqual(before);
   });
 
-  it('T-36: an end otherwise than it ended is InvalidTxnStatus', async () => {
+  it('T-36: rejects a commit after an abort, and the reverse, as InvalidTxnStatus', async () => {
     const [first, second] = [await coordinator.newTransaction(TIMEOUT), await coordinator.newTransaction(TIMEOUT)];
     await coordinator.end(first, 'commit');
     await coordinator.end(second, 'abort');
@@ -158,7 +158,7 @@ describe.each(Object.entries(metadataPlaces))('a transaction coordinator (%s)', 
     });
   });
 
-  it('T-36: one that is not known is TransactionNotFound', async () => {
+  it('T-36: rejects an unknown transaction as TransactionNotFound', async () => {
     await expect(coordinator.end({ mostBits: 2n, leastBits: 41n }, 'commit')).rejects.toMatchObject({
       code: 'TRANSACTION_ENDED',
       message: 'Transaction not found: (2,41)',
@@ -166,7 +166,7 @@ describe.each(Object.entries(metadataPlaces))('a transaction coordinator (%s)', 
     });
   });
 
-  it('T-36: an action that is none is refused before anything is looked at', async () => {
+  it('T-36: rejects an unknown action before looking up the transaction', async () => {
     const unknown = { mostBits: 2n, leastBits: 41n };
 
     for (const action of ['COMMIT', 'constructor', 2]) {
@@ -177,7 +177,7 @@ describe.each(Object.entries(metadataPlaces))('a transaction coordinator (%s)', 
     }
   });
 
-  it('T-36: an end publishes one event for each segment written to and one for each subscription', async () => {
+  it('T-36: publishes one event per written segment and per subscription when a transaction ends', async () => {
     const id = await coordinator.newTransaction(TIMEOUT);
     const other = 'segment://shop/eu/orders/8000-ffff-4';
     for (const op of [
@@ -202,7 +202,7 @@ describe.each(Object.entries(metadataPlaces))('a transaction coordinator (%s)', 
     ]);
   });
 
-  it('T-04, T-36: the same end again succeeds and publishes again, as long as it is remembered', async () => {
+  it('T-04, T-36: accepts a repeated abort and publishes its events again', async () => {
     const id = await coordinator.newTransaction(TIMEOUT);
     await world.records.appendOp(transactionKey(id), ackOn('billing'));
     await coordinator.end(id, 'abort');
@@ -211,7 +211,7 @@ describe.each(Object.entries(metadataPlaces))('a transaction coordinator (%s)', 
     expect(await events()).toHaveLength(2);
   });
 
-  it('T-36: of a commit and an abort at the same moment one wins, and the other is told which', async () => {
+  it('T-36: lets one of a concurrent commit and abort win, and reports the outcome to the other', async () => {
     const others = [world.coordinator(), world.coordinator()];
     for (let round = 0; round < 20; round++) {
       const id = await coordinator.newTransaction(TIMEOUT);
@@ -232,7 +232,7 @@ describe.each(Object.entries(metadataPlaces))('a transaction coordinator (%s)', 
     }
   });
 
-  it('T-36: two commits at the same moment both succeed', async () => {
+  it('T-36: accepts two concurrent commits', async () => {
     const id = await coordinator.newTransaction(TIMEOUT);
 
     await Promise.all([coordinator.end(id, 'commit'), world.coordinator().end(id, 'commit')]);
@@ -240,7 +240,7 @@ describe.each(Object.entries(metadataPlaces))('a transaction coordinator (%s)', 
   });
 
   it.each(['refuse', 'lose-answer'] as const)(
-    'T-36: after an end whose store call failed (%s) it is asked for again, and everybody is told',
+    'T-36: completes a retried commit and notifies participants after a store failure (%s)',
     async (kind) => {
       const id = await coordinator.newTransaction(TIMEOUT);
       await world.records.appendOp(transactionKey(id), ackOn('billing'));
@@ -265,7 +265,7 @@ describe.each(Object.entries(metadataPlaces))('a transaction coordinator (%s)', 
     },
   );
 
-  it('T-05, T-37: a transaction can be committed after its timeout, until a sweep has aborted it', async () => {
+  it('T-05, T-37: accepts a commit after the timeout until a sweep aborts the transaction', async () => {
     const [late, tooLate] = [
       await coordinator.newTransaction({ timeoutMs: 100 }),
       await coordinator.newTransaction({ timeoutMs: 100 }),
@@ -278,7 +278,7 @@ describe.each(Object.entries(metadataPlaces))('a transaction coordinator (%s)', 
     expect([(await headerOf(late))?.state, (await headerOf(tooLate))?.state]).toEqual(['COMMITTED', 'ABORTED']);
   });
 
-  it('T-47: one without an owner is ended by anyone, another by its owner only', async () => {
+  it('T-47: lets only the owner end an owned transaction, and anyone end an unowned one', async () => {
     const [anyones, annas] = [
       await coordinator.newTransaction(TIMEOUT),
       await coordinator.newTransaction({ ...TIMEOUT, owner: 'anna' }),
@@ -295,7 +295,7 @@ describe.each(Object.entries(metadataPlaces))('a transaction coordinator (%s)', 
     await expect(coordinator.end(annas, 'commit', 'bob')).rejects.toMatchObject({ code: 'NOT_ALLOWED' });
   });
 
-  it('T-06: with as many open as maxActiveTransactions it begins no more until one has ended', async () => {
+  it('T-06: rejects new transactions at maxActiveTransactions until one ends', async () => {
     const limited = world.coordinator({ options: { maxActiveTransactions: 2 } });
     const outcomes = await Promise.allSettled([1, 2, 3].map(() => limited.newTransaction(TIMEOUT)));
     expect(outcomes.map(({ status }) => status)).toEqual(['fulfilled', 'fulfilled', 'rejected']);
@@ -314,7 +314,7 @@ describe.each(Object.entries(metadataPlaces))('a transaction coordinator (%s)', 
     await limited.close();
   });
 
-  it('T-06: those of an earlier process count, those of another coordinator do not', async () => {
+  it("T-06: counts open transactions from before a restart towards the limit, but not another coordinator's", async () => {
     await coordinator.newTransaction(TIMEOUT);
     await world.coordinator({ coordinator: 7 }).newTransaction(TIMEOUT);
     const restarted = world.coordinator({ options: { maxActiveTransactions: 2 } });
@@ -325,7 +325,7 @@ describe.each(Object.entries(metadataPlaces))('a transaction coordinator (%s)', 
     await restarted.close();
   });
 
-  it('refuses options and timeouts that are none, all at once', async () => {
+  it('rejects invalid options and timeouts', async () => {
     const wrong = { sweepIntervalMs: 0, retentionMs: -1, maxActiveTransactions: 1.5, retention: 1 };
 
     expect(() => world.coordinator({ options: wrong })).toThrow(
@@ -340,7 +340,7 @@ describe.each(Object.entries(metadataPlaces))('a transaction coordinator (%s)', 
     expect(await world.records.open()).toEqual([]);
   });
 
-  it('refuses calls once it is closed, and leaves open what is open', async () => {
+  it('rejects calls after close and leaves open transactions open', async () => {
     const id = await coordinator.newTransaction(TIMEOUT);
     await coordinator.close();
     await coordinator.close();
@@ -351,7 +351,7 @@ describe.each(Object.entries(metadataPlaces))('a transaction coordinator (%s)', 
     expect(await headerOf(id)).toMatchObject({ state: 'OPEN' });
   });
 
-  it('waits at its close for what is under way', async () => {
+  it('waits for calls in progress when it closes', async () => {
     const id = await coordinator.newTransaction(TIMEOUT);
     const ending = coordinator.end(id, 'commit');
     await coordinator.close();

@@ -140,17 +140,20 @@ async function runWith(kind: Kind, faultyCall: number, repeats: boolean): Promis
 }
 
 describe.each(['refuse', 'lose-answer', 'die-before', 'die-after'] as const)(
-  'a fault at each store call: %s',
+  'a coordinator with a %s fault at each store call in turn',
   (kind) => {
-    it.each([true, false])('everything converges, and no record is left (clients ask again: %s)', async (repeats) => {
-      let at = 1;
-      for (; at < MORE_CALLS_THAN_ANY; at++) {
-        const calls = await runWith(kind, at, repeats);
-        if (calls < at) break;
-      }
+    it.each([true, false])(
+      'ends every transaction consistently and leaves no records (clients retry: %s)',
+      async (repeats) => {
+        let at = 1;
+        for (; at < MORE_CALLS_THAN_ANY; at++) {
+          const calls = await runWith(kind, at, repeats);
+          if (calls < at) break;
+        }
 
-      expect(at).toBeGreaterThan(30);
-      expect(at).toBeLessThan(MORE_CALLS_THAN_ANY);
-    });
+        expect(at).toBeGreaterThan(30);
+        expect(at).toBeLessThan(MORE_CALLS_THAN_ANY);
+      },
+    );
   },
 );

@@ -14,14 +14,14 @@ async function violationsOf(program: Program): Promise<readonly string[]> {
 }
 
 it.each(SEEDS)(
-  'transactions are atomic, durable and isolated, and nothing is left of them, from seed %i on',
+  'transactions are atomic, durable and isolated and leave no records, for ten seeds from %i',
   async (first) => {
     for (let seed = first; seed < first + 10; seed++)
       expect(await violationsOf(programOf(seed)), `seed ${seed}`).toEqual([]);
   },
 );
 
-describe('what was wrong once', () => {
+describe('transaction regression programs', () => {
   it.each(REGRESSIONS)('$title', async ({ program }) => {
     expect(await violationsOf(program)).toEqual([]);
   });

@@ -38,7 +38,7 @@ async function recordPaths(): Promise<readonly string[]> {
 }
 
 describe('the timeout sweep', () => {
-  it('T-37: each minute aborts what is open at its deadline or past it, and tells its participants', async () => {
+  it('T-37: aborts overdue transactions every minute and notifies their participants', async () => {
     const [early, exact, late] = [
       await coordinator.newTransaction({ timeoutMs: 1 }),
       await coordinator.newTransaction({ timeoutMs: minutes(1) }),
@@ -57,7 +57,7 @@ describe('the timeout sweep', () => {
     expect(await stateOf(late)).toBe('ABORTED');
   });
 
-  it('T-05, T-37: a commit at the same moment wins or loses, without harm to the sweep', async () => {
+  it('T-05, T-37: succeeds whether a concurrent commit wins or loses', async () => {
     for (let turns = 0; turns < 12; turns++) {
       const id = await coordinator.newTransaction({ timeoutMs: 1 });
       await world.clock.advanceBy(2);
@@ -70,7 +70,7 @@ describe('the timeout sweep', () => {
     }
   });
 
-  it('T-37: takes any number, also with others at the same work', async () => {
+  it('T-37: aborts hundreds of transactions while another coordinator also sweeps', async () => {
     await Promise.all(Array.from({ length: 603 }, () => coordinator.newTransaction({ timeoutMs: 1 })));
     await world.clock.advanceBy(5);
     await Promise.all([coordinator.abortOverdue(), world.coordinator().abortOverdue()]);
@@ -79,7 +79,7 @@ describe('the timeout sweep', () => {
     expect(await world.records.ended({ state: 'ABORTED', untilMs: world.clock.now(), limit: 2_000 })).toHaveLength(603);
   });
 
-  it('T-05: what an earlier process left is aborted at the start, if its time is over', async () => {
+  it('T-05: aborts overdue transactions from an earlier process at startup', async () => {
     const [over, open] = [await coordinator.newTransaction({ timeoutMs: 10 }), await coordinator.newTransaction(HOUR)];
     await coordinator.close();
     await world.clock.advanceBy(20);
@@ -92,8 +92,8 @@ describe('the timeout sweep', () => {
   });
 });
 
-describe('the collection', () => {
-  it('T-37: 15 minutes after its end the header of a transaction goes, at the next of every 5 minutes', async () => {
+describe('transaction garbage collection', () => {
+  it('T-37: runs every 5 minutes and deletes headers 15 minutes after the transaction ends', async () => {
     await coordinator.newTransaction(HOUR);
     const [committed, aborted] = [await coordinator.newTransaction(HOUR), await coordinator.newTransaction(HOUR)];
     await world.clock.advanceBy(seconds(1));
@@ -109,7 +109,7 @@ describe('the collection', () => {
     await expect(coordinator.end(committed, 'commit')).rejects.toThrow('Transaction not found: (0,1)');
   });
 
-  it('T-37: the retention counts from the end, to the millisecond', async () => {
+  it("T-37: measures retention from the transaction's end, to the millisecond", async () => {
     const id = await coordinator.newTransaction(HOUR);
     await world.clock.advanceBy(minutes(3));
     await coordinator.end(id, 'commit');
@@ -122,7 +122,7 @@ describe('the collection', () => {
     expect(await stateOf(id)).toBeUndefined();
   });
 
-  it('T-37: with operations left the events are published again and the header stays, for as long as it takes', async () => {
+  it('T-37: keeps the header and republishes events while operations remain', async () => {
     const id = await coordinator.newTransaction(HOUR);
     const key = transactionKey(id);
     await world.records.appendOp(key, ackOn('billing'));
@@ -142,7 +142,7 @@ describe('the collection', () => {
     expect(await stateOf(id)).toBeUndefined();
   });
 
-  it('T-38: a participant that missed every event learns the outcome from it', async () => {
+  it('T-38: delivers the outcome to a participant that missed every event', async () => {
     const id = await coordinator.newTransaction(HOUR);
     const participant = new Participant(world.records, 'billing');
     await participant.acknowledge(transactionKey(id));
@@ -155,7 +155,7 @@ describe('the collection', () => {
     expect([...participant.applied]).toEqual([[transactionKey(id), 'COMMITTED']]);
   });
 
-  it('T-38: an operation that came when the header was gone is told of as ABORTED', async () => {
+  it('T-38: reports ABORTED for an operation whose header is missing', async () => {
     const participant = await new Participant(world.records, 'billing').start();
     await participant.acknowledge('0_99');
     await coordinator.collect();
@@ -175,7 +175,7 @@ describe('the collection', () => {
     expect(await world.records.hasOps(transactionKey(id))).toBe(true);
   });
 
-  it('leaves no record behind but the counter, of however many transactions', async () => {
+  it('leaves only the counter after more than a thousand transactions', async () => {
     const participant = await new Participant(world.records, 'billing').start();
     for (let at = 0; at < 1_050; at++) {
       const id = await coordinator.newTransaction(HOUR);
@@ -191,8 +191,8 @@ describe('the collection', () => {
   });
 });
 
-describe('the timer', () => {
-  it('is not there before the first transaction, nor a second after the last one was ended everywhere', async () => {
+describe("the coordinator's sweep timer", () => {
+  it('runs only from the first transaction until a second after the last outcome is applied', async () => {
     await coordinator.start();
     expect(world.clock.pendingTimers).toEqual([]);
     const participant = await new Participant(world.records, 'billing').start();
@@ -207,7 +207,7 @@ describe('the timer', () => {
     expect(world.clock.pendingTimers).toEqual([]);
   });
 
-  it('stays while an outcome is not applied everywhere', async () => {
+  it('keeps running while a participant has not applied an outcome', async () => {
     const participant = new Participant(world.records, 'billing');
     const id = await coordinator.newTransaction(HOUR);
     await participant.acknowledge(transactionKey(id));
@@ -220,7 +220,7 @@ describe('the timer', () => {
     expect(world.clock.pendingTimers).toEqual([]);
   });
 
-  it('makes up for a collection that was due meanwhile, with the next transaction', async () => {
+  it('runs an overdue garbage collection after the next transaction', async () => {
     const first = await coordinator.newTransaction(HOUR);
     await coordinator.end(first, 'commit');
     await world.clock.advanceBy(minutes(60));
@@ -232,7 +232,7 @@ describe('the timer', () => {
     expect(world.clock.pendingTimers).toEqual([]);
   });
 
-  it('is there for a transaction whose making failed: it may be there', async () => {
+  it('starts after a failed newTransaction, whose header may have been written', async () => {
     const faulty = faultyStore(store, (call) => (call === 3 ? { kind: 'lose-answer' } : undefined));
     const failing = worldOf(faulty, world.clock).coordinator();
     await expect(failing.newTransaction({ timeoutMs: 10 })).rejects.toMatchObject({ code: 'BROKER_ERROR' });
@@ -243,7 +243,7 @@ describe('the timer', () => {
     await failing.close();
   });
 
-  it('is there for a transaction whose header was being written when the last look found nothing', async () => {
+  it('starts for a transaction whose header was being written during the last idle check', async () => {
     let goOn: () => void = () => undefined;
     const until = new Promise<void>((resolve) => (goOn = resolve));
     let isWaiting = false;
@@ -262,7 +262,7 @@ describe('the timer', () => {
     await slow.close();
   });
 
-  it('is there for a transaction that came while the last look was on its way', async () => {
+  it('keeps running if it is armed during an idle check', async () => {
     const answers: ((isNeeded: boolean) => void)[] = [];
     const timer = new SweepTimer({
       clock: world.clock,
@@ -284,7 +284,7 @@ describe('the timer', () => {
     await timer.close();
   });
 
-  it('goes on after a sweep that failed, and says so', async () => {
+  it('reports a failed sweep and keeps running', async () => {
     const failures: string[] = [];
     let isFailing = false;
     const faulty = faultyStore(store, () => (isFailing ? { kind: 'refuse' } : undefined));
@@ -303,7 +303,7 @@ describe('the timer', () => {
     await failing.close();
   });
 
-  it('is gone after close, also when a sweep was running', async () => {
+  it('stops on close, even during a sweep', async () => {
     let goOn: () => void = () => undefined;
     const until = new Promise<void>((resolve) => (goOn = resolve));
     let isWaiting = false;

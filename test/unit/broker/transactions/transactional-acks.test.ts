@@ -15,8 +15,8 @@ import { ackIn, worldWith } from './transactional-acks-kit.js';
 const SHARED_TYPES: readonly SubscriptionType[] = ['shared', 'key-shared'];
 const SINGLE_TYPES: readonly SubscriptionType[] = ['exclusive', 'failover'];
 
-describe.each(SHARED_TYPES)('on %s', (type) => {
-  it('a committed acknowledgement counts, and not before (T-16)', async () => {
+describe.each(SHARED_TYPES)('transactional acks on %s', (type) => {
+  it('take effect on commit, and not before (T-16)', async () => {
     const { broker, end } = await worldWith();
     const client = await broker.connect(type);
     await broker.publish('a@k', 'b@k');
@@ -26,7 +26,7 @@ describe.each(SHARED_TYPES)('on %s', (type) => {
     expect(broker.stats().backlog).toBe(0);
   });
 
-  it('an aborted one comes again by itself, with its count raised, and nothing else does (T-17)', async () => {
+  it('cause only their own messages to be redelivered on abort, with a higher count (T-17)', async () => {
     const { broker, end } = await worldWith();
     const client = await broker.connect(type);
     await broker.publish('a@k', 'b@k', 'c@k');
@@ -36,7 +36,7 @@ describe.each(SHARED_TYPES)('on %s', (type) => {
     expect(client.take()).toBe('a@k* c@k*');
   });
 
-  it('what is pending goes to nobody when its consumer leaves, until the transaction aborts (T-15)', async () => {
+  it('withhold a message from other consumers after a disconnect, until the abort (T-15)', async () => {
     const { broker, end } = await worldWith();
     const first = await broker.connect(type, 'c1');
     await broker.publish('a@k', 'b@k');
@@ -48,7 +48,7 @@ describe.each(SHARED_TYPES)('on %s', (type) => {
     expect(second.take()).toBe('a@k*');
   });
 
-  it('nor to one that comes when nobody is connected, and reads everything that is left (T-15)', async () => {
+  it('withhold a message from a consumer that connects to an idle subscription (T-15)', async () => {
     const { broker, end } = await worldWith();
     const first = await broker.connect(type, 'c1');
     await broker.publish('a@k', 'b@k');
@@ -60,7 +60,7 @@ describe.each(SHARED_TYPES)('on %s', (type) => {
     expect(second.take()).toBe('a@k*');
   });
 
-  it('the same where nobody is connected for a while: it is sent once (T-15)', async () => {
+  it('cause a single delivery if the abort comes before the new consumer has permits (T-15)', async () => {
     const { broker, end } = await worldWith();
     const first = await broker.connect(type, 'c1');
     await broker.publish('a@k', 'b@k');
@@ -72,7 +72,7 @@ describe.each(SHARED_TYPES)('on %s', (type) => {
     expect(second.take()).toBe('a@k b@k');
   });
 
-  it('a pending one that is asked back does nothing (T-15)', async () => {
+  it('make a redelivery request for the pending message a no-op (T-15)', async () => {
     const { broker } = await worldWith();
     const client = await broker.connect(type);
     await broker.publish('a@k');
@@ -82,7 +82,7 @@ describe.each(SHARED_TYPES)('on %s', (type) => {
     expect(client.take()).toBe('');
   });
 
-  it('it lowers what is unacknowledged at once, so that more may come (T-19)', async () => {
+  it('lower the unacknowledged count immediately, so more messages are delivered (T-19)', async () => {
     const { broker } = await worldWith({ maxUnackedPerConsumer: 1 });
     const client = await broker.connect(type, 'c1');
     await broker.publish('a@k', 'b@k');
@@ -91,7 +91,7 @@ describe.each(SHARED_TYPES)('on %s', (type) => {
     expect(client.take()).toBe('b@k');
   });
 
-  it('a cumulative one is refused, as without a transaction (T-19)', async () => {
+  it('cannot be cumulative (T-19)', async () => {
     const { broker } = await worldWith();
     const client = await broker.connect(type);
     await broker.publish('a@k');
@@ -100,7 +100,7 @@ describe.each(SHARED_TYPES)('on %s', (type) => {
   });
 });
 
-it('on Key_Shared a key whose message failed waits for the commit, not for the acknowledgement (K-28)', async () => {
+it('a key blocked by an ordered nack is released by the commit, not by the transactional ack (K-28)', async () => {
   const { broker, end } = await worldWith();
   const client = await broker.connect('key-shared', 'c1', { permits: 2 });
   await broker.publish('a@k', 'b@k', 'c@k');
@@ -113,7 +113,7 @@ it('on Key_Shared a key whose message failed waits for the commit, not for the a
   expect(client.take()).toBe('b@k c@k');
 });
 
-describe.each(SINGLE_TYPES)('on %s', (type) => {
+describe.each(SINGLE_TYPES)('transactional acks on %s', (type) => {
   const connect = async (broker: TestBroker, name = 'c1'): Promise<TestClient> => {
     const client = await broker.connect(type, name);
     await broker.clock.advanceBy(1_000);
@@ -130,7 +130,7 @@ describe.each(SINGLE_TYPES)('on %s', (type) => {
     expect(client.take()).toBe('a b');
   });
 
-  it('asked for while it is pending, it is not sent (T-15)', async () => {
+  it('redeliverAll skips a message with a pending ack (T-15)', async () => {
     const { broker } = await worldWith();
     const client = await connect(broker);
     await broker.publish('a', 'b');
@@ -141,7 +141,7 @@ describe.each(SINGLE_TYPES)('on %s', (type) => {
     expect(client.take()).toBe('b');
   });
 
-  it('a consumer that came meanwhile, and was never sent it, gets it after an abort (T-17)', async () => {
+  it('a consumer that connected during the transaction gets the message after an abort (T-17)', async () => {
     const { broker, end } = await worldWith();
     const first = await connect(broker);
     await broker.publish('a', 'b');
@@ -153,7 +153,7 @@ describe.each(SINGLE_TYPES)('on %s', (type) => {
     expect(second.take()).toBe('a b');
   });
 
-  it('a cumulative one counts with the commit, and is only free after an abort (T-16, T-17)', async () => {
+  it('a cumulative ack takes effect on commit, and an abort redelivers nothing (T-16, T-17)', async () => {
     const { broker, end } = await worldWith();
     const client = await connect(broker);
     await broker.publish('a', 'b', 'c');
@@ -170,7 +170,7 @@ describe.each(SINGLE_TYPES)('on %s', (type) => {
   });
 });
 
-it('an acknowledgement without a transaction counts, whatever becomes of the transaction (T-14)', async () => {
+it('a plain ack takes effect even if a transaction that acknowledged the message aborts (T-14)', async () => {
   const { broker, end } = await worldWith();
   const client = await broker.connect('shared');
   await broker.publish('a', 'b');
@@ -181,7 +181,7 @@ it('an acknowledgement without a transaction counts, whatever becomes of the tra
   expect(client.take()).toBe('b*');
 });
 
-it('a list with a message that is not kept any more is a conflict: it was acknowledged (T-10)', async () => {
+it('a transactional ack of a trimmed message is a conflict (T-10)', async () => {
   const { broker } = await worldWith();
   const client = await broker.connect('shared');
   await broker.publish('a');
@@ -192,7 +192,7 @@ it('a list with a message that is not kept any more is a conflict: it was acknow
   await ackIn(B, client, 'a');
 });
 
-it('without transactions at the broker they are refused (T-19)', async () => {
+it('a broker without transactions rejects a transactional ack (T-19)', async () => {
   const broker = new TestBroker();
   const client = await broker.connect('shared');
   await broker.publish('a');
@@ -201,7 +201,7 @@ it('without transactions at the broker they are refused (T-19)', async () => {
   await expect(refused).rejects.toMatchObject({ code: 'NOT_ALLOWED', message });
 });
 
-it('a broker that comes back knows what is open, and applies what ended meanwhile (T-41)', async () => {
+it("a restarted broker restores open transactions' acks and applies outcomes from the downtime (T-41)", async () => {
   const { broker, segment } = await worldWith();
   const before = await broker.connect('shared', 'c1');
   await broker.publish('a', 'b', 'c');
@@ -216,7 +216,7 @@ it('a broker that comes back knows what is open, and applies what ended meanwhil
   expect(broker.stats().backlog).toBe(2);
 });
 
-it('what is kept in a log ends with its transaction too, also where the broker stopped meanwhile (T-43)', async () => {
+it("acks in a pending ack log follow their transaction's outcome after a broker restart (T-43)", async () => {
   const broker = new TestBroker({ transactions: { store: memoryMetadataStore() } });
   const { transactions } = broker.broker;
   const [aborted, committed] = [
@@ -237,7 +237,7 @@ it('what is kept in a log ends with its transaction too, also where the broker s
   expect(broker.stats().backlog).toBe(2);
 });
 
-it('nothing is sent before it is known what is pending, and then all at once (T-20)', async () => {
+it('a subscription delivers nothing until its pending acks are recovered (T-20)', async () => {
   let open = (): void => undefined;
   const opened = new Promise<void>((resolve) => (open = resolve));
   const logs = memoryPendingAckLogs();
@@ -257,7 +257,7 @@ it('nothing is sent before it is known what is pending, and then all at once (T-
   expect(client.take()).toBe('a b');
 });
 
-it('where that cannot be read consumers are disconnected, and the next one tries again (T-20)', async () => {
+it('a failed pending ack recovery disconnects consumers, and the next consumer retries it (T-20)', async () => {
   let fails = true;
   const logs = memoryPendingAckLogs();
   const pendingAcks: PendingAckStoreProvider = {
@@ -275,7 +275,7 @@ it('where that cannot be read consumers are disconnected, and the next one tries
   expect([first.take(), second.take()]).toEqual(['', 'a']);
 });
 
-it.each(['deleteSubscription', 'deleteTopic'] as const)('%s leaves no record of what was pending', async (call) => {
+it.each(['deleteSubscription', 'deleteTopic'] as const)('%s deletes the pending ack records', async (call) => {
   const { broker, segment } = await worldWith();
   const client = await broker.connect('shared');
   await broker.publish('a');

@@ -10,8 +10,8 @@ import { ackIn, worldWith } from './transactional-acks-kit.js';
 const SHARED_TYPES: readonly SubscriptionType[] = ['shared', 'key-shared'];
 const SINGLE_TYPES: readonly SubscriptionType[] = ['exclusive', 'failover'];
 
-describe.each(SHARED_TYPES)('on %s', (type) => {
-  it('a batch is sent without the messages that are pending, and comes again as a whole (T-15, T-17)', async () => {
+describe.each(SHARED_TYPES)('transactional batch index acks on %s', (type) => {
+  it('a batch is delivered without its pending indexes, and an abort redelivers all unacknowledged ones (T-15, T-17)', async () => {
     const { broker, end } = await worldWith();
     const first = await broker.connect(type, 'c1');
     await broker.batch('a@k', 'b@k', 'c@k');
@@ -25,7 +25,7 @@ describe.each(SHARED_TYPES)('on %s', (type) => {
     expect(second.take()).toBe('b@k* c@k*');
   });
 
-  it('a message of a batch lowers what is unacknowledged at once, too (T-19)', async () => {
+  it('lower the unacknowledged count immediately (T-19)', async () => {
     const { broker } = await worldWith({ maxUnackedPerConsumer: 2 });
     const client = await broker.connect(type);
     await broker.batch('a@k', 'b@k');
@@ -35,7 +35,7 @@ describe.each(SHARED_TYPES)('on %s', (type) => {
     expect(client.take()).toBe('c@k');
   });
 
-  it('a message of a batch lowers it once: its commit does not do so again (T-16, T-19)', async () => {
+  it('do not lower the unacknowledged count again on commit (T-16, T-19)', async () => {
     const { broker, end } = await worldWith({ maxUnackedPerConsumer: 2 });
     const client = await broker.connect(type);
     await broker.batch('a@k', 'b@k', 'c@k');
@@ -49,7 +49,7 @@ describe.each(SHARED_TYPES)('on %s', (type) => {
     expect(client.take()).toBe('d@k');
   });
 
-  it('a batch that comes again as a whole counts once as unacknowledged (T-17, T-19)', async () => {
+  it('a batch redelivered after an abort counts once as unacknowledged (T-17, T-19)', async () => {
     const { broker, end } = await worldWith({ maxUnackedPerConsumer: 4 });
     const client = await broker.connect(type);
     await broker.batch('a@k', 'b@k', 'c@k');
@@ -64,7 +64,7 @@ describe.each(SHARED_TYPES)('on %s', (type) => {
   });
 });
 
-it('on Key_Shared a batch whose messages are all pending does not keep its key with the consumer it was sent to (K-09, T-19)', async () => {
+it('a Key_Shared hash drains once every message of its batch has a pending transactional ack (K-09, T-19)', async () => {
   const { broker } = await worldWith();
   await broker.connect('key-shared', 'c1');
   const second = await broker.connect('key-shared', 'c2');
@@ -78,14 +78,14 @@ it('on Key_Shared a batch whose messages are all pending does not keep its key w
   expect([third.take(), broker.stats().drainingHashes]).toEqual(['c@A', 0]);
 });
 
-describe.each(SINGLE_TYPES)('on %s', (type) => {
+describe.each(SINGLE_TYPES)('transactional batch index acks on %s', (type) => {
   const connect = async (broker: TestBroker, name = 'c1'): Promise<TestClient> => {
     const client = await broker.connect(type, name);
     await broker.clock.advanceBy(1_000);
     return client;
   };
 
-  it('of a batch each message is taken once from what is unacknowledged: not again by its commit (T-16, T-19)', async () => {
+  it('lower the unacknowledged count once, not again on commit (T-16, T-19)', async () => {
     const { broker, end } = await worldWith();
     const client = await connect(broker);
     await broker.batch('a', 'b', 'c');
@@ -97,7 +97,7 @@ describe.each(SINGLE_TYPES)('on %s', (type) => {
     expect(broker.stats().unacked).toBe(0);
   });
 
-  it('of a batch, what was pending when all was asked for comes when that is aborted, and not when it is committed (T-15, T-17)', async () => {
+  it('an index skipped by redeliverAll is redelivered on abort, but not on commit (T-15, T-17)', async () => {
     const { broker, end } = await worldWith();
     const client = await connect(broker);
     await broker.batch('a', 'b', 'c');
@@ -113,7 +113,7 @@ describe.each(SINGLE_TYPES)('on %s', (type) => {
     expect(client.take()).toBe('');
   });
 
-  it('the same of what was acknowledged up to a message of it (T-17)', async () => {
+  it('indexes under a cumulative ack that redeliverAll skipped are redelivered on abort (T-17)', async () => {
     const { broker, end } = await worldWith();
     const client = await connect(broker);
     await broker.batch('a', 'b', 'c');

@@ -23,8 +23,8 @@ const ACK: AckOp = {
 };
 const INDEXES = Object.values(paths.TXN_INDEXES);
 
-describe('paths and keys', () => {
-  it('T-31: the layout is the merged one, all of it below /txn', () => {
+describe('transaction metadata paths and keys', () => {
+  it('T-31: all paths follow the expected layout under /txn', () => {
     expect(paths.headerPath('0_7')).toBe('/txn/id/0_7');
     expect(paths.opPrefix('0_7')).toBe('/txn/op/0_7');
     expect(paths.segmentEventsPrefix(SEGMENT)).toBe(`/txn/segment-events/${ENCODED}`);
@@ -34,7 +34,7 @@ describe('paths and keys', () => {
     expect(paths.counterPath(3)).toBe('/txn/tc-seq/3');
   });
 
-  it('T-32: a transaction is <most>_<least>, both unsigned', () => {
+  it('T-32: a transaction key is <most>_<least>, both unsigned', () => {
     expect(transactionKey({ mostBits: 2n, leastBits: 41n })).toBe('2_41');
     expect(transactionKey({ mostBits: 0n, leastBits: -1n })).toBe('0_18446744073709551615');
     expect(parseTransactionKey('2_41')).toEqual({ mostBits: 2n, leastBits: 41n });
@@ -43,12 +43,12 @@ describe('paths and keys', () => {
     }
   });
 
-  it('T-32: the number of an operation stands after the last dash', () => {
+  it('T-32: the transaction key is parsed from operation and header paths', () => {
     expect(paths.transactionOfPath('/txn/op/2_41-00000000000000000007')).toBe('2_41');
     expect(paths.transactionOfPath('/txn/id/2_41')).toBe('2_41');
   });
 
-  it('T-32: names are encoded as Java does, so that two of them never meet', () => {
+  it('T-32: names are URL-encoded as in Java, so keys never collide', () => {
     expect(paths.segmentKey("a b+c~(d)!*'é")).toBe('a+b%2Bc%7E%28d%29%21*%27%C3%A9');
     expect(paths.subscriptionKey('a:b', 'c')).toBe('a%3Ab:c');
     expect(paths.subscriptionKey('a', 'b:c')).toBe('a:b%3Ac');
@@ -62,7 +62,7 @@ describe('paths and keys', () => {
   });
 });
 
-describe.each(Object.entries(metadataPlaces))('records in a metadata store (%s)', (_name, newPlace) => {
+describe.each(Object.entries(metadataPlaces))('transaction records in a metadata store (%s)', (_name, newPlace) => {
   let place: MetadataPlace;
   let store: MetadataStore;
   let records: TxnMetadataStore;
@@ -91,7 +91,7 @@ describe.each(Object.entries(metadataPlaces))('records in a metadata store (%s)'
     return JSON.parse(new TextDecoder().decode((await store.get(path))?.value));
   }
 
-  it('T-33: a header stands in exactly one index: by its deadline, then by its final state', async () => {
+  it('T-33: a header is indexed by deadline while open, and by final state afterwards', async () => {
     await records.createHeader('0_7', OPEN);
     expect(await placesOf('/txn/id/0_7')).toEqual(['idx:txn-by-deadline 00000000000000061000']);
 
@@ -100,7 +100,7 @@ describe.each(Object.entries(metadataPlaces))('records in a metadata store (%s)'
     expect(await placesOf('/txn/id/0_7')).toEqual(['idx:txn-by-final-state ABORTED:00000000000000009000']);
   });
 
-  it('T-34: the header holds state, timeout, both times and owner, with the version of its form', async () => {
+  it('T-34: a header stores the state, timeout, times, owner and format version', async () => {
     await records.createHeader('0_7', { ...OPEN, owner: 'anna' });
     expect(await recordAt('/txn/id/0_7')).toEqual({ formatVersion: 1, ...OPEN, owner: 'anna' });
 
@@ -113,7 +113,7 @@ describe.each(Object.entries(metadataPlaces))('records in a metadata store (%s)'
     });
   });
 
-  it('T-30: of two decisions made from the same reading one is written', async () => {
+  it('T-30: only one of two outcomes based on the same header version is written', async () => {
     await records.createHeader('0_7', OPEN);
     const open = await records.readHeader('0_7');
     await records.finalizeHeader(open!, 'COMMITTED', 2_000);
@@ -124,13 +124,13 @@ describe.each(Object.entries(metadataPlaces))('records in a metadata store (%s)'
     expect((await records.readHeader('0_7'))?.header).toMatchObject({ state: 'COMMITTED', finalizedAtMs: 2_000 });
   });
 
-  it('T-35: a header is made once', async () => {
+  it('T-35: a header cannot be created twice', async () => {
     await records.createHeader('0_7', OPEN);
 
     await expect(records.createHeader('0_7', OPEN)).rejects.toMatchObject({ code: 'STORE_VERSION_CONFLICT' });
   });
 
-  it('is deleted as it was read, or not at all', async () => {
+  it('a header is deleted only if it is unchanged since it was read', async () => {
     await records.createHeader('0_7', OPEN);
     const open = await records.readHeader('0_7');
     await records.finalizeHeader(open!, 'COMMITTED', 2_000);
@@ -165,14 +165,14 @@ describe.each(Object.entries(metadataPlaces))('records in a metadata store (%s)'
     expect(await recordAt(write)).toEqual({ formatVersion: 1, ...WRITE });
   });
 
-  it('T-42: which messages of a batch are acknowledged is kept', async () => {
+  it('T-42: an ack operation stores its batch indexes', async () => {
     const op: AckOp = { ...ACK, batch: { size: 40, indexes: [0, 39] } };
     await records.appendOp('0_7', op);
 
     expect((await records.acksOf(SEGMENT, ACK.subscription))[0]?.op).toEqual(op);
   });
 
-  it('goes through transactions with operations in the order of their keys', async () => {
+  it('nextWithOps visits transactions with operations in key order', async () => {
     for (const transaction of ['0_7', '0_10', '0_7', '0_9']) await records.appendOp(transaction, ACK);
     const found: string[] = [];
     for (let at = await records.nextWithOps(); at !== undefined; at = await records.nextWithOps(at)) found.push(at);
@@ -182,7 +182,7 @@ describe.each(Object.entries(metadataPlaces))('records in a metadata store (%s)'
     expect(await records.hasOps('0_1')).toBe(false);
   });
 
-  it('deletes an operation once', async () => {
+  it('deleteOp reports whether the operation existed', async () => {
     const path = await records.appendOp('0_7', ACK);
 
     expect(await records.deleteOp(path)).toBe(true);
@@ -190,7 +190,7 @@ describe.each(Object.entries(metadataPlaces))('records in a metadata store (%s)'
     expect(await records.opsOf('0_7')).toEqual([]);
   });
 
-  it('finds open transactions up to a deadline, itself included, the earliest first', async () => {
+  it('open transactions are listed by deadline, earliest first, with an inclusive limit', async () => {
     await records.createHeader('0_1', { ...OPEN, timeoutMs: 300 });
     await records.createHeader('0_2', { ...OPEN, timeoutMs: 100 });
     await records.createHeader('0_3', { ...OPEN, timeoutMs: 200 });
@@ -205,7 +205,7 @@ describe.each(Object.entries(metadataPlaces))('records in a metadata store (%s)'
     expect((await records.open()).map(({ transaction }) => transaction)).toEqual(['0_2', '0_1']);
   });
 
-  it('finds ended transactions by state and time, page by page', async () => {
+  it('ended transactions are listed by state and time, page by page', async () => {
     for (const [least, state] of ['ABORTED', 'COMMITTED', 'COMMITTED', 'COMMITTED'].entries()) {
       await records.createHeader(`0_${least}`, OPEN);
       const open = await records.readHeader(`0_${least}`);
@@ -223,7 +223,7 @@ describe.each(Object.entries(metadataPlaces))('records in a metadata store (%s)'
     ]);
   });
 
-  it('T-34, T-38: an event names transaction and decision, and wakes who watches its segment or subscription', async () => {
+  it('T-34, T-38: an event stores the transaction and outcome, and notifies watchers of its segment or subscription', async () => {
     const heard: string[] = [];
     const wait = async (count: number) => {
       while (heard.length < count) await new Promise((resolve) => setImmediate(resolve));
@@ -247,7 +247,7 @@ describe.each(Object.entries(metadataPlaces))('records in a metadata store (%s)'
     expect(await records.eventsUntil(11, 10)).toHaveLength(2);
   });
 
-  it('refuses records of a form that it does not know, by their path', async () => {
+  it('a record in an unknown format is rejected with its path', async () => {
     const put = (text: string) => store.put('/txn/id/0_7', new TextEncoder().encode(text));
     const refused = (why: RegExp) =>
       expect(records.readHeader('0_7')).rejects.toMatchObject({
