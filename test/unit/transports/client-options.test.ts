@@ -34,7 +34,7 @@ it.each<[ProducerOptions, number[]]>([
   [{}, [0, 1, 2, 3]],
   [{ batching: true }, [0, 0, 0, 1]],
   [{ batching: { byKey: false, maxMessages: 2 } }, [0, 0, 1, 1]],
-])('%j puts messages in the entries %j', async (producer, entries) => {
+])('the producer options %j put messages in the entries %j', async (producer, entries) => {
   const jobs = (await start(embedded())).publisher(topic('jobs', { producer }));
   const ids = await Promise.all(['a', 'a', 'a', 'b'].map((key) => jobs.publish(1, { key })));
 
@@ -68,7 +68,7 @@ it.each<[string, () => Transport, HandlerOptions]>([
   ['"priorityLevel" is not supported', () => pulsar({ serviceUrl }), { consumer: { priorityLevel: 1 } }],
   ['"encryptWith" is not supported', () => pulsar({ serviceUrl }), { publishes: [secrets] }],
   ['names the key "app"', () => wire({ serviceUrl }), { publishes: [secrets] }],
-])('fails at start: %s', async (problem, transport, options) => {
+])('unsupported client options fail at start with: %s', async (problem, transport, options) => {
   const offline = Object.assign(transport(), {
     schemaOf: () => Promise.resolve(undefined),
     subscribe: () => Promise.reject(new Error('the check passed')),

@@ -11,23 +11,23 @@ const outgoing = (more: Partial<EncodedMessage> = {}, sequenceId = 0) =>
 
 const refused: readonly (readonly [string, Partial<EncodedMessage>, string])[] = [
   ['a null value', { payload: null }, 'NOT_SUPPORTED'],
-  ['a key of bytes', { key: Uint8Array.of(1) }, 'NOT_SUPPORTED'],
+  ['a binary key', { key: Uint8Array.of(1) }, 'NOT_SUPPORTED'],
   ['a NUL in the key', { key: 'a\0b' }, 'NOT_SUPPORTED'],
-  ['an ordering key that is no text', { orderingKey: Uint8Array.of(0xff) }, 'NOT_SUPPORTED'],
+  ['an ordering key that is not UTF-8', { orderingKey: Uint8Array.of(0xff) }, 'NOT_SUPPORTED'],
   ['a NUL in the ordering key', { orderingKey: Uint8Array.of(65, 0) }, 'NOT_SUPPORTED'],
-  ['a NUL in the name of a property', { properties: { 'a\0': 'b' } }, 'NOT_SUPPORTED'],
-  ['a NUL in a property', { properties: { a: 'b\0' } }, 'NOT_SUPPORTED'],
+  ['a NUL in a property name', { properties: { 'a\0': 'b' } }, 'NOT_SUPPORTED'],
+  ['a NUL in a property value', { properties: { a: 'b\0' } }, 'NOT_SUPPORTED'],
   ['a negative event time', { eventTimeMs: -1 }, 'NOT_SUPPORTED'],
-  ['an endless delivery time', { deliverAtMs: Infinity }, 'NOT_SUPPORTED'],
-  ['more bytes than the broker takes', { payload: new Uint8Array(1_001) }, 'MESSAGE_TOO_LARGE'],
+  ['an infinite delivery time', { deliverAtMs: Infinity }, 'NOT_SUPPORTED'],
+  ['a payload above the size limit', { payload: new Uint8Array(1_001) }, 'MESSAGE_TOO_LARGE'],
   [
-    'more with its properties',
+    'properties that push it above the size limit',
     { payload: new Uint8Array(900), properties: { a: 'x'.repeat(100) } },
     'MESSAGE_TOO_LARGE',
   ],
 ];
 
-it('keys and properties beyond what the client takes safely are refused, many small ones too (R11)', () => {
+it('oversized keys and properties are rejected before they reach the addon (R11)', () => {
   const many = Object.fromEntries(Array.from({ length: 4_000 }, (_, i) => [`${i}`, '']));
   for (const more of [{ key: 'k'.repeat(33_000) }, { properties: { a: 'ö'.repeat(17_000) } }, { properties: many }]) {
     const message = { payload: Buffer.from('a'), properties: {}, ...more };
@@ -38,15 +38,15 @@ it('keys and properties beyond what the client takes safely are refused, many sm
   expect(officialMessageOf('t', most, 0, 5_000_000).data).toHaveLength(100_000);
 });
 
-it.each(refused)('%s is refused for good before the addon sees it (R11)', (_, more, code) => {
+it.each(refused)('a message with %s is rejected permanently before it reaches the addon (R11)', (_, more, code) => {
   expect(() => outgoing(more)).toThrow(expect.objectContaining({ code, retriable: false }));
 });
 
-it.each([-1, 0.5, NaN, 2 ** 60])('sequence id %s is refused: a negative one ends the process (R11)', (sequenceId) => {
+it.each([-1, 0.5, NaN, 2 ** 60])('the sequence id %s is rejected before it can crash the addon (R11)', (sequenceId) => {
   expect(() => outgoing({}, sequenceId)).toThrow(expect.objectContaining({ code: 'CONFIGURATION_INVALID' }));
 });
 
-it('what is there is sent, and what is not there is left out', () => {
+it('an outgoing message includes only the fields that are set', () => {
   expect(outgoing({}, 7)).toEqual({ data: Buffer.from('a'), properties: {}, sequenceId: 7 });
   const full = outgoing({
     key: 'k',
@@ -59,7 +59,7 @@ it('what is there is sent, and what is not there is left out', () => {
   expect({ ...full.properties }).toEqual({ a: 'b', 'pulsework-deliver-at': '7' });
 });
 
-it('what was inherited by the properties is not sent', () => {
+it('inherited properties are not sent', () => {
   const properties = Object.create({ inherited: 'x' }) as Record<string, string>;
   properties['own'] = 'y';
   expect({ ...outgoing({ properties }).properties }).toEqual({ own: 'y' });
@@ -87,7 +87,7 @@ function arrayOf(properties: Readonly<Record<string, string>>): unknown {
   return Object.assign([], properties);
 }
 
-it('texts that are empty are absent, and so are times of 0', () => {
+it('empty strings and zero times from the addon become undefined', () => {
   expect(arrival([])).toMatchObject({
     id,
     connection: 3,
@@ -100,17 +100,17 @@ it('texts that are empty are absent, and so are times of 0', () => {
   });
 });
 
-it('properties are read by name: an array whose length is four thousand million costs nothing', () => {
+it("properties with huge numeric names are read without iterating the addon's sparse array", () => {
   const { properties } = arrival(arrayOf({ a: '1', '4294967294': '2', '4294967295': '3', constructor: '4' }));
   expect({ ...properties }).toEqual({ a: '1', '4294967294': '2', '4294967295': '3', constructor: '4' });
   expect(Object.getPrototypeOf(properties)).toBeNull();
 });
 
-it('a property called length that became the length of the array is found again', () => {
+it("a property named length is recovered from the length of the addon's array", () => {
   expect({ ...arrival(arrayOf({ a: '1', length: '7' })).properties }).toEqual({ a: '1', length: '7' });
 });
 
-it('properties that throw are none, with the reason: an absence would look like an answer', () => {
+it('a message whose properties cannot be read is marked unreadable, with the reason', () => {
   const read = arrival(undefined, {
     getProperties: () => {
       throw new RangeError('Invalid array length');
@@ -120,7 +120,7 @@ it('properties that throw are none, with the reason: an absence would look like 
   expect(arrival(null).unreadable).toContain('properties');
 });
 
-it('the delivery time is taken from where it travelled, and a wrong one stays what it is', () => {
+it('the delivery time is read from pulsework-deliver-at, and an invalid value stays a property', () => {
   const read = arrival(arrayOf({ 'pulsework-deliver-at': '1234', a: '1' }));
   expect([read.deliverAtMs, { ...read.properties }]).toEqual([1234, { a: '1' }]);
   const wrong = arrival(arrayOf({ 'pulsework-deliver-at': 'soon' }));

@@ -31,7 +31,7 @@ function world() {
 }
 
 // Y-25: with the official client the only way to ask for redelivery is its own negative acknowledgement.
-it('a request each 10 ms starves none: each is back within a quarter of a second', async () => {
+it('with a nack every 10 ms, each message is redelivered within 250 ms', async () => {
   const { clock, queue, backAtMs } = world();
   for (let i = 0; i < 300; i++) {
     void queue.add(`1:${i}`, idOf(i));
@@ -48,7 +48,7 @@ it('a request each 10 ms starves none: each is back within a quarter of a second
   ]);
 });
 
-it('the tracker by itself would starve all of them', async () => {
+it("without the queue, a nack every 10 ms starves the official client's nack timer", async () => {
   const { clock, tracker, backAtMs } = world();
   for (let i = 0; i < 300; i++) {
     tracker.add(idOf(i));
@@ -57,13 +57,13 @@ it('the tracker by itself would starve all of them', async () => {
   expect(backAtMs.size).toBe(0);
 });
 
-it('the interval is above the tick of the client, and the delay is divisible by 3 and not below its floor', () => {
+it("the burst interval exceeds the client's tick, and the nack delay is a multiple of 3 and at least 100 ms", () => {
   expect(BURST_INTERVAL_MS).toBeGreaterThan(NEGATIVE_ACK_DELAY_MS / 3 + 10);
   expect(NEGATIVE_ACK_DELAY_MS % 3).toBe(0);
   expect(NEGATIVE_ACK_DELAY_MS).toBeGreaterThanOrEqual(100);
 });
 
-it('what is asked for in one turn is one burst, each entry once, and resolves when the client has it', async () => {
+it('nacks in one event loop turn form one deduplicated burst, and resolve once passed to the client', async () => {
   const { clock, queue, handedOver } = world();
   let handed = 0;
   for (const entry of ['1:0', '1:1', '1:0'])
@@ -73,7 +73,7 @@ it('what is asked for in one turn is one burst, each entry once, and resolves wh
   expect([handedOver, handed]).toEqual([['1:0', '1:1'], 3]);
 });
 
-it('a request is dropped when its message was acknowledged or a new copy of it came (R7)', async () => {
+it('a queued nack is dropped when its entry is forgotten (R7)', async () => {
   const { clock, queue, handedOver } = world();
   const requests = [queue.add('1:0', idOf(0)), queue.add('1:1', idOf(1))];
   queue.forget('1:0');
@@ -82,7 +82,7 @@ it('a request is dropped when its message was acknowledged or a new copy of it c
   expect(handedOver).toEqual(['1:1']);
 });
 
-it('a lost connection drops all requests, since everything comes again; what is asked for later goes on', async () => {
+it('clearing the queue drops queued nacks but accepts later ones', async () => {
   const { clock, queue, handedOver } = world();
   const first = queue.add('1:0', idOf(0));
   queue.clear();
@@ -92,7 +92,7 @@ it('a lost connection drops all requests, since everything comes again; what is 
   expect(handedOver).toEqual(['1:1']);
 });
 
-it('nothing is handed over after a close, and who waits is told', async () => {
+it('closing the queue resolves queued nacks without passing them to the client', async () => {
   const { clock, queue, handedOver } = world();
   const request = queue.add('1:0', idOf(0));
   queue.close();

@@ -58,7 +58,7 @@ async function running(outcomeOf: OutcomeOf = () => success(), concurrency = 1) 
   return { client, clock, runs, runtime, consumer: client.consumers.find(({ config }) => config.topic === TOPIC)! };
 }
 
-it('a message is asked for only while a slot is free: another consumer may take what lies in the broker (R2)', async () => {
+it('the adapter calls receive only while a concurrency slot is free (R2)', async () => {
   let end: () => void = () => undefined;
   const ended = new Promise<void>((resolve) => (end = resolve));
   const { client, consumer, runs, runtime } = await running(() => ended.then(() => success()));
@@ -71,7 +71,7 @@ it('a message is asked for only while a slot is free: another consumer may take 
   await runtime.drain();
 });
 
-it('attempts go on where the broker forgot its count, and follow it where it knows more (R5)', async () => {
+it("the attempt number keeps rising when the broker's count resets, and follows a higher broker count (R5)", async () => {
   const { client, clock, consumer, runs, runtime } = await running((_, attempt) => (attempt < 2 ? retry() : success()));
   await consumer.deliver(1, '1');
   consumer.connected = false;
@@ -84,7 +84,7 @@ it('attempts go on where the broker forgot its count, and follow it where it kno
   await runtime.drain();
 });
 
-it('what comes over the next connection before that is looked at belongs to it, and runs (R7)', async () => {
+it('a message that arrives before a reconnect is detected still runs and is acknowledged (R7)', async () => {
   const { client, clock, consumer, runs, runtime } = await running();
   consumer.connected = false;
   await clock.advanceBy(POLL_INTERVAL_MS);
@@ -96,7 +96,7 @@ it('what comes over the next connection before that is looked at belongs to it, 
   await runtime.drain();
 });
 
-it('a copy that comes while its message runs does not run beside it, and is settled with it (R7)', async () => {
+it('a duplicate of a running message does not run, and both are acknowledged once (R7)', async () => {
   let end: () => void = () => undefined;
   const ended = new Promise<void>((resolve) => (end = resolve));
   const { client, clock, consumer, runs, runtime } = await running(() => ended.then(() => success()), 2);
@@ -112,7 +112,7 @@ it('a copy that comes while its message runs does not run beside it, and is sett
   await runtime.drain();
 });
 
-it('what comes while the connection is lost is not handed on: it comes again (R7)', async () => {
+it('a message that arrives while disconnected is dropped and delivered after the reconnect (R7)', async () => {
   const { consumer, states, take } = await subscribed();
   const taking = take();
   await turn();
@@ -123,7 +123,7 @@ it('what comes while the connection is lost is not handed on: it comes again (R7
   expect([await taking, states]).toEqual(['a 2', ['connected 1', 'lost 1', 'connected 2']]);
 });
 
-it('a request for redelivery is dropped when its copy comes or its connection is lost (R7)', async () => {
+it('a queued nack is dropped when its message is redelivered or the connection is lost (R7)', async () => {
   const { consumer, clock, subscription, take } = await subscribed();
   const ids: Parameters<typeof subscription.redeliver>[0][number][] = [];
   for (const entry of [1, 2, 3, 4]) {
@@ -149,7 +149,7 @@ it('a request for redelivery is dropped when its copy comes or its connection is
   expect(consumer.nacked).toEqual(['(1,3,-1,-1)']);
 });
 
-it('what did not come again over a whole connection is not asked for: another consumer has it', async () => {
+it('a message that was not redelivered on the next connection is no longer nacked', async () => {
   const { consumer, clock, subscription } = await subscribed();
   const taking = subscription.receive(forever);
   await turn();
@@ -165,7 +165,7 @@ it('what did not come again over a whole connection is not asked for: another co
   expect(consumer.nacked).toEqual([]);
 });
 
-it('an acknowledgement that the client refuses settles nothing: it can be repeated, or the message asked back', async () => {
+it('a message whose ack the client rejected can still be acknowledged or nacked', async () => {
   const { consumer, clock, subscription } = await subscribed();
   const ids: Parameters<typeof subscription.redeliver>[0][number][] = [];
   for (const entry of [1, 2]) {
@@ -185,7 +185,7 @@ it('an acknowledgement that the client refuses settles nothing: it can be repeat
   expect([consumer.acknowledged, consumer.nacked]).toEqual([['(1,1,-1,-1)'], ['(1,2,-1,-1)']]);
 });
 
-it('a copy that comes while its message is being acknowledged is not taken for settled', async () => {
+it('a duplicate that arrives during an ack can still be nacked', async () => {
   const { consumer, clock, subscription } = await subscribed();
   const taking = subscription.receive(forever);
   await turn();
@@ -206,7 +206,7 @@ it('a copy that comes while its message is being acknowledged is not taken for s
   expect(consumer.nacked).toEqual(['(1,1,-1,-1)']);
 });
 
-it('what comes while a seek is under way belongs to the connection after it: the broker sends it once', async () => {
+it('a message that arrives during a seek is delivered on the connection after the seek', async () => {
   const { consumer, subscription, states, take } = await subscribed();
   const taking = take();
   const seeking = subscription.seek('earliest');
@@ -218,7 +218,7 @@ it('what comes while a seek is under way belongs to the connection after it: the
   expect([await taking, states]).toEqual(['a 2', ['connected 1', 'a came', 'lost 1', 'connected 2']]);
 });
 
-it('what came before the connection was lost for a seek is not handed on after it', async () => {
+it("a message that arrived before a seek's disconnect is dropped", async () => {
   const { consumer, clock, subscription, take } = await subscribed();
   const taking = take();
   const seeking = subscription.seek('latest');
@@ -233,7 +233,7 @@ it('what came before the connection was lost for a seek is not handed on after i
   expect(await taking).toBe('after 2');
 });
 
-it('a seek that fails leaves everything as it was', async () => {
+it('a failed seek keeps the queued messages, the unsettled ids and the connection state', async () => {
   const { consumer, clock, subscription, states, take } = await subscribed();
   const taking = subscription.receive(forever);
   await turn();
@@ -257,7 +257,7 @@ it('a seek that fails leaves everything as it was', async () => {
   expect([consumer.nacked, states]).toEqual([['(1,1,-1,-1)'], ['connected 1']]);
 });
 
-it('seeks go to the client one at a time: it refuses a second one beside the first', async () => {
+it('concurrent seeks reach the client one at a time', async () => {
   const { consumer, subscription } = await subscribed();
   const seeks = Promise.allSettled([subscription.seek('earliest'), subscription.seek('latest')]);
   await turn();
@@ -268,7 +268,7 @@ it('seeks go to the client one at a time: it refuses a second one beside the fir
   expect((await seeks).map(({ status }) => status)).toEqual(['rejected', 'fulfilled']);
 });
 
-it('the client closes only when every consumer and producer has, whoever closes them first (R1)', async () => {
+it('the client closes only after all its consumers and producers have closed (R1)', async () => {
   const { client, consumer, transport, subscription } = await subscribed();
   const publisher = await transport.publisher(TOPIC);
   const producer = client.producers[0]!;
@@ -287,7 +287,7 @@ it('the client closes only when every consumer and producer has, whoever closes 
   expect(client.closes.open).toHaveLength(1);
 });
 
-it('what was being opened when the transport closed is closed, and refused (R1)', async () => {
+it('a consumer or producer that opens during transport close is closed and rejected (R1)', async () => {
   const client = new ScriptedClient();
   const transport = pulsar({ client, module: moduleMaking(client), clock: new FakeClock() });
   let open: () => void = () => undefined;
@@ -304,7 +304,7 @@ it('what was being opened when the transport closed is closed, and refused (R1)'
   expect(await Promise.all(codes)).toEqual(['ALREADY_CLOSED', 'ALREADY_CLOSED']);
 });
 
-it('a close ends what waits, and nothing that comes later is handed on or acknowledged (R2)', async () => {
+it('close ends a pending receive, drops later messages and rejects later calls (R2)', async () => {
   const { consumer, subscription, take } = await subscribed();
   const taking = take();
   await turn();
@@ -318,7 +318,7 @@ it('a close ends what waits, and nothing that comes later is handed on or acknow
     await expect(call).rejects.toMatchObject({ code: 'ALREADY_CLOSED' });
 });
 
-it('a producer closes also when flushing it fails (R1)', async () => {
+it('a producer closes even if its flush fails (R1)', async () => {
   const { client, transport } = world();
   const publisher = await transport.publisher(TOPIC);
   const closing = publisher.close();
@@ -329,7 +329,7 @@ it('a producer closes also when flushing it fails (R1)', async () => {
   await expect(closing).rejects.toMatchObject({ code: 'CONNECTION_LOST' });
 });
 
-it('a send that throws at once keeps nobody waiting for its place (R3)', async () => {
+it('a send that throws synchronously frees its pending message slot (R3)', async () => {
   const client = new ScriptedClient();
   const transport = pulsar({ client, module: moduleMaking(client), clock: new FakeClock(), maxPendingMessages: 1 });
   const publisher = await transport.publisher(TOPIC);
@@ -345,20 +345,20 @@ it('a send that throws at once keeps nobody waiting for its place (R3)', async (
   expect(codes.map(({ code }) => code)).toEqual(['CALL_TIMED_OUT', 'BROKER_ERROR', 'MESSAGE_TOO_LARGE']);
 });
 
-it('a prefetch beyond 32 bits is not cut to a queue of 0, which would never deliver the rest of a batch (R3)', async () => {
+it('a prefetch beyond 32 bits is clamped instead of overflowing to 0 (R3)', async () => {
   const { client, transport } = world();
   await transport.subscribe(specOf(TOPIC, { prefetch: 2 ** 32 }));
   expect(client.consumers[0]!.config.receiverQueueSize).toBe(2 ** 31 - 1);
 });
 
-it.each([undefined, 5, [null], ['b']])('what is no list of message ids (%j) is refused by name', async (wrong) => {
+it.each([undefined, 5, [null], ['b']])('acknowledge and redeliver reject %j with MESSAGE_ID_INVALID', async (wrong) => {
   const { subscription } = await subscribed();
   const refused = { code: 'MESSAGE_ID_INVALID' };
   await expect(subscription.acknowledge(wrong as never)).rejects.toMatchObject(refused);
   await expect(subscription.redeliver(wrong as never)).rejects.toMatchObject(refused);
 });
 
-it('a receive without a signal is refused by name', async () => {
+it('receive without a signal fails with CONFIGURATION_INVALID', async () => {
   const { subscription } = await subscribed();
   await expect(subscription.receive(undefined as never)).rejects.toMatchObject({ code: 'CONFIGURATION_INVALID' });
 });

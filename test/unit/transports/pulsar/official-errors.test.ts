@@ -30,28 +30,28 @@ it.each([
   ['GetPartitionsForTopic: LookupError', 'BROKER_ERROR', true],
   ['Failed to create consumer: SomethingOfALaterVersion', 'BROKER_ERROR', true],
   ['something else entirely', 'BROKER_ERROR', true],
-])('%s is %s, retriable: %s (R11)', (text, code, retriable) => {
+])('the addon error "%s" maps to %s (retriable: %s) (R11)', (text, code, retriable) => {
   const cause = new Error(text);
   expect(transportError('the call', cause)).toMatchObject({ code, retriable, cause, message: `the call: ${text}` });
 });
 
-it('a Result is read with and without the word Result before it', () => {
+it('an addon result name is parsed with or without the prefix Result', () => {
   expect(resultOf(new Error('Failed to x: ResultInterrupted'))).toBe('Interrupted');
   expect(resultOf(new Error('Failed to x: TimeOut'))).toBe('TimeOut');
   expect(resultOf('no error: TimeOut')).toBeUndefined();
 });
 
-it('a send without a receipt in time may have been stored: it is repeated, not refused', () => {
+it('a send timeout maps to a retriable CALL_TIMED_OUT', () => {
   const error = publishError('t', new Error('Failed to send message: TimeOut'));
   expect(error).toMatchObject({ code: 'CALL_TIMED_OUT', retriable: true });
 });
 
-it('an error of this library is passed on as it is', () => {
+it('a TransportError passes through unchanged', () => {
   const error = new TransportError('NOT_SUPPORTED', 'x', { retriable: false });
   expect(transportError('the call', error)).toBe(error);
 });
 
-it('closing what is closed is no failure, anything else is', async () => {
+it('closeQuietly ignores AlreadyClosed and reports other errors', async () => {
   await closeQuietly(Promise.reject(new Error('Failed to close consumer: AlreadyClosed')), 'x');
   const failing = closeQuietly(Promise.reject(new Error('Failed to close consumer: UnknownError')), 'closing');
   await expect(failing).rejects.toMatchObject({ code: 'BROKER_ERROR' });

@@ -11,7 +11,7 @@ const topicOf = () => 't';
 
 const module = { MessageId: ScriptedId } as unknown as OfficialModule;
 
-it('reads all numbers of an id, up to 2^53-1', () => {
+it('all fields of an official message id are read, up to 2^53-1', () => {
   for (const id of [
     plain,
     { ...plain, ledgerId: 2 ** 53 - 1, entryId: 2 ** 40, partition: 11 },
@@ -22,35 +22,35 @@ it('reads all numbers of an id, up to 2^53-1', () => {
   }
 });
 
-it('a batch whose size is not told is taken for larger than any', () => {
+it('a batch id without a size gets UNKNOWN_BATCH_SIZE', () => {
   const official = new ScriptedId({ ...plain, batchIndex: 4 });
   expect(portIdOf(official, topicOf)).toEqual({ ...plain, batchIndex: 4, batchSize: UNKNOWN_BATCH_SIZE });
 });
 
-it('reads what a broker that dropped a repetition answers with', () => {
+it('the id -1:-1 of a deduplicated message is read', () => {
   const official = new ScriptedId({ ...plain, ledgerId: -1, entryId: -1 });
   expect(portIdOf(official, topicOf)).toEqual({ ...plain, ledgerId: -1, entryId: -1 });
 });
 
-it('skips unknown fields', () => {
+it('unknown fields in a serialized id are skipped', () => {
   expect(portIdOf(bytesOf(0x08, 7, 0x10, 3, 0x42, 2, 0x08, 1), topicOf)).toEqual(plain);
 });
 
 it.each([
-  ['a number that does not end', [0x08, 0xff]],
-  ['no entry', [0x08, 7]],
-  ['another wire type', [0x0d, 1, 2, 3, 4]],
+  ['a truncated varint', [0x08, 0xff]],
+  ['no entry id', [0x08, 7]],
+  ['an unexpected wire type', [0x0d, 1, 2, 3, 4]],
   ['a number above 2^53-1', [0x08, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x7f, 0x10, 3]],
-])('refuses %s', (_, bytes) => {
+])('a serialized id with %s is rejected', (_, bytes) => {
   expect(() => portIdOf(bytesOf(...bytes), topicOf)).toThrow(PulseworkError);
 });
 
-it('makes an id that the client can read, of the whole entry (R8)', () => {
+it('officialIdOf builds a readable id of the whole entry (R8)', () => {
   const known = (id: MessageId) => portIdOf(officialIdOf(module, id), topicOf);
   expect(known({ ...plain, partition: 2, batchIndex: 5, batchSize: 9 })).toEqual({ ...plain, partition: 2 });
 });
 
-it('an id that is none never reaches the client, which would end the process over it (R8, R11)', () => {
+it('an invalid id is rejected before it can crash the addon (R8, R11)', () => {
   for (const ledgerId of [NaN, 1.5, 2 ** 60, '7' as unknown as number]) {
     expect(() => officialIdOf(module, { ...plain, ledgerId })).toThrow(/message id field ledgerId/);
   }

@@ -18,7 +18,7 @@ const problemsOf = (options: unknown): readonly string[] => {
   }
 };
 
-it('all problems are told at once, unknown options too (R11)', () => {
+it('pulsar() reports all invalid and unknown options together (R11)', () => {
   const problems = problemsOf({
     serviceUrl: 'http://x',
     operationTimeoutMs: '30',
@@ -43,7 +43,7 @@ it('all problems are told at once, unknown options too (R11)', () => {
   ]);
 });
 
-it('numbers that the addon would cut to 32 bits are refused (R11)', () => {
+it('pulsar() rejects numbers that the addon would truncate to 32 bits (R11)', () => {
   const names = ['operationTimeoutMs', 'connectTimeoutMs', 'sendTimeoutMs', 'maxPendingMessages'] as const;
   for (const name of names) {
     expect(problemsOf({ serviceUrl, [name]: 2 ** 31 })).toEqual([expect.stringContaining(`"${name}" must be at most`)]);
@@ -52,7 +52,7 @@ it('numbers that the addon would cut to 32 bits are refused (R11)', () => {
   expect(problemsOf({ serviceUrl, ioThreads: 1_001 })).toHaveLength(1);
 });
 
-it('a token supplier that fails gives its last token again, also where the logger throws (R11)', async () => {
+it('a failing token supplier returns its last token, even if the logger throws (R11)', async () => {
   const thrower = (): never => {
     throw new Error('this logger throws');
   };
@@ -61,7 +61,7 @@ it('a token supplier that fails gives its last token again, also where the logge
   expect([await supplier(), await supplier()]).toEqual(['first', 'first']);
 });
 
-it('no secret is in a problem', () => {
+it('option errors contain no secrets', () => {
   const authentication = { method: 'basic', username: 'me', password: 42, passwort: 'hunter2' };
   expect(JSON.stringify(problemsOf({ serviceUrl, authentication }))).not.toMatch(/hunter2|42/);
 });
@@ -70,14 +70,14 @@ it.each([
   ['nothing', undefined],
   ['no service URL', {}],
   ['a client without methods', { client: {} }],
-  ['a module that is none', { serviceUrl, module: {} }],
-  ['an unknown method', { serviceUrl, authentication: { method: 'kerberos' } }],
+  ['an invalid module', { serviceUrl, module: {} }],
+  ['an unknown authentication method', { serviceUrl, authentication: { method: 'kerberos' } }],
   ['a logger without methods', { serviceUrl, logger: {} }],
-])('%s is refused', (_, options) => {
+])('pulsar() rejects %s', (_, options) => {
   expect(problemsOf(options).length).toBeGreaterThan(0);
 });
 
-it('what a client was made with cannot be given beside it', () => {
+it('connection options are rejected alongside an existing client', () => {
   const client = { subscribe() {}, createProducer() {}, getPartitionsForTopic() {}, close() {} };
   expect(problemsOf({ client })).toEqual([]);
   expect(problemsOf({ client, serviceUrl, ioThreads: 2 })).toHaveLength(2);
@@ -94,7 +94,7 @@ const spec: SubscriptionSpec = {
 };
 
 it.each([
-  ['a type in other letters', { type: 'Shared' }, 'CONFIGURATION_INVALID'],
+  ['a type in the wrong case', { type: 'Shared' }, 'CONFIGURATION_INVALID'],
   ['no topics', { topics: [] }, 'CONFIGURATION_INVALID'],
   ['a NUL in the subscription', { subscription: 'a\0b' }, 'CONFIGURATION_INVALID'],
   ['an unknown field', { deadLetterPolicy: {} }, 'CONFIGURATION_INVALID'],
@@ -111,8 +111,8 @@ it.each([
 });
 
 it.each([
-  ['in the name of its subscription', { initialSubscription: 'a\0b' }],
-  ['in its own name', { producerName: 'a\0b' }],
+  ['in its initial subscription name', { initialSubscription: 'a\0b' }],
+  ['in its producer name', { producerName: 'a\0b' }],
 ])('a publisher with a NUL %s never reaches the addon (R11)', async (_where, request) => {
   const client = new ScriptedClient();
   client.letGo();
@@ -123,7 +123,7 @@ it.each([
   expect([...client.consumers, ...client.producers]).toEqual([]);
 });
 
-it('a closed transport opens nothing, also when it never opened anything; no client is made before it is needed (R12)', async () => {
+it('the transport creates its client lazily, and rejects calls after an early close (R12)', async () => {
   const client = new ScriptedClient();
   const transport = pulsar({ serviceUrl, module: moduleMaking(client) });
   await turn();
@@ -134,7 +134,7 @@ it('a closed transport opens nothing, also when it never opened anything; no cli
   await expect(transport.publisher('t')).rejects.toMatchObject({ code: 'ALREADY_CLOSED' });
 });
 
-it('a client that was given stays open when the transport closes', async () => {
+it('a client passed in by the caller stays open when the transport closes', async () => {
   let closed = 0;
   const client = {
     subscribe: () => Promise.reject(new Error('Failed to create consumer: ConsumerBusy')),
@@ -151,7 +151,7 @@ it('a client that was given stays open when the transport closes', async () => {
 
 const failing = (code: string, text: string) => () => Promise.reject(Object.assign(new Error(text), { code }));
 
-it('a package that is not installed is told from one whose addon is not there (R12)', async () => {
+it('a missing pulsar-client package and a missing addon give different errors (R12)', async () => {
   const missing = failing('ERR_MODULE_NOT_FOUND', "Cannot find package 'pulsar-client' imported from /app/x.js");
   await expect(loadOfficialModule(missing)).rejects.toMatchObject({
     code: 'PEER_NOT_INSTALLED',
@@ -165,7 +165,7 @@ it('a package that is not installed is told from one whose addon is not there (R
   await expect(loadOfficialModule(() => Promise.resolve({}))).rejects.toMatchObject({ code: 'PEER_NOT_LOADABLE' });
 });
 
-it('a package that lacks a function is refused with its name, before anything fails in the middle (R12)', async () => {
+it('a pulsar-client package with missing functions is rejected with their names (R12)', async () => {
   const module = moduleMaking(new ScriptedClient());
   const statics = { latest: () => undefined, deserialize: () => undefined };
   const old = { ...module, MessageId: Object.assign(() => undefined, statics) };
@@ -179,12 +179,12 @@ it('a package that lacks a function is refused with its name, before anything fa
   ]);
 });
 
-it('a package of CommonJS is found under its default export too', async () => {
+it('a CommonJS pulsar-client package is found under its default export', async () => {
   const module = moduleMaking(new ScriptedClient());
   expect(await loadOfficialModule(() => Promise.resolve({ default: module }))).toBe(module);
 });
 
-it('without a module the package is loaded when it is first needed, and a failure says so by its code (R12)', async () => {
+it('without the module option, the first publisher fails with a coded error if the addon or broker is missing (R12)', async () => {
   const transport = pulsar({ serviceUrl: 'pulsar://localhost:1', operationTimeoutMs: 1_000 });
   const failure: unknown = await transport.publisher('t').catch((error: unknown) => error);
   // Where the addon loads, it is the broker that is missing.
@@ -193,7 +193,7 @@ it('without a module the package is loaded when it is first needed, and a failur
   await transport.close();
 });
 
-it('the type of the package fits', () => {
+it("the types of pulsar-client are assignable to the adapter's interfaces", () => {
   const fits = (real: typeof RealModule): OfficialModule => real;
   const client = (real: RealModule.Client): OfficialClient => real;
   expect([fits, client]).toHaveLength(2);

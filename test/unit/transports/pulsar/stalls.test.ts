@@ -22,7 +22,7 @@ async function subscribed() {
   return { client, consumer: client.consumers[0]!, clock, subscription, stalls };
 }
 
-it('reports a silent broker in time', async () => {
+it('the adapter reports a silent broker as a stall within the detection time', async () => {
   const { client, clock, stalls } = await subscribed();
   await clock.advanceBy(DETECTION_MS);
   expect(stalls('connection')).toBe('');
@@ -31,7 +31,7 @@ it('reports a silent broker in time', async () => {
   expect(stalls('connection')).toContain('does not answer');
 });
 
-it('reports a lost connection in time, until the subscription closes', async () => {
+it('the adapter reports a lost connection as a stall until the subscription closes', async () => {
   const { consumer, clock, subscription, stalls } = await subscribed();
   consumer.connected = false;
   await clock.advanceBy(DETECTION_MS);
@@ -40,7 +40,7 @@ it('reports a lost connection in time, until the subscription closes', async () 
   expect(stalls('connection')).toBe('');
 });
 
-it("reports the broker's default limit of unacknowledged messages", async () => {
+it("the adapter reports a stall at the broker's default limit of unacknowledged messages", async () => {
   const { consumer, clock, subscription, stalls } = await subscribed();
   let entryId = 0;
   consumer.receive = async () => arrival(entryId++, '');

@@ -19,7 +19,7 @@ function withBatch(): UnsettledIds {
   return ids;
 }
 
-it('a message that is alone is forgotten once it is acknowledged or handed back', () => {
+it('the id of an unbatched message is forgotten after an ack or a nack', () => {
   const ids = new UnsettledIds();
   for (const entry of [1, 2]) ids.received(idOf(entry), official(`m${entry}`));
   expect(ids.acknowledged(idOf(1))).toBe(true);
@@ -27,7 +27,7 @@ it('a message that is alone is forgotten once it is acknowledged or handed back'
   expect([ids.size, ids.find(idOf(1)), ids.anyUnsettled()]).toEqual([0, undefined, undefined]);
 });
 
-it('a batch is asked back with any of its messages that is unsettled, until none is', () => {
+it('a batch can be nacked through any unsettled message until all are acknowledged', () => {
   const ids = withBatch();
   expect(ids.acknowledged(idOf(1, 0))).toBe(false);
   expect(String(ids.unsettledOf(idOf(1)))).toBe('b1');
@@ -36,7 +36,7 @@ it('a batch is asked back with any of its messages that is unsettled, until none
   expect(ids.unsettledOf(idOf(1))).toBeUndefined();
 });
 
-it('a message of a batch can be acknowledged again, and after its entry was handed back', () => {
+it("a batch message's id stays available after its ack and after its entry is nacked", () => {
   const ids = withBatch();
   ids.acknowledged(idOf(1, 0));
   ids.nacked('1:1');
@@ -44,14 +44,14 @@ it('a message of a batch can be acknowledged again, and after its entry was hand
   expect(ids.unsettledOf(idOf(1))).toBeUndefined();
 });
 
-it('the newest id of a message counts: an older one belongs to a connection that is gone', () => {
+it("a redelivered message's id replaces the earlier one", () => {
   const ids = new UnsettledIds();
   ids.received(idOf(1), official('old'));
   ids.received(idOf(1), official('new'));
   expect(String(ids.find(idOf(1)))).toBe('new');
 });
 
-it('what a cumulative acknowledgement covers is settled, batches in part', () => {
+it('a cumulative ack settles all earlier ids, including part of a batch', () => {
   const ids = withBatch();
   ids.received(idOf(0), official('before'));
   ids.received(idOf(2), official('after'));
@@ -61,7 +61,7 @@ it('what a cumulative acknowledgement covers is settled, batches in part', () =>
   expect(String(ids.find(idOf(2)))).toBe('after');
 });
 
-it('what has not come again when the next connection is lost too is forgotten: another consumer has it', () => {
+it('an id is forgotten if its message is not redelivered before the next disconnect', () => {
   const ids = withBatch();
   ids.received(idOf(2), official('elsewhere'));
   ids.connectionLost();
@@ -73,7 +73,7 @@ it('what has not come again when the next connection is lost too is forgotten: a
   expect(ids.size).toBe(0);
 });
 
-it('of batches that are done no more than 1,000 are remembered', () => {
+it('at most 1,000 settled batches are remembered', () => {
   const ids = new UnsettledIds();
   for (let entry = 0; entry < 3_000; entry++) {
     ids.received(idOf(entry, 0), official('x'));

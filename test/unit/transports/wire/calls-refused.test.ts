@@ -7,21 +7,24 @@ const ID_INVALID = { code: 'MESSAGE_ID_INVALID' };
 const asAny = (consumer: WireConsumer) => consumer as unknown as Record<string, (...args: unknown[]) => unknown>;
 const calling = async (run: () => unknown): Promise<unknown> => run();
 
-describe('a call without sense', () => {
-  it.each([undefined, null, 'text', { ledgerId: 1 }])('settles nothing: %j instead of message ids', async (wrong) => {
-    const { subscription, server } = await startSubscription({ type: 'exclusive' });
-    const consumer = asAny(subscription);
+describe('invalid arguments to the wire client', () => {
+  it.each([undefined, null, 'text', { ledgerId: 1 }])(
+    'ack and nack calls reject %j as message ids and send nothing',
+    async (wrong) => {
+      const { subscription, server } = await startSubscription({ type: 'exclusive' });
+      const consumer = asAny(subscription);
 
-    for (const settle of ['acknowledge', 'redeliver', 'acknowledgeCumulative', 'negativeAcknowledgeId']) {
-      await expect(calling(() => consumer[settle]?.(wrong))).rejects.toMatchObject(ID_INVALID);
-      if (settle === 'acknowledgeCumulative' || settle === 'negativeAcknowledgeId') continue;
-      await expect(calling(() => consumer[settle]?.([wrong]))).rejects.toMatchObject(ID_INVALID);
-    }
-    await expect(calling(() => consumer['negativeAcknowledge']?.(wrong))).rejects.toMatchObject(ID_INVALID);
-    expect(server.received.some(({ name }) => name === 'ACK')).toBe(false);
-  });
+      for (const settle of ['acknowledge', 'redeliver', 'acknowledgeCumulative', 'negativeAcknowledgeId']) {
+        await expect(calling(() => consumer[settle]?.(wrong))).rejects.toMatchObject(ID_INVALID);
+        if (settle === 'acknowledgeCumulative' || settle === 'negativeAcknowledgeId') continue;
+        await expect(calling(() => consumer[settle]?.([wrong]))).rejects.toMatchObject(ID_INVALID);
+      }
+      await expect(calling(() => consumer['negativeAcknowledge']?.(wrong))).rejects.toMatchObject(ID_INVALID);
+      expect(server.received.some(({ name }) => name === 'ACK')).toBe(false);
+    },
+  );
 
-  it('receives nothing: no signal, and the next one does', async () => {
+  it('receive rejects an invalid signal and loses no message', async () => {
     const { subscription, deliver } = await startSubscription();
     for (const wrong of [undefined, null, 5, {}]) {
       await expect(asAny(subscription)['receive']?.(wrong)).rejects.toMatchObject({ code: 'CONFIGURATION_INVALID' });
@@ -32,7 +35,7 @@ describe('a call without sense', () => {
     expect(textOf(await subscription.receive(never))).toBe('x');
   });
 
-  it('subscribes to nothing', async () => {
+  it('subscribe rejects options that are not an object', async () => {
     const { client } = await startClient();
     for (const wrong of [undefined, null, 'orders']) {
       const rule = 'subscribe: "options" must be an object';
@@ -41,7 +44,7 @@ describe('a call without sense', () => {
     }
   });
 
-  it('makes no client: what it would call later is looked at first', () => {
+  it('the constructor rejects an invalid logger and clock', () => {
     const wrong = { serviceUrl: 'pulsar://localhost', logger: { info: 1 }, clock: 5 } as unknown as WireOptions;
 
     expect(() => new WireClient(wrong)).toThrow(/wire: "logger" must have the methods .*\n.*wire: "clock" must have/);

@@ -7,7 +7,7 @@ const hello = { payload: Buffer.from('hello'), properties: {} };
 /** 20 redirects and the first lookup. */
 const LOOKUPS_OF_A_LOOP = 21;
 
-it('brokers that send each other the client in a circle lose no message, whenever they end it', async () => {
+it('a temporary loop of lookup redirects loses no messages', async () => {
   let inCircle = false;
   let url = '';
   const stored: number[] = [];
@@ -45,7 +45,7 @@ it('brokers that send each other the client in a circle lose no message, wheneve
   expect(await receiveTexts(subscription, 150)).toEqual(Array.from({ length: 150 }, (_, id) => `m${id}`));
 });
 
-it('receipts for old and unknown sequence ids complete nothing: each message gets its own', async () => {
+it('receipts for old or unknown sequence ids resolve no publish', async () => {
   const { server, client } = await startClient({
     SEND: ({ producerId, sequenceId }, peer) => {
       const receipt = (id: number, ledgerId: number): void =>
@@ -65,7 +65,7 @@ it('receipts for old and unknown sequence ids complete nothing: each message get
   expect(server.received.filter(({ name }) => name === 'PRODUCER' || name === 'CONNECT')).toHaveLength(2);
 });
 
-it('what was changed on its way and comes after later ones fails where the broker drops it as a repetition', async () => {
+it('a corrupted message fails if the broker drops its resend as a duplicate after later messages', async () => {
   let highest = -1;
   let changed = true;
   const { client } = await startClient({

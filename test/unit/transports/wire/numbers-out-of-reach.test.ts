@@ -14,8 +14,8 @@ const BEYOND = 2 ** 60;
 const OTHER = 'persistent://public/default/other';
 const hello = { payload: Buffer.from('hello'), properties: {} };
 
-describe('a message whose id is out of reach', () => {
-  it('stays unacknowledged, is told, and its permits come back', async () => {
+describe('a message id above 2^53-1', () => {
+  it('is logged, stays unacknowledged and returns its permits', async () => {
     const { server, consumerId, deliver, subscription, all, granted, lines, settled } = await startSubscription({
       prefetch: 2,
     });
@@ -31,7 +31,7 @@ describe('a message whose id is out of reach', () => {
     ]);
   });
 
-  it('costs no other topic of the connection anything', async () => {
+  it('does not affect other topics on the connection', async () => {
     const { server, client, consumerId } = await startSubscription();
     const other = await client.subscribe({ topics: [OTHER], subscription: 's' });
     const second = await server.command('SUBSCRIBE', 2);
@@ -47,19 +47,16 @@ describe('a message whose id is out of reach', () => {
   it.each([
     ['corrupt', () => section('xx').subarray(0, -1)],
     ['a marker', () => section('', { markerType: 21 })],
-  ])(
-    'is neither asked for again nor acknowledged when it is %s: the rounded id is that of another',
-    async (_, bytes) => {
-      const { server, consumerId, all, settled } = await startSubscription();
-      const messageId = { ledgerId: 1, entryId: BEYOND };
-      server.peers.at(-1)?.raw(messageFrame({ consumerId, messageId }, bytes()));
-      await settled();
+  ])('is neither redelivered nor acknowledged when the entry is %s', async (_, bytes) => {
+    const { server, consumerId, all, settled } = await startSubscription();
+    const messageId = { ledgerId: 1, entryId: BEYOND };
+    server.peers.at(-1)?.raw(messageFrame({ consumerId, messageId }, bytes()));
+    await settled();
 
-      expect([...all('ACK'), ...all('REDELIVER_UNACKNOWLEDGED_MESSAGES')]).toEqual([]);
-    },
-  );
+    expect([...all('ACK'), ...all('REDELIVER_UNACKNOWLEDGED_MESSAGES')]).toEqual([]);
+  });
 
-  it('is refused by name as the last one of a topic', async () => {
+  it('makes lastMessageIds fail with MESSAGE_ID_INVALID', async () => {
     const { subscription } = await startSubscription(
       {},
       {
@@ -74,7 +71,7 @@ describe('a message whose id is out of reach', () => {
     });
   });
 
-  it('is refused by name as the place of a published one, and the publisher goes on', async () => {
+  it('in a receipt fails that publish, and the publisher continues', async () => {
     const { client, server } = await startClient({
       SEND: ({ producerId, sequenceId }, peer) =>
         peer.send('SEND_RECEIPT', {
@@ -95,7 +92,7 @@ describe('a message whose id is out of reach', () => {
   });
 });
 
-it('a producer name whose last sequence id is out of reach is refused by name, and given back', async () => {
+it('a producer whose last sequence id exceeds 2^53-1 is rejected and closed', async () => {
   const { client, server } = await startClient({
     PRODUCER: ({ requestId, topic }, peer) =>
       peer.send('PRODUCER_SUCCESS', {

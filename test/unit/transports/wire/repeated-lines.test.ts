@@ -4,7 +4,7 @@ import type { LogFields } from '../../../../src/index.js';
 import { WireClient } from '../../../../src/wire.js';
 import { SocketClock, WireServer } from '../../../support/fakes/wire-server.js';
 
-it('a broker that goes away under a hundred subscriptions writes ten lines of each kind, and counts the others', async () => {
+it('a broker outage under a hundred subscriptions logs ten lines of each kind and counts the rest', async () => {
   const clock = new SocketClock();
   const lines: { readonly message: string; readonly fields: LogFields | undefined }[] = [];
   const log = (message: string, fields?: LogFields): void => void lines.push({ message, fields });

@@ -18,7 +18,7 @@ function rejecting(): unknown {
 it.each([
   ['throws', failing],
   ['rejects', rejecting],
-])('a publisher and a consumer whose logger %s are attached again after a loss', async (_, log) => {
+])('a publisher and a consumer reconnect even if their logger %s', async (_, log) => {
   let refusals = 0;
   const refuses = (requestId: RequestId, peer: Parameters<NonNullable<Script['PRODUCER']>>[1]): boolean => {
     if (refusals === 0) return false;

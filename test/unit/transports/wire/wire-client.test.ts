@@ -25,7 +25,7 @@ function section(text: string): Buffer {
 }
 
 describe('connection', () => {
-  it('a refused authentication fails for good and says what the broker said', async () => {
+  it("a rejected authentication fails permanently with the broker's message", async () => {
     const { client } = await start({
       CONNECT: (_, peer) => peer.send('ERROR', { requestId: -1, error: 3, message: 'bad token' }),
     });
@@ -57,7 +57,7 @@ describe('connection', () => {
     await expect(server.command('PONG')).resolves.toEqual({});
   });
 
-  it('a server that never says CONNECTED costs the connect timeout', async () => {
+  it('a server that never sends CONNECTED fails after the connect timeout', async () => {
     const clock = new SocketClock();
     const { server, client } = await start({ CONNECT: () => undefined }, { clock, operationTimeoutMs: 0 });
     const failure = client.publisher(TOPIC).catch((error: unknown) => error);
@@ -71,7 +71,7 @@ describe('connection', () => {
     });
   });
 
-  it('a server that falls silent is taken for dead after two intervals and a grace', async () => {
+  it('a silent server is disconnected after two keep-alive intervals and a grace period', async () => {
     const clock = new SocketClock();
     const { server, client } = await start({ PING: () => undefined }, { clock, keepAliveMs: 1_000 });
     const subscription = await client.subscribe({ topics: [TOPIC], subscription: 's' });
@@ -87,7 +87,7 @@ describe('connection', () => {
     expect(states).toEqual(['connected', 'lost']);
   });
 
-  it('an unanswered request fails after its time limit', async () => {
+  it('an unanswered request times out', async () => {
     const clock = new SocketClock();
     const { server, client } = await start({ PRODUCER: () => undefined }, { clock, operationTimeoutMs: 0 });
     const failure = client.publisher(TOPIC).catch((error: unknown) => error);
@@ -103,7 +103,7 @@ describe('connection', () => {
 });
 
 describe('lookup', () => {
-  it('redirects in a circle end after twenty', async () => {
+  it('a redirect loop fails after twenty redirects', async () => {
     const { server, client } = await start(
       {
         LOOKUP: ({ requestId }, peer) =>
@@ -116,7 +116,7 @@ describe('lookup', () => {
     expect(server.received.filter(({ name }) => name === 'LOOKUP')).toHaveLength(21);
   });
 
-  it('a broker behind a proxy is reached through the proxy that was asked', async () => {
+  it('a broker behind a proxy is reached through the proxy that answered the lookup', async () => {
     const { server, client } = await start({
       LOOKUP: ({ requestId }, peer) =>
         peer.send('LOOKUP_RESPONSE', {
@@ -132,7 +132,7 @@ describe('lookup', () => {
     await expect(server.command('CONNECT', 2)).resolves.toMatchObject({ proxyToBrokerUrl: 'inside:6650' });
   });
 
-  it('a topic that does not exist fails with its code, at once', async () => {
+  it('a missing topic fails immediately with TOPIC_NOT_FOUND', async () => {
     const { client } = await start({
       PARTITIONED_METADATA: ({ requestId }, peer) =>
         peer.send('PARTITIONED_METADATA_RESPONSE', { requestId, response: 1, error: 11, message: 'no topic' }),
@@ -174,7 +174,7 @@ describe('consumer', () => {
     await expect(server.command('FLOW')).resolves.toMatchObject({ messagePermits: 10 });
   });
 
-  it('two losses in a row leave one consumer with one full set of permits', async () => {
+  it('two disconnects in a row leave one consumer with one full set of permits', async () => {
     const { client, server } = await start();
     const subscription = await subscribe(client);
     const { consumerId } = await server.command('FLOW');
@@ -189,7 +189,7 @@ describe('consumer', () => {
     await subscription.close();
   });
 
-  it('an acknowledgement under way fails when the broker closes the consumer', async () => {
+  it('a pending acknowledgement fails when the broker closes the consumer', async () => {
     const { client, server } = await start({ ACK: () => undefined });
     const subscription = await subscribe(client);
     const { consumerId } = await server.command('FLOW');
@@ -205,7 +205,7 @@ describe('consumer', () => {
     await expect(failure).resolves.toMatchObject({ code: 'CONNECTION_LOST', retriable: true });
   });
 
-  it('a taken place is told at once', async () => {
+  it('a busy subscription fails immediately with CONSUMER_BUSY', async () => {
     const { client } = await start({
       SUBSCRIBE: ({ requestId }, peer) => peer.send('ERROR', { requestId, error: 5, message: 'Exclusive' }),
     });

@@ -34,23 +34,23 @@ it.each([
   [{ PULSAR_TOKEN_FILE: 'eyJhbGciOi.e30.c2ln' }, 'expected a file path'],
   [{ PULSAR_TLS_CERT_FILE: 'client.pem' }, 'must be set together'],
   [{ PULSAR_TLS_CA_FILE: file('der', Buffer.of(48, 130)) }, 'is not a complete PEM file'],
-])('rejects invalid variables (%#)', (env, problem) => {
+])('wireFromEnv rejects invalid environment variables (case %#)', (env, problem) => {
   expect(() => wireFromEnv({}, { PULSAR_URL, ...env })).toThrow(problem);
 });
 
-it('rereads a token file, also in UTF-16', async () => {
+it('a token file is read again on each use, in UTF-8 or UTF-16', async () => {
   const authentication = tokenFileAuthentication(file('token', '\uFEFFfirst\r\n'));
   expect(await authentication.data()).toBe('first');
   file('token', Buffer.from('\uFEFFsecond\r\n', 'utf16le'));
   expect(await authentication.data()).toBe('second');
 });
 
-it('reads an OAuth2 key file with a byte order mark', () => {
+it('an OAuth2 key file may start with a byte order mark', () => {
   const keyFile = '\uFEFF{"client_id":"id","client_secret":"secret","issuer_url":"https://localhost"}';
   expect(resolveOAuth2Options({ keyFile })).toMatchObject({ clientId: 'id', clientSecret: 'secret' });
 });
 
-it('uses rotated TLS files for the next connection, and ignores a half-written file', async () => {
+it('the next connection uses rotated TLS files, and ignores a half-written file', async () => {
   const server = closedAfterTest(await WireServer.start({}, authority.issue()));
   const env = { PULSAR_URL: server.url, PULSAR_TLS_CA_FILE: file('ca', authority.selfSigned().cert) };
   const transport = closedAfterTest(wireFromEnv({}, env));
@@ -64,7 +64,7 @@ it('uses rotated TLS files for the next connection, and ignores a half-written f
   await expect(later.publisher('t')).resolves.toBeDefined();
 });
 
-it('authenticates an HTTPS lookup and then connects over TLS', async () => {
+it('the client authenticates an HTTPS lookup and then connects over TLS', async () => {
   const identity = authority.issue();
   const broker = closedAfterTest(await WireServer.start({}, identity));
   const web = createServer(identity, ({ headers }, response) => {

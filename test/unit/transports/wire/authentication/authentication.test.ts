@@ -45,25 +45,25 @@ async function given(authentication: Authentication) {
   return [authMethodName, Buffer.from(authData ?? []).toString()];
 }
 
-describe('what the broker is given', () => {
-  it('is a token without the white space of the file it came from', async () => {
+describe('authentication data', () => {
+  it('is a token with surrounding whitespace removed', async () => {
     expect(await given(tokenAuthentication(` ${SECRET}\n`))).toEqual(['token', SECRET]);
     expect(await given(tokenAuthentication(async () => SECRET))).toEqual(['token', SECRET]);
   });
 
-  it('is name and password, each from a text or a function', async () => {
+  it('is the username and password, from strings or functions', async () => {
     expect(await given(basicAuthentication({ username: 'ann', password: SECRET }))).toEqual(['basic', `ann:${SECRET}`]);
     const supplied = { username: () => 'ben', password: async () => SECRET };
     expect(await given(basicAuthentication(supplied))).toEqual(['basic', `ben:${SECRET}`]);
   });
 
-  it('is the bytes of an authentication of the user', async () => {
+  it('is the bytes from a custom authentication', async () => {
     expect(await given({ method: 'own', data: () => Buffer.from(SECRET) })).toEqual(['own', SECRET]);
   });
 });
 
-describe('a supplier', () => {
-  it('that throws is asked will be retried, and the error is its own', async () => {
+describe('a credentials supplier', () => {
+  it('that throws causes a retriable error with its message', async () => {
     const { outcome } = await connectWith(tokenAuthentication(() => Promise.reject(new Error('vault is sealed'))));
 
     expect(outcome).toMatchObject({
@@ -76,15 +76,15 @@ describe('a supplier', () => {
   it.each([
     ['nothing', tokenAuthentication(() => undefined as unknown as string)],
     ['an empty string', tokenAuthentication(() => '')],
-    ['a name with a colon', basicAuthentication({ username: () => 'a:b', password: SECRET })],
-    ['no text and no bytes', { method: 'own', data: () => 5 as unknown as string }],
-  ])('that gives %s is a mistake for good', async (_, authentication) => {
+    ['a username with a colon', basicAuthentication({ username: () => 'a:b', password: SECRET })],
+    ['neither a string nor bytes', { method: 'own', data: () => 5 as unknown as string }],
+  ])('that returns %s causes a permanent error', async (_, authentication) => {
     const { outcome } = await connectWith(authentication);
 
     expect(outcome).toMatchObject({ code: 'AUTHENTICATION_FAILED', retriable: false });
   });
 
-  it('that never answers costs the connect timeout, and is told that nobody waits', async () => {
+  it('that hangs is aborted at the connect timeout', async () => {
     const clock = new SocketClock();
     let aborted = false;
     const authentication = {
@@ -105,12 +105,12 @@ describe('a supplier', () => {
   });
 });
 
-describe('a refusal', () => {
+describe("a broker's authentication error", () => {
   const refuse = (message: string): Script => ({
     CONNECT: (_, peer) => peer.send('ERROR', { requestId: -1, error: 3, message }),
   });
 
-  it('that repeats the secret does not bring it into errors and log', async () => {
+  it('has the token redacted', async () => {
     const { outcome } = await connectWith(tokenAuthentication(SECRET), refuse(`bad token ${SECRET}!`));
 
     expect(outcome).toMatchObject({
@@ -119,14 +119,14 @@ describe('a refusal', () => {
     });
   });
 
-  it('that repeats a password without its name does not either', async () => {
+  it('has the password redacted', async () => {
     const basic = basicAuthentication({ username: 'ann', password: SECRET });
     const { outcome } = await connectWith(basic, refuse(`not ${SECRET}`));
 
     expect(outcome).toMatchObject({ message: expect.stringMatching(/"not \[redacted\]"/) as unknown });
   });
 
-  it('of credentials that are kept is answered once with others', async () => {
+  it('is retried once with refreshed credentials', async () => {
     const refused: number[] = [];
     let version = 1;
     const authentication = {
@@ -148,8 +148,8 @@ describe('a refusal', () => {
   });
 });
 
-describe('options', () => {
-  it('that are wrong are all told, without their values', () => {
+describe('authentication options', () => {
+  it('are validated together, without revealing their values', () => {
     const wrong = { username: 'a:b', password: 5, passwort: SECRET } as unknown as BasicAuthenticationOptions;
     expect(thrownBy(() => basicAuthentication(wrong))).toMatchObject({
       problems: [
@@ -167,7 +167,7 @@ describe('options', () => {
     expect(thrownBy(() => tokenAuthentication(' '))).toMatchObject({ code: 'CONFIGURATION_INVALID' });
   });
 
-  it('a password in the service URL is refused and not repeated', async () => {
+  it('a password in the service URL is rejected and redacted', async () => {
     const { WireClient } = await import('../../../../../src/wire.js');
     const serviceUrl = `pulsar://ann:${SECRET}@broker:6650`;
 
@@ -176,7 +176,7 @@ describe('options', () => {
     });
   });
 
-  it('mutual TLS has no data', () => {
+  it('mutual TLS sends empty authentication data', () => {
     expect([tlsAuthentication().method, tlsAuthentication().data()]).toEqual(['tls', '']);
   });
 });

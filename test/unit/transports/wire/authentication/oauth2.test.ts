@@ -34,8 +34,8 @@ async function start(options: Partial<OAuth2Options> = {}, answer?: (count: numb
   return { server, clock, authentication, failure };
 }
 
-describe('a token', () => {
-  it('is asked for as RFC 6749 says, at the endpoint that the well-known document names', async () => {
+describe('an OAuth2 token', () => {
+  it('is requested as in RFC 6749, from the endpoint in the discovery document', async () => {
     const { server, authentication } = await start({ audience: 'urn:pulsar', scope: 'read write' });
 
     await expect(authentication.data()).resolves.toBe('issued-token-1');
@@ -50,7 +50,7 @@ describe('a token', () => {
     ]);
   });
 
-  it('is asked for with what a key file holds', async () => {
+  it('is requested with the credentials from a key file', async () => {
     const file = { type: 'client_credentials', client_id: 'from-file', client_secret: SECRET };
     const { server, authentication } = await start({
       clientId: undefined,
@@ -62,7 +62,7 @@ describe('a token', () => {
     expect(server.forms[0]).toMatchObject({ client_id: 'from-file', client_secret: SECRET });
   });
 
-  it('is kept, and asked for anew before it runs out', async () => {
+  it('is cached and refreshed before it expires', async () => {
     const { server, clock, authentication } = await start();
     await authentication.data();
     await clock.advanceBy(0.9 * HOUR * 1_000 - 1);
@@ -73,7 +73,7 @@ describe('a token', () => {
     expect([server.discoveries, server.forms.length]).toEqual([1, 2]);
   });
 
-  it('of unknown life is asked for each time', async () => {
+  it('without an expiry is requested each time', async () => {
     const { server, authentication } = await start({}, (n) => ({ body: { access_token: `issued-token-${n}` } }));
     await authentication.data();
     await authentication.data();
@@ -81,7 +81,7 @@ describe('a token', () => {
     expect(server.forms).toHaveLength(2);
   });
 
-  it('is asked for once by all who want it at the same time', async () => {
+  it('is requested once for concurrent callers', async () => {
     const { server, authentication } = await start();
 
     const all = await Promise.all(Array.from({ length: 50 }, async () => authentication.data()));
@@ -89,7 +89,7 @@ describe('a token', () => {
     expect([server.discoveries, server.forms.length]).toEqual([1, 1]);
   });
 
-  it('that still holds serves while the server is down, and no longer', async () => {
+  it('is reused until it expires while the server is down', async () => {
     const { server, clock, authentication, failure } = await start();
     await authentication.data();
     server.answer = () => ({ status: 503, body: 'later' });
@@ -100,7 +100,7 @@ describe('a token', () => {
     await expect(failure()).resolves.toMatchObject({ code: 'CREDENTIALS_UNAVAILABLE', retriable: true });
   });
 
-  it('that a broker refuses is replaced, unless it is new', async () => {
+  it('is replaced when a broker rejects it, unless it was just issued', async () => {
     const { clock, authentication } = await start();
     await authentication.data();
     expect(authentication.refused?.()).toBe(false);
@@ -111,8 +111,8 @@ describe('a token', () => {
   });
 });
 
-describe('a request', () => {
-  it('without an answer ends after its time', async () => {
+describe('an OAuth2 token request', () => {
+  it('times out after requestTimeoutMs', async () => {
     const { server, clock, failure } = await start({ requestTimeoutMs: 2_000 }, () => undefined);
     const failed = failure();
     await server.until(() => server.forms.length === 1);
@@ -126,7 +126,7 @@ describe('a request', () => {
     await server.until(() => server.abandoned === 1);
   });
 
-  it('goes on while one of those who wait is left, and ends with the last one', async () => {
+  it('is aborted only when its last caller aborts', async () => {
     const { server, clock, authentication } = await start({}, () => undefined);
     const [first, second] = [new AbortController(), new AbortController()];
     const waiting = [first, second].map(({ signal }) => Promise.resolve(authentication.data(signal)));
@@ -142,7 +142,7 @@ describe('a request', () => {
     expect(clock.pendingTimers).toEqual([]);
   });
 
-  it('that the server refuses fails for good, with its words and without the secret', async () => {
+  it("fails permanently on a 401, with the server's error text and the secret redacted", async () => {
     const said = { error: 'invalid_client', error_description: `no ${SECRET} here` };
     const { server, failure } = await start({}, () => ({ status: 401, body: said }));
 
@@ -154,19 +154,19 @@ describe('a request', () => {
   });
 
   it.each([
-    ['of an overloaded server may be repeated', { status: 429, body: '' }, true],
-    ['of a failing server may be repeated', { status: 500, body: '' }, true],
-    ['without a token in the answer may be repeated', { body: { token_type: 'Bearer' } }, true],
-    ['whose answer is no JSON may be repeated', { body: '<html>issued-token</html>' }, true],
-    ['that is sent elsewhere is not followed', { status: 302, body: '' }, false],
-    ['for what is not there is for good', { status: 404, body: '' }, false],
+    ['fails with a retriable error on a 429', { status: 429, body: '' }, true],
+    ['fails with a retriable error on a 500', { status: 500, body: '' }, true],
+    ['fails with a retriable error if the response has no token', { body: { token_type: 'Bearer' } }, true],
+    ['fails with a retriable error if the response is not JSON', { body: '<html>issued-token</html>' }, true],
+    ['fails permanently on a redirect', { status: 302, body: '' }, false],
+    ['fails permanently on a 404', { status: 404, body: '' }, false],
   ])('%s', async (_, answer, retriable) => {
     const { failure } = await start({}, () => answer);
 
     await expect(failure()).resolves.toMatchObject({ code: 'CREDENTIALS_UNAVAILABLE', retriable });
   });
 
-  it('whose answer does not end is cut off', async () => {
+  it('fails if the response exceeds 1 MiB', async () => {
     const { failure } = await start({}, () => ({ body: 'x'.repeat(2 * 1024 * 1024) }));
 
     await expect(failure()).resolves.toMatchObject({
@@ -174,7 +174,7 @@ describe('a request', () => {
     });
   });
 
-  it('to a server that is not there may be repeated, and says where', async () => {
+  it('to an unreachable server fails with a retriable error that gives the URL', async () => {
     const { server, failure } = await start();
     const { url } = server;
     await server.close();
@@ -187,7 +187,7 @@ describe('a request', () => {
     });
   });
 
-  it('is not sent where the document names an endpoint without TLS', async () => {
+  it('is not sent to a discovered endpoint without TLS', async () => {
     const { server, failure } = await start();
     server.discovery = () => ({ body: { token_endpoint: 'http://issuer.example/token' } });
 
@@ -199,7 +199,7 @@ describe('a request', () => {
     expect(server.forms).toEqual([]);
   });
 
-  it('of another way to send them keeps what its errors hold', async () => {
+  it('through a custom HTTP function has the secret redacted from its errors', async () => {
     const http = (): Promise<never> => Promise.reject(new Error('proxy', { cause: new Error(`body ${SECRET}`) }));
     const { failure } = await start({ http });
 
@@ -209,8 +209,8 @@ describe('a request', () => {
   });
 });
 
-describe('a connection', () => {
-  it('gives the token as method "token", and another one when the broker asks', async () => {
+describe('a connection with OAuth2', () => {
+  it('sends the token with the method "token", and a new one when the broker asks for a refresh', async () => {
     const { authentication, clock } = await start();
     const { server, say } = await startSubscription({}, {}, { authentication });
     const { authMethodName, authData } = await server.command('CONNECT');
@@ -223,7 +223,7 @@ describe('a connection', () => {
     expect(Buffer.from(response?.authData ?? []).toString()).toBe('issued-token-2');
   });
 
-  it('that is given up does not leave its request behind', async () => {
+  it('aborts its token request when the client closes', async () => {
     const { server, authentication } = await start({}, () => undefined);
     const { client } = await startClient({}, { authentication });
     const failed = client.publisher(TOPIC).catch((error: unknown) => error);
@@ -235,7 +235,7 @@ describe('a connection', () => {
   });
 });
 
-describe('options', () => {
+describe('OAuth2 options', () => {
   const problemsOf = (options: OAuth2Options): unknown => {
     try {
       return oauth2Authentication(options);
@@ -246,7 +246,7 @@ describe('options', () => {
   };
   const issuer = (text: string) => `oauth2Authentication: "issuerUrl" ${text}`;
 
-  it('that are wrong are all told, without their values', () => {
+  it('are validated together, without revealing their values', () => {
     const wrong = { clientId: '', clientSecret: { secret: SECRET }, audience: 5, keyfile: SECRET, requestTimeoutMs: 0 };
     expect(problemsOf(wrong as unknown as OAuth2Options)).toEqual([
       'oauth2Authentication: unknown option "keyfile", did you mean "keyFile"?',
@@ -278,7 +278,7 @@ describe('options', () => {
       'file:///etc/passwd',
       'must begin with https:// to protect the client secret (http:// is only allowed for localhost)',
     ],
-  ])('an issuer may be on this machine or behind TLS: %#', (issuerUrl, problem) => {
+  ])('require an HTTPS or loopback issuer URL (case %#)', (issuerUrl, problem) => {
     const problems = problemsOf({ issuerUrl, clientId: 'a', clientSecret: SECRET });
 
     if (problem === undefined) expect(problems).toMatchObject({ method: 'token' });

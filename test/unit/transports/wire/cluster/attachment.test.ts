@@ -24,7 +24,7 @@ async function nextWaitMs({ clock, subscribes, settled }: Awaited<ReturnType<typ
   return Infinity;
 }
 
-it('a broker that takes a subscription and closes it at once is asked after waits that grow', async () => {
+it('a consumer that the broker closes immediately resubscribes with growing backoff', async () => {
   const started = await start({
     SUBSCRIBE: ({ requestId, consumerId }, peer: Peer) => {
       peer.send('SUCCESS', { requestId });
@@ -38,7 +38,7 @@ it('a broker that takes a subscription and closes it at once is asked after wait
   expect(waits).toEqual([75, 150, 300, 600]);
 });
 
-it('the waits begin anew once it was attached for longer than it had waited', async () => {
+it('the resubscribe backoff resets once the consumer stays connected longer than the last delay', async () => {
   const started = await start({});
   const { say, consumerId, clock } = started;
   const waits: number[] = [];
@@ -51,7 +51,7 @@ it('the waits begin anew once it was attached for longer than it had waited', as
   expect(waits).toEqual([75, 75, 75]);
 });
 
-it('the waits begin anew with each message that came', async () => {
+it('the resubscribe backoff resets when a message arrives', async () => {
   const started = await start({});
   const { say, deliver, consumerId, settled } = started;
   const waits: number[] = [];

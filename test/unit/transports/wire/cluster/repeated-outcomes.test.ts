@@ -48,17 +48,20 @@ async function begun(operationTimeoutMs?: number) {
 it.each([
   ['commit', COMMIT],
   ['abort', ABORT],
-] as const)('repeats the %s to each participant, with a low water mark that aborts nothing', async (end, txnAction) => {
-  const { server, transaction } = await begun();
+] as const)(
+  'the client resends the %s to each participant, with a low watermark that aborts nothing',
+  async (end, txnAction) => {
+    const { server, transaction } = await begun();
 
-  await transaction[end]();
+    await transaction[end]();
 
-  const outcome = { txnAction, txnidLeastBits: TRANSACTION, txnidLeastBitsOfLowWatermark: -1n };
-  expect(all(server, 'END_TXN_ON_PARTITION')).toMatchObject([{ ...outcome, topic: TOPIC }]);
-  expect(all(server, 'END_TXN_ON_SUBSCRIPTION')).toMatchObject([{ ...outcome, subscription: { topic: TOPIC } }]);
-});
+    const outcome = { txnAction, txnidLeastBits: TRANSACTION, txnidLeastBitsOfLowWatermark: -1n };
+    expect(all(server, 'END_TXN_ON_PARTITION')).toMatchObject([{ ...outcome, topic: TOPIC }]);
+    expect(all(server, 'END_TXN_ON_SUBSCRIPTION')).toMatchObject([{ ...outcome, subscription: { topic: TOPIC } }]);
+  },
+);
 
-it('sends an abort to the partition a second time, because a closing partition confirms it without effect', async () => {
+it('the client sends an abort to a partition twice, because a closing partition can ignore the first', async () => {
   const { transaction, clock, repeats } = await begun();
   await transaction.abort();
 
@@ -67,7 +70,7 @@ it('sends an abort to the partition a second time, because a closing partition c
   expect(repeats()).toEqual({ partition: [ABORT, ABORT], subscription: [ABORT] });
 });
 
-it('sends the second abort before the client has closed', async () => {
+it('client.close() waits for the second abort to be sent', async () => {
   const { client, transaction, clock, repeats } = await begun();
   await transaction.abort();
 
@@ -78,7 +81,7 @@ it('sends the second abort before the client has closed', async () => {
   expect(repeats().partition).toEqual([ABORT, ABORT]);
 });
 
-it('does not wait for the second abort when the client is destroyed', async () => {
+it('client.destroy() does not wait for the second abort', async () => {
   const { client, transaction, repeats } = await begun();
   await transaction.abort();
 
@@ -89,7 +92,7 @@ it('does not wait for the second abort when the client is destroyed', async () =
   expect(repeats().partition).toEqual([ABORT]);
 });
 
-it('keeps the guard open and reports a stall until a moving partition confirms the commit', async () => {
+it('the client keeps its guard transaction open and reports a stall until an unloading partition confirms the commit', async () => {
   const { server, transaction, answers, clock, logger, guardEnded } = await begun();
   const lookups = count(server, 'LOOKUP');
   answers.partition = UNLOADING;
@@ -106,7 +109,7 @@ it('keeps the guard open and reports a stall until a moving partition confirms t
   expect(logger.info).toHaveBeenCalledWith('stall ended', expect.objectContaining({ topic: TOPIC }));
 });
 
-it('closes only after the partition has confirmed the commit, and then ends the guard', async () => {
+it('client.close() ends the guard transaction only after the partition confirms the commit', async () => {
   const { client, server, transaction, answers, clock, guardEnded } = await begun();
   answers.partition = UNLOADING;
   await Promise.all([transaction.commit(), passes(clock, () => transaction.state === 'committed')]);
@@ -120,7 +123,7 @@ it('closes only after the partition has confirmed the commit, and then ends the 
   await Promise.all([closing, passes(clock, guardEnded)]);
 });
 
-it('shares a guard between the transactions that begin on one coordinator within 2 s', async () => {
+it('transactions begun on one coordinator within 2 s share a guard transaction', async () => {
   const { client, server, clock } = await begun();
 
   for (let n = 0; n < 3; n++) await client.newTransaction({ timeoutMs: 10_000 });
@@ -133,8 +136,8 @@ it('shares a guard between the transactions that begin on one coordinator within
 
 it.each([
   ['was aborted', inStatus('ABORTING'), ABORT],
-  ['is forgotten before its deadline', FORGOTTEN, COMMIT],
-])('repeats the outcome of a failed commit if the transaction %s', async (_, answer, action) => {
+  ['is unknown to the coordinator before its deadline', FORGOTTEN, COMMIT],
+])('the client resends the outcome after a failed commit if the transaction %s', async (_, answer, action) => {
   const { transaction, answers, clock, guardEnded, repeats } = await begun();
   answers.commit = answer;
 
@@ -148,21 +151,24 @@ it.each([
   ['still open', {}, { partition: [ABORT], subscription: [ABORT] }],
   ['committing', inStatus('COMMITTING'), { partition: [COMMIT], subscription: [COMMIT] }],
   ['forgotten', FORGOTTEN, { partition: [COMMIT], subscription: [] }],
-])('asks the coordinator after an unanswered commit, and finds the transaction %s', async (_, answer, expected) => {
-  const { server, transaction, answers, clock, guardEnded, repeats } = await begun();
-  Object.assign(answers, { commit: undefined, abort: answer });
+])(
+  'the client queries the coordinator after an unanswered commit, and finds the transaction %s',
+  async (_, answer, expected) => {
+    const { server, transaction, answers, clock, guardEnded, repeats } = await begun();
+    Object.assign(answers, { commit: undefined, abort: answer });
 
-  const committing = transaction.commit().catch((error: unknown) => error);
-  await server.command('END_TXN');
-  expect(repeats()).toEqual({ partition: [], subscription: [] });
-  await clock.advanceBy(30_000);
-  await passes(clock, guardEnded);
+    const committing = transaction.commit().catch((error: unknown) => error);
+    await server.command('END_TXN');
+    expect(repeats()).toEqual({ partition: [], subscription: [] });
+    await clock.advanceBy(30_000);
+    await passes(clock, guardEnded);
 
-  expect(await committing).toMatchObject({ code: 'TRANSACTION_OUTCOME_UNKNOWN' });
-  expect(repeats()).toEqual(expected);
-});
+    expect(await committing).toMatchObject({ code: 'TRANSACTION_OUTCOME_UNKNOWN' });
+    expect(repeats()).toEqual(expected);
+  },
+);
 
-it('repeats a failed abort once the coordinator is back', async () => {
+it('the client resends a failed abort to participants once the coordinator is back', async () => {
   const { transaction, answers, clock, repeats } = await begun(0);
   answers.abort = UNLOADING;
   const failed = vi.fn();
@@ -174,7 +180,7 @@ it('repeats a failed abort once the coordinator is back', async () => {
   expect(repeats()).toEqual({ partition: [ABORT], subscription: [ABORT] });
 });
 
-it('warns and opens no more guards if the broker accepts outcomes only from super users', async () => {
+it('the client warns and opens no more guard transactions if only super users may send outcomes', async () => {
   const { client, server, transaction, answers, logger } = await begun();
   answers.partition = { error: NOT_FOUND.transaction, message: 'TC client (worker) is not a super user' };
 

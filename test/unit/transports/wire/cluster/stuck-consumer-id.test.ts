@@ -6,7 +6,7 @@ import { subscribed } from './transaction-kit.js';
 it.each([
   [0, 'Consumer that failed is already present on the connection'],
   [6, 'Consumer is already present on the connection'],
-])('reconnects with a new consumer id after error %i, "%s"', async (error, message) => {
+])('a consumer reconnects with a new consumer id after error %i, "%s"', async (error, message) => {
   const used = new Set<number>();
   const {
     client,

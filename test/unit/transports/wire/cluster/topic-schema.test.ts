@@ -18,7 +18,7 @@ describe('a schema', () => {
     [{ type: 'json', schema: '"record"' }, `${RECORD}, got ${JSON.stringify('"record"')}`],
     [{ type: 'string', schema: {} }, '"schema.schema" is only allowed with the type "json"'],
     [{ type: 'string', shema: 1 }, 'unknown option "schema.shema", did you mean "schema"?'],
-  ])('%j is refused by producers and consumers', async (given, problem) => {
+  ])('%j is rejected by producers and consumers', async (given, problem) => {
     const { client } = await startClient();
     const schema = given as WireSchema;
 
@@ -30,7 +30,7 @@ describe('a schema', () => {
     });
   });
 
-  it('is sent at each registration, as text or object alike, and bytes are none', async () => {
+  it('is sent when a producer registers, from a string or an object, and omitted for bytes', async () => {
     const { client, server } = await startClient();
     const definition = { type: 'record', name: 'A', fields: [] };
     for (const schema of [definition, JSON.stringify(definition)]) {
@@ -50,7 +50,7 @@ describe('a schema', () => {
     ]);
   });
 
-  it('that a broker cannot tell now is asked for again', async () => {
+  it('lookup is retried after a transient broker error', async () => {
     let asked = 0;
     const { client } = await startClient({
       GET_SCHEMA: ({ requestId }, peer) =>

@@ -4,7 +4,7 @@ import { attachable, listedPartitions } from '../../../../../src/transports/wire
 
 const full = (local: string): string => `persistent://public/default/${local}`;
 
-it('partitions that are listed one by one stand for all partitions of their topic, once', () => {
+it('partitions listed individually expand to all partitions of their topic, without duplicates', () => {
   const listed = [full('a'), full('b-partition-0'), full('b-partition-2'), full('b'), full('c-partition-0')];
 
   expect(listedPartitions(listed)).toEqual(

@@ -6,7 +6,7 @@ import { TOPIC, batchSection, receiveMany, section } from '../../../../support/f
 import { message, NOT_FOUND, start, subscribed, all, order, count, entries } from './transaction-kit.js';
 
 describe('messages of a transaction', () => {
-  it('wait until the coordinator knows their partition, once each, and carry the transaction twice', async () => {
+  it('are sent after their partition is registered once, with the transaction id in both command and metadata', async () => {
     const { client, server } = await start();
     const publisher = await client.publisher(TOPIC);
     const transaction = await client.newTransaction();
@@ -20,7 +20,7 @@ describe('messages of a transaction', () => {
     expect(entries(server)[1]).toMatchObject({ txnidMostBits: 0n, txnidLeastBits: 7n });
   });
 
-  it('keep their place among those published before and after, and share no batch with them', async () => {
+  it('keep their publish order and never share a batch with other messages', async () => {
     const { client, server } = await start();
     const publisher = await client.publisher(TOPIC, { batching: { maxDelayMs: 20 } });
     const one = await client.newTransaction();
@@ -41,7 +41,7 @@ describe('messages of a transaction', () => {
     ]);
   });
 
-  it('of several transactions do not wait in turn: the coordinator is told of all at once', async () => {
+  it('register concurrently with other transactions, and keep their publish order', async () => {
     const asked: (() => void)[] = [];
     const { client, server } = await start({
       ADD_PARTITION_TO_TXN: ({ requestId }, peer) =>
@@ -60,7 +60,7 @@ describe('messages of a transaction', () => {
     expect(entries(server).map(({ sequenceId }) => sequenceId)).toEqual([0, 1]);
   });
 
-  it('all chunks of one carry it', async () => {
+  it('carry the transaction id on every chunk', async () => {
     const { client, server } = await start();
     const publisher = await client.publisher(TOPIC, { batching: false, chunking: true });
     const transaction = await client.newTransaction();
@@ -71,7 +71,7 @@ describe('messages of a transaction', () => {
     expect(entries(server).map(({ txnidLeastBits }) => txnidLeastBits)).toEqual([7n, 7n, 7n]);
   });
 
-  it('none is sent where the coordinator refuses the partition, and what follows goes on', async () => {
+  it('are not sent if the coordinator rejects the partition, and later messages continue', async () => {
     const { client, server } = await start({
       ADD_PARTITION_TO_TXN: ({ requestId }, peer) =>
         peer.send('ADD_PARTITION_TO_TXN_RESPONSE', { requestId, error: NOT_FOUND.status, message: 'no' }),
@@ -86,7 +86,7 @@ describe('messages of a transaction', () => {
     await expect(transaction.commit()).rejects.toMatchObject({ code: 'TRANSACTION_ABORTED' });
   });
 
-  it('that wait for the coordinator are sent before their publisher closes, and what waits behind them', async () => {
+  it('that await registration are sent before their publisher closes, with the messages behind them', async () => {
     let answer = (): void => undefined;
     const { client, server } = await start({
       ADD_PARTITION_TO_TXN: ({ requestId }, peer) =>
@@ -108,7 +108,7 @@ describe('messages of a transaction', () => {
     await transaction.commit();
   });
 
-  it('something else in the place of a transaction is refused by name', async () => {
+  it('are rejected if the transaction option is invalid', async () => {
     const { client } = await start();
     const publisher = await client.publisher(TOPIC);
     const publishing = publisher.publish(message('a'), 0, { transaction: {} as Transaction });
@@ -119,7 +119,7 @@ describe('messages of a transaction', () => {
 });
 
 describe('acknowledgements in a transaction', () => {
-  it('wait until the coordinator knows the subscription, and name nothing but what was given (T-10)', async () => {
+  it('are sent after the subscription is registered, and cover only the given messages (T-10)', async () => {
     const { subscription, client, server, deliver } = await subscribed({ type: 'shared' });
     deliver(1, section('a'));
     deliver(2, batchSection(['b', 'c', 'd']));
@@ -140,7 +140,7 @@ describe('acknowledgements in a transaction', () => {
     expect(second?.messageId).toMatchObject([{ entryId: 2, ackSet: [0b011n], batchSize: 3 }]);
   });
 
-  it('the last one of a batch, once committed, ends with the whole entry', async () => {
+  it('are followed by a plain ack of the whole entry when the commit completes a batch', async () => {
     const { subscription, client, server, deliver } = await subscribed({ type: 'shared' });
     deliver(2, batchSection(['a', 'b']));
     const [a, b] = await receiveMany(subscription, 2);
@@ -156,7 +156,7 @@ describe('acknowledgements in a transaction', () => {
     expect(whole.txnidLeastBits).toBeUndefined();
   });
 
-  it('one of a batch that somebody else has in a transaction is told as acknowledged to nobody, and comes when that is aborted', async () => {
+  it('by another consumer do not count as acknowledged batch indexes, and an abort redelivers the message', async () => {
     const { subscription, client, server, deliver } = await subscribed({ type: 'shared' });
     deliver(2, batchSection(['a', 'b', 'c']), { ackSet: [0b101n] });
     const [a, c] = await receiveMany(subscription, 2);
@@ -174,7 +174,7 @@ describe('acknowledgements in a transaction', () => {
     expect(all(server, 'ACK').at(-1)?.messageId).toEqual([{ ledgerId: 1, entryId: 2 }]);
   });
 
-  it('a conflict fails the call, and the commit aborts', async () => {
+  it('fail on a conflict, which makes the commit abort', async () => {
     const { subscription, client, server, deliver } = await subscribed(
       { type: 'shared' },
       {
@@ -194,7 +194,7 @@ describe('acknowledgements in a transaction', () => {
     expect(transaction.state).toBe('aborted');
   });
 
-  it('one without an answer when the consumer is detached fails at once', async () => {
+  it('fail immediately if the broker closes the consumer before answering', async () => {
     const { subscription, client, server, deliver, say, consumerId } = await subscribed({}, { ACK: () => undefined });
     deliver(1, section('a'));
     const [a] = await receiveMany(subscription, 1);
@@ -207,7 +207,7 @@ describe('acknowledgements in a transaction', () => {
   });
 
   it.each(['shared', 'exclusive', 'failover'] as const)(
-    'after an abort on %s nothing is asked for: where nothing comes by itself, whoever aborts does it (T-17)',
+    'send no redelivery request after an abort on %s unless the caller asks (T-17)',
     async (type) => {
       const { subscription, client, server, deliver, settled } = await subscribed({ type });
       deliver(1, section('a'));
@@ -226,7 +226,7 @@ describe('acknowledgements in a transaction', () => {
   );
 });
 
-describe('an acknowledgement that failed', () => {
+describe('a failed transactional ack', () => {
   const failed = async (options: Partial<WireConsumerOptions>, script: Script) => {
     const world = await subscribed({ type: 'shared', ...options }, script);
     world.deliver(1, section('a'));
@@ -236,7 +236,7 @@ describe('an acknowledgement that failed', () => {
     return { ...world, transaction, acknowledge };
   };
 
-  it('because the coordinator did not take the subscription was not sent', async () => {
+  it('reports sent: false if the coordinator rejected the subscription', async () => {
     const { acknowledge, server } = await failed(
       {},
       {
@@ -248,7 +248,7 @@ describe('an acknowledgement that failed', () => {
     expect(count(server, 'ACK')).toBe(0);
   });
 
-  it('because its connection was gone was not sent, also when the coordinator had taken it', async () => {
+  it('reports sent: false if the consumer disconnected before it was sent', async () => {
     let answer = (): void => undefined;
     let subscribes = 0;
     const { acknowledge, server, say, consumerId } = await failed(
@@ -269,7 +269,7 @@ describe('an acknowledgement that failed', () => {
     expect(count(server, 'ACK')).toBe(0);
   });
 
-  it('because the broker refused it was sent', async () => {
+  it('reports sent: true if the broker rejected it', async () => {
     const { acknowledge } = await failed(
       {},
       {
@@ -280,7 +280,7 @@ describe('an acknowledgement that failed', () => {
     expect(await acknowledge()).toMatchObject({ code: 'TRANSACTION_CONFLICT', sent: true });
   });
 
-  it('because its connection was lost before the answer may have been sent', async () => {
+  it('reports sent: true if the connection was lost before the response', async () => {
     const { acknowledge, server, say, consumerId } = await failed({}, { ACK: () => undefined });
     const failure = acknowledge();
     await server.command('ACK');

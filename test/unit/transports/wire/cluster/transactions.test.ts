@@ -18,8 +18,8 @@ import {
 
 const SERVICE_NOT_READY = 6;
 
-describe('coordinators', () => {
-  it('are found once each, and new transactions go to them in turn, with the time limit in milliseconds', async () => {
+describe('transaction coordinators', () => {
+  it('are each looked up once and used in round robin order, with the timeout in milliseconds', async () => {
     const { client, server } = await start();
 
     const ids = [];
@@ -38,7 +38,7 @@ describe('coordinators', () => {
     expect(count(server, 'PARTITIONED_METADATA')).toBe(1);
   });
 
-  it('are asked for without making the topic that stands for them', async () => {
+  it('are discovered without auto-creating the coordinator topic', async () => {
     const { client, server } = await start({
       CONNECT: (_, peer) => {
         const featureFlags = { supportsGetPartitionedMetadataWithoutAutoCreation: true };
@@ -60,27 +60,27 @@ describe('coordinators', () => {
       },
     ],
     [
-      'no topic for them',
+      'no coordinator topic',
       {
         PARTITIONED_METADATA: ({ requestId }, peer) =>
           peer.send('PARTITIONED_METADATA_RESPONSE', { requestId, response: 1, error: 11, message: 'none' }),
       },
     ],
     [
-      'one that refuses',
+      'a coordinator that rejects clients',
       {
         TC_CLIENT_CONNECT_REQUEST: ({ requestId }, peer) =>
           peer.send('ERROR', { requestId, error: 22, message: 'switched off' }),
       },
     ],
-  ] as [string, Script][])('a cluster with %s has no transactions', async (_, script) => {
+  ] as [string, Script][])('are reported as TRANSACTIONS_UNAVAILABLE on a cluster with %s', async (_, script) => {
     const { client } = await start(script);
     const expected = { code: 'TRANSACTIONS_UNAVAILABLE', retriable: false };
 
     await expect(client.newTransaction()).rejects.toMatchObject(expected);
   });
 
-  it('one that moved is looked up again, and asked the same', async () => {
+  it('are looked up again after a move, and the request is repeated', async () => {
     let moved = 2;
     const { client, server } = await start({
       ADD_PARTITION_TO_TXN: ({ requestId }, peer) => {
@@ -100,7 +100,7 @@ describe('coordinators', () => {
     expect(transaction.state).toBe('committed');
   });
 
-  it('one that has too many transactions does not answer: the call times out', async () => {
+  it('that do not answer make newTransaction time out', async () => {
     const settings = { ...inVirtualTime(), operationTimeoutMs: 1_000 };
     const { client, server } = await start({ NEW_TXN: () => undefined }, settings);
     const beginning = client.newTransaction().catch((error: unknown) => error);
@@ -110,7 +110,7 @@ describe('coordinators', () => {
     expect(await beginning).toMatchObject({ code: 'CALL_TIMED_OUT' });
   });
 
-  it('options are checked, all of them at once', async () => {
+  it('newTransaction reports all invalid options together', async () => {
     const { client } = await start();
     const wrong = { timeoutMs: 0, timeout: 5 };
 
@@ -120,8 +120,8 @@ describe('coordinators', () => {
   });
 });
 
-describe('the end of a transaction', () => {
-  it('waits for receipts and answers, and nothing is let in after it was asked for (T-02, T-03)', async () => {
+describe('ending a transaction', () => {
+  it('waits for pending publishes and acks, and rejects later calls (T-02, T-03)', async () => {
     const held: (() => void)[] = [];
     const { client, server } = await start({
       SEND: ({ producerId, sequenceId }, peer) =>
@@ -147,7 +147,7 @@ describe('the end of a transaction', () => {
     expect(count(server, 'SEND')).toBe(1);
   });
 
-  it('a commit sends what is gathered at once', async () => {
+  it('a commit flushes batched messages immediately', async () => {
     const { client, server } = await start();
     const publisher = await client.publisher(TOPIC, { batching: { maxDelayMs: days(1) } });
     const transaction = await client.newTransaction();
@@ -193,8 +193,8 @@ describe('the end of a transaction', () => {
 
   it.each([
     ['the transaction gone', NOT_FOUND.transaction],
-    ['its state wrong', NOT_FOUND.status],
-  ])('a commit whose answer was lost, and that then finds %s, may have been done (T-04)', async (_, error) => {
+    ['an invalid status', NOT_FOUND.status],
+  ])('a commit has an unknown outcome if its response is lost and the retry finds %s (T-04)', async (_, error) => {
     let asked = 0;
     const { client } = await start({
       END_TXN: ({ requestId }, peer) => {
@@ -210,7 +210,7 @@ describe('the end of a transaction', () => {
     await expect(transaction.abort()).rejects.toMatchObject({ code: 'TRANSACTION_ENDED' });
   });
 
-  it('a coordinator that moved may have committed first', async () => {
+  it('a commit has an unknown outcome if the coordinator moved and no longer knows the transaction', async () => {
     let asked = 0;
     const { client, server } = await start({
       END_TXN: ({ requestId }, peer) => {
@@ -224,7 +224,7 @@ describe('the end of a transaction', () => {
     expect(count(server, 'TC_CLIENT_CONNECT_REQUEST')).toBe(2);
   });
 
-  it('a commit without any answer is unknown', async () => {
+  it('an unanswered commit has an unknown outcome', async () => {
     const settings = { ...inVirtualTime(), operationTimeoutMs: 1_000 };
     const { client, server } = await start({ END_TXN: () => undefined }, settings);
     const transaction = await client.newTransaction();
@@ -235,7 +235,7 @@ describe('the end of a transaction', () => {
     expect(await committing).toMatchObject({ code: 'TRANSACTION_OUTCOME_UNKNOWN' });
   });
 
-  it('an abort whose answer was lost is done when the transaction is gone', async () => {
+  it('an abort with a lost response succeeds if the retry finds the transaction gone', async () => {
     let asked = 0;
     const { client } = await start({
       END_TXN: ({ requestId }, peer) => {
@@ -249,7 +249,7 @@ describe('the end of a transaction', () => {
     expect(transaction.state).toBe('aborted');
   });
 
-  it('its time is over here before it is there: nothing more goes into it, and it is aborted', async () => {
+  it('a transaction that times out on the client rejects further calls and is aborted', async () => {
     const settings = inVirtualTime();
     const { client, server } = await start({}, settings);
     const publisher = await client.publisher(TOPIC);
@@ -263,7 +263,7 @@ describe('the end of a transaction', () => {
     expect(count(server, 'SEND')).toBe(0);
   });
 
-  it('a message without a receipt is not sent again once the time is over', async () => {
+  it('an unconfirmed message is not resent after its transaction times out', async () => {
     const settings = inVirtualTime();
     let sends = 0;
     const { client, server } = await start(
@@ -290,7 +290,7 @@ describe('the end of a transaction', () => {
     expect(all(server, 'SEND').map(({ sequenceId }) => sequenceId)).toEqual([0, 1, 1]);
   });
 
-  it('a commit that could not be asked for may be asked for again, or aborted instead', async () => {
+  it('a commit that could not be sent can be retried or replaced by an abort', async () => {
     let isThere = true;
     const { client, server } = await start(
       {
@@ -318,7 +318,7 @@ describe('the end of a transaction', () => {
     expect(all(server, 'END_TXN').map(({ txnAction }) => txnAction)).toEqual([0, 1]);
   });
 
-  it('a client that closes waits for a commit that is under way', async () => {
+  it('client.close() waits for a commit in progress', async () => {
     let answer = (): void => undefined;
     const { client, server } = await start({
       END_TXN: ({ requestId }, peer) => void (answer = () => peer.send('END_TXN_RESPONSE', { requestId })),
@@ -334,7 +334,7 @@ describe('the end of a transaction', () => {
     expect(transaction.state).toBe('committed');
   });
 
-  it('a client that closes aborts what is open', async () => {
+  it('client.close() aborts open transactions', async () => {
     const { client, server } = await start();
     const transaction = await client.newTransaction();
     await client.close();

@@ -110,7 +110,7 @@ describe('lookups', () => {
           peer.send('PARTITIONED_METADATA_RESPONSE', { requestId, response: 1, error: SERVICE_NOT_READY }),
       },
     ],
-  ])('of the %s move on from an unready host without waiting', async (_, script) => {
+  ])('of the %s skip an unready host without waiting', async (_, script) => {
     const [unready, ready] = [await broker(script), await broker()];
     const { client } = clientOf(unready, ready);
     await client.publisher('a');
@@ -140,7 +140,7 @@ describe('lookups', () => {
   it.each([
     ['owns', 1, { CONNECT: ignore }],
     ['is asked about', 0, { LOOKUP: ignore }],
-  ] as const)('continue while a silent broker %s many other topics', async (_, response, script) => {
+  ] as const)('continue while an unresponsive broker %s many other topics', async (_, response, script) => {
     const silent = await broker(script);
     const service: WireServer = await broker({
       LOOKUP: ({ requestId, topic: name }, peer) =>

@@ -4,7 +4,7 @@ import { FakeClock } from '../../../../../src/testing.js';
 import { PendingAcks } from '../../../../../src/transports/wire/consumer/pending-acks.js';
 import { start } from './wire-consumer-kit.js';
 
-it('writes an acknowledgement at the end of the turn in which it was made', async () => {
+it('an acknowledgement is written at the end of the current event loop turn', async () => {
   const { subscription, next, clock, settled, all } = await start();
   const { id } = await next(7);
   await settled();
@@ -20,7 +20,7 @@ it('writes an acknowledgement at the end of the turn in which it was made', asyn
   expect(all('ACK')).toMatchObject([{ messageId: [{ entryId: 7 }] }]);
 });
 
-it('follows the round trip time of a broker that turns slow', async () => {
+it('the ack round trip estimate follows a broker that becomes slow', async () => {
   const clock = new FakeClock();
   let delayMs = 1;
   const ignore = (): void => undefined;

@@ -21,21 +21,24 @@ function setUp({ topics = 1, roundTripMs = 2 } = {}) {
   return { clock, take };
 }
 
-it.each([2, 10, 200])('reaches 1,000 within 15 round trips of %i ms for an instant handler', async (roundTripMs) => {
-  const { clock, take } = setUp({ roundTripMs });
-  let size = 1;
-  for (let trip = 0; trip < 15; trip++) {
-    size = take(size);
-    await clock.advanceBy(roundTripMs);
-  }
-  expect(size).toBe(1_000);
-});
+it.each([2, 10, 200])(
+  'the adaptive prefetch reaches 1,000 within 15 round trips of %i ms for an instant handler',
+  async (roundTripMs) => {
+    const { clock, take } = setUp({ roundTripMs });
+    let size = 1;
+    for (let trip = 0; trip < 15; trip++) {
+      size = take(size);
+      await clock.advanceBy(roundTripMs);
+    }
+    expect(size).toBe(1_000);
+  },
+);
 
 it.each([
   [10, 160],
   [100, 16],
   [5_000, 16],
-])('gives 16 concurrent handlers of %i ms a prefetch of %i', async (handlerMs, expected) => {
+])('the adaptive prefetch for 16 concurrent handlers of %i ms is %i', async (handlerMs, expected) => {
   const { clock, take } = setUp();
   const sizes: number[] = [];
   for (let round = 0; round < 50; round++) {
@@ -45,7 +48,7 @@ it.each([
   expect(Math.max(...sizes)).toBe(expected);
 });
 
-it('shrinks within 200 ms when the handler turns slow', async () => {
+it('the adaptive prefetch shrinks within 200 ms when the handler becomes slow', async () => {
   const { clock, take } = setUp();
   expect(take(5_000)).toBe(1_000);
   await clock.advanceBy(100);
@@ -54,27 +57,27 @@ it('shrinks within 200 ms when the handler turns slow', async () => {
   expect(take(4)).toBe(4);
 });
 
-it('starts small again after a pause', async () => {
+it('the adaptive prefetch starts small again after an idle period', async () => {
   const { clock, take } = setUp();
   take(5_000);
   await clock.advanceBy(200);
   expect(take(1)).toBe(1);
 });
 
-it('limits large messages to 32 MiB at once, and recovers when they are small again', () => {
+it('the adaptive prefetch limits large messages to 32 MiB immediately, and recovers for small ones', () => {
   const { take } = setUp();
   take(5_000);
   expect(take(1, { bytes: MIB })).toBe(32);
   expect(take(500)).toBe(1_000);
 });
 
-it('divides the limits among partitions', () => {
+it('the adaptive prefetch divides its limits among partitions', () => {
   const { take } = setUp({ topics: 100 });
   expect(take(5_000)).toBe(100);
   expect(take(1, { bytes: MIB / 16 })).toBe(5);
 });
 
-it('gives a busy partition its own rate, and a newly active one an even share', () => {
+it('the adaptive prefetch sizes a busy partition by its own rate, and gives a newly active one an even share', () => {
   const { take } = setUp({ topics: 8 });
   expect(take(799)).toBe(799);
   expect(take(1, { topic: { roundTripMs: 2 } })).toBe(100);

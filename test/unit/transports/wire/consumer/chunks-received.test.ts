@@ -34,8 +34,8 @@ const ABC = ['aa', 'bbb', 'c'] as const;
 const abc = (index: number, more?: Partial<MessageMetadata>, uuid = 'u'): Buffer => chunk(uuid, ABC, index, more);
 const entries = (ids: readonly { readonly entryId: number }[] | undefined) => ids?.map(({ entryId }) => entryId);
 
-describe('a message in chunks', () => {
-  it('is handed on once it is whole, with the id of its last chunk and of its first', async () => {
+describe('a chunked message', () => {
+  it('is delivered when complete, with its first and last chunk ids', async () => {
     const { deliver, subscription } = await startSubscription();
     const more = { partitionKey: 'k', properties: [{ key: 'a', value: 'b' }], eventTime: 5 };
     [0, 1, 2].forEach((index) => deliver(index, abc(index, more)));
@@ -49,7 +49,7 @@ describe('a message in chunks', () => {
     expect(textOf(await subscription.receive(never))).toBe('next');
   });
 
-  it('is told apart from others that come between its chunks, in chunks or not', async () => {
+  it('is reassembled when other messages and chunks are interleaved', async () => {
     const { deliver, subscription } = await startSubscription();
     deliver(0, abc(0));
     deliver(1, chunk('other', ['x', 'y'], 0));
@@ -63,7 +63,7 @@ describe('a message in chunks', () => {
     expect(await receiveTexts(subscription, 4)).toEqual(['single', 'xy', 'aabbbc', '12']);
   });
 
-  it('is decompressed when it is whole', async () => {
+  it('is decompressed after reassembly', async () => {
     const { deliver, subscription } = await startSubscription();
     const text = 'compressed '.repeat(1_000);
     const bytes = deflateSync(text);
@@ -76,7 +76,7 @@ describe('a message in chunks', () => {
     expect(await receiveTexts(subscription, 2)).toEqual([text, 'next']);
   });
 
-  it('gives back the permits of all chunks but the last at once', async () => {
+  it('returns the permits of all but its last chunk immediately', async () => {
     const { deliver, granted, settled } = await startSubscription({ prefetch: 1 });
     await settled();
     expect(granted()).toBe(1);
@@ -88,7 +88,7 @@ describe('a message in chunks', () => {
     expect(granted()).toBe(3);
   });
 
-  it('is acknowledged with every chunk, in one command', async () => {
+  it('has all its chunks acknowledged in one command', async () => {
     const { deliver, subscription, all } = await startSubscription();
     [0, 1, 2].forEach((index) => deliver(index, abc(index)));
 
@@ -97,7 +97,7 @@ describe('a message in chunks', () => {
     expect(all('ACK').map(({ messageId }) => entries(messageId))).toEqual([[0, 1, 2]]);
   });
 
-  it('is acknowledged with every chunk by the text form of its id', async () => {
+  it('has all its chunks acknowledged even if the id lacks firstChunk', async () => {
     const { deliver, subscription, all } = await startSubscription();
     [0, 1, 2].forEach((index) => deliver(index, abc(index)));
     const { firstChunk, ...id } = (await subscription.receive(never))!.id;
@@ -108,7 +108,7 @@ describe('a message in chunks', () => {
     expect(all('ACK').map(({ messageId }) => entries(messageId))).toEqual([[0, 1, 2]]);
   });
 
-  it('is asked for again with every chunk, comes again as one, and counts one redelivery', async () => {
+  it('is redelivered through all its chunks and counts as one redelivery', async () => {
     const { deliver, subscription, server, all } = await startSubscription();
     [0, 1, 2].forEach((index) => deliver(index, abc(index)));
     await subscription.redeliver([(await subscription.receive(never))!.id]);
@@ -123,7 +123,7 @@ describe('a message in chunks', () => {
     expect(entries(all('ACK')[0]?.messageId)).toEqual([0, 1, 2]);
   });
 
-  it('is sought at its first chunk', async () => {
+  it('makes a seek to its id go to its first chunk', async () => {
     const { deliver, subscription, server } = await startSubscription();
     [0, 1, 2].forEach((index) => deliver(index, abc(index)));
     const { id } = (await subscription.receive(never))!;
@@ -133,7 +133,7 @@ describe('a message in chunks', () => {
     expect((await server.command('SEEK')).messageId).toEqual({ ledgerId: 1, entryId: 0 });
   });
 
-  it('is acknowledged as a whole although its acknowledgement was lost with the connection', async () => {
+  it('has all its chunks acknowledged again after an ack is lost with the connection', async () => {
     const script = { ACK: () => undefined };
     const { deliver, subscription, server, all, clock, consumerId } = await start({}, script);
     [0, 1, 2].forEach((index) => deliver(index, abc(index)));
@@ -155,7 +155,7 @@ describe('a message in chunks', () => {
     ]);
   });
 
-  it('is not joined from chunks of two connections', async () => {
+  it('is not reassembled from chunks of different connections', async () => {
     const { deliver, subscription, server, clock } = await start();
     deliver(0, abc(0));
     deliver(1, abc(1));
@@ -179,8 +179,8 @@ describe('a message in chunks', () => {
   });
 });
 
-describe('chunks that were sent twice', () => {
-  it('are acknowledged with the message: those before it was whole', async () => {
+describe('duplicate chunks', () => {
+  it('that arrive before the message is complete are acknowledged with it', async () => {
     const { deliver, subscription, all } = await startSubscription();
     deliver(0, abc(0));
     deliver(1, abc(1));
@@ -194,7 +194,7 @@ describe('chunks that were sent twice', () => {
     expect(entries(all('ACK')[0]?.messageId)).toEqual([0, 1, 2, 3]);
   });
 
-  it('from the first one on begin the message anew, and what came before goes with it', async () => {
+  it('that restart at chunk 0 replace the earlier chunks, which are acknowledged with the message', async () => {
     const { deliver, subscription, all } = await startSubscription();
     deliver(0, chunk('u', ['11', '222', '3'], 0));
     deliver(1, chunk('u', ['11', '222', '3'], 1));
@@ -208,7 +208,7 @@ describe('chunks that were sent twice', () => {
     expect(entries(all('ACK')[0]?.messageId)).toEqual([0, 1, 2, 3, 4]);
   });
 
-  it('while it is handled go with it, and afterwards at once', async () => {
+  it('are acknowledged with a message in flight, or immediately after its ack', async () => {
     const { deliver, subscription, all, server } = await startSubscription();
     [0, 1, 2].forEach((index) => deliver(index, abc(index)));
     const { id } = (await subscription.receive(never))!;
@@ -222,7 +222,7 @@ describe('chunks that were sent twice', () => {
     expect(all('ACK').map(({ messageId }) => entries(messageId))).toEqual([[0, 1, 2, 3], [5]]);
   });
 
-  it('make the same message when they come out of order', async () => {
+  it('still form the message when they arrive out of order', async () => {
     const { deliver, subscription } = await startSubscription();
     deliver(2, abc(2));
     deliver(0, abc(0));
@@ -235,10 +235,10 @@ describe('chunks that were sent twice', () => {
   });
 });
 
-describe('what stays incomplete', () => {
+describe('an incomplete chunked message', () => {
   const options = { maxIncompleteChunkedMessages: 2, expireIncompleteChunksMs: 1_000 };
 
-  it('is given up without an acknowledgement when too many are, and told', async () => {
+  it('is dropped with an error log and no ack when too many are incomplete', async () => {
     const { deliver, settled, all, lines } = await startSubscription(options);
     ['a', 'b', 'c'].forEach((uuid, entry) => deliver(entry, abc(0, {}, uuid)));
     await settled();
@@ -248,7 +248,7 @@ describe('what stays incomplete', () => {
     expect(lines).toMatchObject([{ level: 'error', text: expect.stringMatching(reason) }]);
   });
 
-  it('is joined after all when its last chunk comes: all are asked for again, uncounted', async () => {
+  it('is redelivered and reassembled when its last chunk arrives late, without raising its count', async () => {
     const { deliver, subscription, server } = await startSubscription(options);
     ['a', 'b', 'c'].forEach((uuid, entry) => deliver(entry, abc(0, {}, uuid)));
     deliver(3, abc(1, {}, 'a'));
@@ -262,7 +262,7 @@ describe('what stays incomplete', () => {
     expect(await subscription.receive(never)).toMatchObject({ payload: Buffer.from('aabbbc'), redeliveryCount: 0 });
   });
 
-  it('is given up when no chunk came for the time set, not before', async () => {
+  it('expires exactly when no chunk has arrived for expireIncompleteChunksMs', async () => {
     const { deliver, settled, clock, lines, all } = await start(options);
     deliver(0, abc(0));
     await settled();
@@ -280,7 +280,7 @@ describe('what stays incomplete', () => {
     expect(all('ACK')).toEqual([]);
   });
 
-  it('is not given up while the broker may not send the next chunk', async () => {
+  it('does not expire while the subscription is paused', async () => {
     const { deliver, settled, clock, lines, subscription } = await start({ ...options, prefetch: 2 });
     await settled();
     subscription.pause();
@@ -297,7 +297,7 @@ describe('what stays incomplete', () => {
     expect(await receiveTexts(subscription, 2)).toEqual(['x', 'aabbbc']);
   });
 
-  it('is acknowledged when it is the repetition of a message that is', async () => {
+  it('is acknowledged on expiry if it duplicates an acknowledged message', async () => {
     const { deliver, subscription, server, clock, settled, lines, all } = await start(options);
     [0, 1, 2].forEach((index) => deliver(index, abc(index)));
     await subscription.acknowledge([(await subscription.receive(never))!.id]);
@@ -311,7 +311,7 @@ describe('what stays incomplete', () => {
     expect(lines).toEqual([]);
   });
 
-  it('waits for nothing any more after close', async () => {
+  it('has its expiry timer cancelled on close', async () => {
     const { deliver, settled, clock, subscription } = await start(options);
     deliver(0, abc(0));
     await settled();
@@ -322,29 +322,29 @@ describe('what stays incomplete', () => {
   });
 });
 
-describe('chunks that say what cannot be', () => {
+describe('invalid chunks', () => {
   it.each([
     [
-      'of a message above the limit',
+      'of a message above the size limit',
       { totalChunkMsgSize: 2 ** 31 - 1 },
       /2147483647 bytes, but "maxChunkedMessageBytes" is/,
     ],
     [
-      'that inflates above the limit',
+      'that decompress above the size limit',
       { compression: 2, uncompressedSize: 2 ** 32 - 1 },
       /4294967295 bytes, but "maxChunked/,
     ],
-    ['that are negative in all', { totalChunkMsgSize: -5 }, /has 2 bytes, more than the declared total of -5/],
+    ['with a negative total size', { totalChunkMsgSize: -5 }, /has 2 bytes, more than the declared total of -5/],
     [
-      'that are less in all than one of them',
+      'larger than their declared total size',
       { totalChunkMsgSize: 1 },
       /has 2 bytes, more than the declared total of 1/,
     ],
-    ['too many', { numChunksFromMsg: 2 ** 31 - 1 }, /in 2147483647 chunks; .* at most 10000/],
-    ['with a number outside', { chunkId: 3 }, /chunk 3 of a message in 3 chunks; the zero-based index/],
-    ['with a negative number', { chunkId: -1 }, /chunk -1 of a message in 3 chunks; the zero-based index/],
+    ['with too high a chunk count', { numChunksFromMsg: 2 ** 31 - 1 }, /in 2147483647 chunks; .* at most 10000/],
+    ['with an index out of range', { chunkId: 3 }, /chunk 3 of a message in 3 chunks; the zero-based index/],
+    ['with a negative index', { chunkId: -1 }, /chunk -1 of a message in 3 chunks; the zero-based index/],
     ['without a uuid', { uuid: '' }, /that has no uuid/],
-  ])('%s stay unacknowledged, are told, and give their permit back', async (_, more, reason) => {
+  ])('%s are logged, stay unacknowledged and return their permit', async (_, more, reason) => {
     const { deliver, subscription, granted, lines, all, settled } = await startSubscription({ prefetch: 1 });
     deliver(0, abc(0, more));
     deliver(1, section('next'));
@@ -359,7 +359,7 @@ describe('chunks that say what cannot be', () => {
   it.each([
     ['more', ['aa', 'bbb', 'cccc'], /more than the 6 bytes/],
     ['less', ['aa', 'bbb', ''], /less than the 6 bytes/],
-  ])('%s than they say to be are not joined', async (_, pieces, reason) => {
+  ])('that add up to %s than their declared size are not reassembled', async (_, pieces, reason) => {
     const { deliver, subscription, lines } = await startSubscription();
     [0, 1, 2].forEach((index) => deliver(index, chunk('u', pieces, index, { totalChunkMsgSize: 6 })));
     deliver(3, section('next'));
@@ -368,7 +368,7 @@ describe('chunks that say what cannot be', () => {
     expect(lines).toMatchObject([{ level: 'error', text: expect.stringMatching(reason) }]);
   });
 
-  it('another number of chunks than before begins another message', async () => {
+  it('with a different chunk count start a new message', async () => {
     const { deliver, subscription } = await startSubscription();
     deliver(0, abc(0));
     deliver(1, chunk('u', ['x', 'y'], 0));
@@ -378,7 +378,7 @@ describe('chunks that say what cannot be', () => {
   });
 });
 
-it('an id whose first chunk is no entry is refused', async () => {
+it('a message id with an invalid firstChunk is rejected', async () => {
   const { subscription } = await startSubscription();
   const id = { ledgerId: 1, entryId: 2, partition: -1, batchIndex: -1, batchSize: 0, topic: TOPIC };
   const firstChunk = { ledgerId: 2 ** 60, entryId: 0, partition: -1 };
@@ -386,8 +386,8 @@ it('an id whose first chunk is no entry is refused', async () => {
   await expect(subscription.acknowledge([{ ...id, firstChunk }])).rejects.toMatchObject({ code: 'MESSAGE_ID_INVALID' });
 });
 
-describe('options of a consumer', () => {
-  it('are refused when they cannot be met, all at once', async () => {
+describe('chunk options of a consumer', () => {
+  it('are validated together', async () => {
     const started = startSubscription({
       maxIncompleteChunkedMessages: 0,
       expireIncompleteChunksMs: 0,
@@ -400,7 +400,7 @@ describe('options of a consumer', () => {
   });
 });
 
-it('ids with and without the first chunk are the same message', () => {
+it('ids with and without firstChunk identify the same message', () => {
   const id = { ledgerId: 1, entryId: 2, partition: -1, batchIndex: -1, batchSize: 0, topic: 't' };
   const chunked: ReceivedMessage['id'] = { ...id, firstChunk: { ledgerId: 1, entryId: 0, partition: -1 } };
 

@@ -19,7 +19,7 @@ function compressed(size: number): Buffer {
   return sectionOf(encodeSend({ producerId: 1, sequenceId: 0 }, metadata, deflateSync(Buffer.alloc(size))));
 }
 
-it('maxDecompressedBytes is the largest size that is read', async () => {
+it('maxDecompressedBytes is the largest size that a consumer decompresses', async () => {
   const { deliver, subscription } = await startSubscription(
     { deliverUnreadable: true },
     {},
@@ -34,7 +34,7 @@ it('maxDecompressedBytes is the largest size that is read', async () => {
   ]);
 });
 
-it('rejects invalid values of maxDecompressedBytes and adminUrl', () => {
+it('wire() rejects invalid maxDecompressedBytes and adminUrl values', () => {
   const options = { serviceUrl: 'pulsar://127.0.0.1', maxDecompressedBytes: 0, adminUrl: 'pulsar://127.0.0.1' };
 
   expect(() => wire(options)).toThrow(/maxDecompressedBytes.*\n.*adminUrl/);
@@ -83,7 +83,7 @@ it.each([
     ['progress stalled'],
   ],
   ['one slow message beside a large delayed backlog', { unackedMessages: 1, msgBacklog: 250_000 }, []],
-])('the log after 10 s with %s', async (_what, stats, expected) => {
+])('a stall is logged within 10 s only at an unacked limit: %s', async (_what, stats, expected) => {
   const { next, after, lines } = await start(
     {},
     {
@@ -109,26 +109,29 @@ it.each([
   ['two workers at a limit of 20', { entries: 10, every: 2, newer: 80, backlog: 99 }, true],
   ['batches at a limit of 200', { entries: 2, size: 100, every: 1, newer: 30, backlog: 32 }, true],
   ['batches at the default limit', { entries: 4, size: 500, every: 100, newer: 10, backlog: 410 }, true],
-])('without adminUrl, the subscription limit with %s', async (_what, topic, isSuspected) => {
-  const { entries, size, every, newer, backlog: msgBacklog } = { size: 1, ...topic };
-  const lastMessageId = { ledgerId: 1, entryId: (entries - 1) * every + newer };
-  const { deliver, subscription, after, lines } = await start(
-    { prefetch: 5_000 },
-    {
-      CONSUMER_STATS: ({ requestId }, peer) =>
-        peer.send('CONSUMER_STATS_RESPONSE', { requestId, unackedMessages: entries * size, msgBacklog }),
-      GET_LAST_MESSAGE_ID: ({ requestId }, peer) =>
-        peer.send('GET_LAST_MESSAGE_ID_RESPONSE', { requestId, lastMessageId }),
-    },
-  );
-  for (let n = 0; n < entries; n++) deliver(n * every, batchSection(Array.from({ length: size }, String)));
-  await receiveMany(subscription, entries * size);
-  for (let step = 0; step < 60; step++) await after(250);
+])(
+  "without adminUrl, the subscription's unacked limit is suspected only when plausible: %s",
+  async (_what, topic, isSuspected) => {
+    const { entries, size, every, newer, backlog: msgBacklog } = { size: 1, ...topic };
+    const lastMessageId = { ledgerId: 1, entryId: (entries - 1) * every + newer };
+    const { deliver, subscription, after, lines } = await start(
+      { prefetch: 5_000 },
+      {
+        CONSUMER_STATS: ({ requestId }, peer) =>
+          peer.send('CONSUMER_STATS_RESPONSE', { requestId, unackedMessages: entries * size, msgBacklog }),
+        GET_LAST_MESSAGE_ID: ({ requestId }, peer) =>
+          peer.send('GET_LAST_MESSAGE_ID_RESPONSE', { requestId, lastMessageId }),
+      },
+    );
+    for (let n = 0; n < entries; n++) deliver(n * every, batchSection(Array.from({ length: size }, String)));
+    await receiveMany(subscription, entries * size);
+    for (let step = 0; step < 60; step++) await after(250);
 
-  expect(lines.map(({ text }) => text)).toEqual(
-    isSuspected ? [expect.stringContaining('may have reached maxUnackedMessagesPerSubscription')] : [],
-  );
-});
+    expect(lines.map(({ text }) => text)).toEqual(
+      isSuspected ? [expect.stringContaining('may have reached maxUnackedMessagesPerSubscription')] : [],
+    );
+  },
+);
 
 const ONE_UNACKED: Script = {
   CONSUMER_STATS: ({ requestId }, peer) =>
@@ -145,7 +148,7 @@ it('a consumer with few unacknowledged messages requests statistics once after e
   }
 });
 
-it('requests no statistics during a seek, because the broker would close the connection', async () => {
+it('a consumer requests no statistics during a seek, because the broker would close the connection', async () => {
   const { next, after, all, subscription } = await start({}, { ...ONE_UNACKED, SEEK: () => undefined });
   await next(0);
   subscription.seek('earliest').catch(() => undefined);

@@ -10,8 +10,12 @@ import {
 } from '../../../../support/fakes/scripted-consumer.js';
 
 describe('seek', () => {
-  const orders = ['the broker closes before it answers', 'the broker answers before it closes', 'it never closes'];
-  it.each(orders)('ends attached again, whatever the order: %s', async (order) => {
+  const orders = [
+    'the broker closes the consumer before it answers',
+    'the broker answers before it closes the consumer',
+    'the broker never closes the consumer',
+  ];
+  it.each(orders)('resubscribes once and reads from the new position when %s', async (order) => {
     const { subscription, deliver, consumerId, all } = await startSubscription(
       {},
       {
@@ -31,7 +35,7 @@ describe('seek', () => {
     expect(all('SUBSCRIBE')).toHaveLength(2);
   });
 
-  it('while it is under way nothing is settled: it would settle what was asked for again', async () => {
+  it('makes acknowledgements fail while it is in progress', async () => {
     let answer = (): void => undefined;
     const { subscription, deliver, server, all } = await startSubscription(
       {},
@@ -50,7 +54,7 @@ describe('seek', () => {
     expect(all('SEEK')).toMatchObject([{ messagePublishTime: 1_000 }]);
   });
 
-  it('that the broker refuses leaves the subscription as it was', async () => {
+  it('leaves the subscription unchanged if the broker rejects it', async () => {
     const { subscription, deliver, all } = await startSubscription(
       {},
       { SEEK: ({ requestId }, peer) => peer.send('ERROR', { requestId, error: 1, message: 'no' }) },
@@ -63,8 +67,8 @@ describe('seek', () => {
   });
 });
 
-describe('what a subscription is told of its topic', () => {
-  it('that nothing will come any more', async () => {
+describe('a subscription', () => {
+  it('reports the end of a terminated topic', async () => {
     const { subscription, say, consumerId, settled, lines } = await startSubscription();
     const before = subscription.hasReachedEnd();
     say('REACHED_END_OF_TOPIC', { consumerId });
@@ -76,7 +80,7 @@ describe('what a subscription is told of its topic', () => {
     ]);
   });
 
-  it('its last message, or that it has none', async () => {
+  it("returns the topic's last message id, or undefined for an empty topic", async () => {
     let last = { ledgerId: 7, entryId: 3, batchIndex: 4 };
     const { subscription } = await startSubscription(
       {},

@@ -19,8 +19,8 @@ const corrupt = (text: string): Buffer => {
   return bytes;
 };
 
-describe('entries that cannot be handed on', () => {
-  it('one with a wrong checksum is asked for again, and its permit comes back', async () => {
+describe('unreadable entries', () => {
+  it('an entry with a wrong checksum is redelivered and its permit is returned', async () => {
     const { deliver, subscription, server, granted, settled } = await startSubscription({ prefetch: 1 });
     deliver(0, corrupt('good'));
     const asked = await server.command('REDELIVER_UNACKNOWLEDGED_MESSAGES');
@@ -33,7 +33,7 @@ describe('entries that cannot be handed on', () => {
     expect(grantedBefore).toBe(2);
   });
 
-  it('one whose checksum is wrong three times is logged and stays unacknowledged', async () => {
+  it('an entry with a wrong checksum three times is logged and stays unacknowledged', async () => {
     const { deliver, lines, all, settled } = await startSubscription();
     for (let arrival = 0; arrival < 3; arrival++) deliver(0, corrupt('lost'));
 
@@ -45,7 +45,7 @@ describe('entries that cannot be handed on', () => {
     );
   });
 
-  it('on Exclusive a wrong checksum brings everything again, in order', async () => {
+  it('on Exclusive a wrong checksum causes a reconnect and redelivery in order', async () => {
     const { deliver, subscription, server } = await startSubscription({ type: 'exclusive' });
     const connected = connectedAgain(subscription);
     deliver(0, corrupt('a'));
@@ -60,11 +60,19 @@ describe('entries that cannot be handed on', () => {
 
   it.each([
     ['that is encrypted', { encryptionKeys: [{ key: 'k1', value: Buffer.of(1) }] }, /encrypted with the key "k1"/],
-    ['in an unknown codec', { compression: 9 }, /unknown compression type 9/],
-    ['that says it inflates beyond the limit', { compression: 2, uncompressedSize: 2 ** 31 }, /2147483648 bytes after/],
-    ['in a codec that its bytes are not of', { compression: 2, uncompressedSize: 9 }, /cannot be decompressed/],
-    ['that is a chunk', { numChunksFromMsg: 3, chunkId: 1, uuid: 'u' }, /chunk 1 of a message in 3 chunks/],
-  ])('one %s stays unacknowledged, is told, and its permits come back', async (_, metadata, reason) => {
+    ['with an unknown compression type', { compression: 9 }, /unknown compression type 9/],
+    [
+      'that declares a decompressed size above the limit',
+      { compression: 2, uncompressedSize: 2 ** 31 },
+      /2147483648 bytes after/,
+    ],
+    ['that cannot be decompressed', { compression: 2, uncompressedSize: 9 }, /cannot be decompressed/],
+    [
+      'that is both a batch and a chunk',
+      { numChunksFromMsg: 3, chunkId: 1, uuid: 'u' },
+      /chunk 1 of a message in 3 chunks/,
+    ],
+  ])('an entry %s is logged, stays unacknowledged and returns its permits', async (_, metadata, reason) => {
     const { deliver, subscription, lines, all, granted, settled } = await startSubscription({ prefetch: 5 });
     deliver(0, batchSection(['a', 'b', 'c', 'd', 'e'], metadata));
     deliver(1, section('next'));
@@ -76,7 +84,7 @@ describe('entries that cannot be handed on', () => {
     expect(lines).toMatchObject([{ level: 'error', text: expect.stringMatching(reason) }]);
   });
 
-  it('a topic full of unreadable entries does not fill the log', async () => {
+  it('repeated unreadable entries are logged only at 1, 10 and 100', async () => {
     const { deliver, settled, lines } = await startSubscription({ prefetch: 1_000 });
     for (let entry = 0; entry < 150; entry++) deliver(entry, section('x', { numChunksFromMsg: 2 }));
     await settled();
@@ -84,7 +92,7 @@ describe('entries that cannot be handed on', () => {
     expect(lines.map(({ text }) => /\(unreadable entries: (.*) so far\)/.exec(text)?.[1])).toEqual(['1', '10', '100']);
   });
 
-  it('a marker of the broker is acknowledged and not delivered', async () => {
+  it('a broker marker is acknowledged and not delivered', async () => {
     const { deliver, subscription, server } = await startSubscription();
     deliver(0, section('', { markerType: 21 }));
     deliver(1, section('message'));
@@ -93,7 +101,7 @@ describe('entries that cannot be handed on', () => {
     await expect(server.command('ACK')).resolves.toMatchObject({ messageId: [{ ledgerId: 1, entryId: 0 }] });
   });
 
-  it('properties named __proto__ and length are properties like others', async () => {
+  it('properties named __proto__, length and constructor are delivered normally', async () => {
     const { deliver, subscription } = await startSubscription();
     const properties = ['__proto__', 'length', 'constructor'].map((key) => ({ key, value: `of ${key}` }));
     deliver(0, section('x', { properties }));
@@ -106,7 +114,7 @@ describe('entries that cannot be handed on', () => {
 });
 
 describe('permits', () => {
-  it('of a partly acknowledged batch only the messages left are counted', async () => {
+  it('are counted only for the unacknowledged messages of a batch', async () => {
     const { deliver, subscription, granted, settled } = await startSubscription({ prefetch: 4 });
     deliver(0, batchSection(['a', 'b', 'c', 'd']), { ackSet: [0b1010n] });
 
@@ -115,7 +123,7 @@ describe('permits', () => {
     expect(granted()).toBe(4 + 2);
   });
 
-  it('of messages that compaction removed come back, and an entry without any is acknowledged', async () => {
+  it('of compacted messages are returned, and an entry with no messages left is acknowledged', async () => {
     const { deliver, server, granted, settled } = await startSubscription({ prefetch: 3 });
     deliver(0, batchSection(['c'], { numMessagesInBatch: 3, compactedBatchIndexes: [2] }), { ackSet: [0b011n] });
 
@@ -124,7 +132,7 @@ describe('permits', () => {
     expect(granted()).toBe(3 + 2);
   });
 
-  it('are not granted while paused, and what was granted still arrives', async () => {
+  it('are not granted while paused, but messages already requested arrive', async () => {
     const { deliver, subscription, granted, settled } = await startSubscription({ prefetch: 2 });
     await settled();
     subscription.pause();
@@ -139,7 +147,7 @@ describe('permits', () => {
     expect([texts, whilePaused, granted()]).toEqual([['a', 'b'], 2, 4]);
   });
 
-  it('a standby that is told so gives up what lies here', async () => {
+  it('are returned for the queued messages that a Failover consumer drops on standby', async () => {
     const { deliver, say, consumerId, subscription, settled, granted } = await startSubscription({
       type: 'failover',
       prefetch: 2,
@@ -159,8 +167,8 @@ describe('permits', () => {
   });
 });
 
-describe('acknowledgements of a batch', () => {
-  it('all messages of it in one turn go out as one whole entry', async () => {
+describe('batch acknowledgements', () => {
+  it('of all messages in one event loop turn are sent as one ack of the whole entry', async () => {
     const { deliver, subscription, all } = await startSubscription();
     deliver(0, batchSection(['a', 'b', 'c']));
     const messages = await receiveMany(subscription, 3);
@@ -170,7 +178,7 @@ describe('acknowledgements of a batch', () => {
     expect(all('ACK').map(({ messageId }) => messageId)).toEqual([[{ ledgerId: 1, entryId: 0 }]]);
   });
 
-  it('the last one, lost and repeated, still names the whole entry', async () => {
+  it('still cover the whole entry when the last ack is retried after a timeout', async () => {
     const clock = new SocketClock();
     let answers = true;
     const { deliver, subscription, all, server } = await startSubscription(
@@ -197,7 +205,7 @@ describe('acknowledgements of a batch', () => {
     expect(all('ACK').at(-1)?.messageId).toEqual([{ ledgerId: 1, entryId: 0 }]);
   });
 
-  it('what was acknowledged here is not handed on when the whole batch comes again', async () => {
+  it('filter out acknowledged messages when the whole batch is redelivered', async () => {
     const { deliver, subscription } = await startSubscription();
     deliver(0, batchSection(['a', 'b', 'c']));
     const [a, b] = await receiveMany(subscription, 3);
@@ -208,7 +216,7 @@ describe('acknowledgements of a batch', () => {
     expect(await receiveTexts(subscription, 2)).toEqual(['b', 'c']);
   });
 
-  it('of another consumer end with the whole entry too', async () => {
+  it("of another consumer's batch also end with an ack of the whole entry", async () => {
     const { subscription, all } = await startSubscription();
     const id = { ledgerId: 9, entryId: 9, partition: -1, batchSize: 2, topic: TOPIC };
 
@@ -221,7 +229,7 @@ describe('acknowledgements of a batch', () => {
     ]);
   });
 
-  it('an id that names a message of a batch of unknown size is refused: it would acknowledge its neighbours', async () => {
+  it('reject a batch id without a batch size, which would acknowledge its neighbours', async () => {
     const { subscription, all } = await startSubscription();
     const id = { ledgerId: 9, entryId: 9, partition: -1, batchIndex: 1, batchSize: 0, topic: TOPIC };
     const whole = { ...id, batchIndex: -1 };
@@ -230,7 +238,7 @@ describe('acknowledgements of a batch', () => {
     expect(all('ACK')).toEqual([]);
   });
 
-  it('cumulative in the middle of one names the entry before it first', async () => {
+  it('that are cumulative inside a batch first acknowledge the previous entry', async () => {
     const { deliver, subscription, all } = await startSubscription({ type: 'exclusive' });
     deliver(4, batchSection(['a', 'b', 'c']));
     const [, b] = await receiveMany(subscription, 3);
@@ -243,7 +251,7 @@ describe('acknowledgements of a batch', () => {
     ]);
   });
 
-  it('a cumulative one under way fails when the broker closes the consumer', async () => {
+  it('that are cumulative fail if the broker closes the consumer before answering', async () => {
     const { deliver, subscription, server, say, consumerId } = await startSubscription(
       { type: 'exclusive' },
       { ACK: () => undefined },
@@ -258,8 +266,8 @@ describe('acknowledgements of a batch', () => {
   });
 });
 
-describe('registration', () => {
-  it('goes to the broker that the closing one names, without a lookup', async () => {
+describe('a reconnecting consumer', () => {
+  it('connects to the broker assigned in CLOSE_CONSUMER without a lookup', async () => {
     const other = await startSubscription({ subscription: 'elsewhere' });
     const { say, consumerId, all, subscription } = await startSubscription();
     const connected = connectedAgain(subscription);
@@ -271,7 +279,7 @@ describe('registration', () => {
     expect(all('LOOKUP')).toHaveLength(1);
   });
 
-  it('ten times lost twice in a row, the broker holds one full set of permits each time', async () => {
+  it('grants exactly one full set of permits per registration after repeated disconnects', async () => {
     const { server, subscription, settled } = await startSubscription({ prefetch: 7 });
     await settled();
     for (let round = 0; round < 10; round++) {
@@ -292,7 +300,7 @@ describe('registration', () => {
     expect(new Set([...flows.values()].map((granted) => granted.join()))).toEqual(new Set(['7']));
   });
 
-  it('a place taken by others is asked for again and again once it was had', async () => {
+  it('keeps retrying while another consumer holds its Exclusive subscription', async () => {
     let refuse = 0;
     const { server, say, consumerId, subscription } = await startSubscription(
       { type: 'exclusive' },

@@ -15,15 +15,18 @@ const ADAPTIVE = { prefetch: 2, adaptivePrefetch: true };
 it.each([
   [true, 50],
   [false, 1],
-])('with adaptivePrefetch %s, requests at least %i more after 100 quick messages', async (adaptivePrefetch, least) => {
-  const { subscription, deliver, granted, after } = await start({ prefetch: 2, adaptivePrefetch });
-  await after(0);
-  deliver(0, batchSection(Array.from({ length: 100 }, String)));
-  await receiveMany(subscription, 100);
-  await after(0);
-  expect(granted() - 100).toBeGreaterThanOrEqual(least);
-  expect(granted() - 100).toBeLessThanOrEqual(2 * least);
-});
+])(
+  'with adaptivePrefetch %s, a consumer requests at least %i more after 100 quick messages',
+  async (adaptivePrefetch, least) => {
+    const { subscription, deliver, granted, after } = await start({ prefetch: 2, adaptivePrefetch });
+    await after(0);
+    deliver(0, batchSection(Array.from({ length: 100 }, String)));
+    await receiveMany(subscription, 100);
+    await after(0);
+    expect(granted() - 100).toBeGreaterThanOrEqual(least);
+    expect(granted() - 100).toBeLessThanOrEqual(2 * least);
+  },
+);
 
 /** A paused subscription with three queued messages. */
 async function pausedWithSurplus(unackedMessages: number) {
@@ -37,7 +40,7 @@ async function pausedWithSurplus(unackedMessages: number) {
   return { ...started, script };
 }
 
-it('returns a surplus by replacing the consumer, and uses the new one after resume', async () => {
+it('a paused consumer returns surplus messages by resubscribing, and uses the new consumer after resume', async () => {
   const { subscription, server, after, consumerIds, all } = await pausedWithSurplus(3);
   expect(await after(1_000)).toEqual([]);
   const closed = await server.command('CLOSE_CONSUMER');
@@ -53,7 +56,7 @@ it('returns a surplus by replacing the consumer, and uses the new one after resu
   expect(all('ACK')).toMatchObject([{ consumerId, messageId: [{ entryId: 1 }] }]);
 });
 
-it('keeps the surplus while the application holds a message', async () => {
+it('a paused consumer keeps surplus messages while the application holds one', async () => {
   const { subscription, server, after, consumerIds } = await pausedWithSurplus(4);
   await after(1_000);
   await server.command('CONSUMER_STATS');
@@ -63,7 +66,7 @@ it('keeps the surplus while the application holds a message', async () => {
   expect(await receiveTexts(subscription, 3)).toEqual(['a', 'b', 'c']);
 });
 
-it('keeps the old consumer if a message is taken while the new one registers', async () => {
+it('a paused consumer is not replaced if a message is received while its replacement subscribes', async () => {
   const { subscription, server, script, after, say } = await pausedWithSurplus(3);
   script.SUBSCRIBE = () => undefined;
   await after(1_000);
@@ -74,7 +77,7 @@ it('keeps the old consumer if a message is taken while the new one registers', a
   expect(await receiveTexts(subscription, 2)).toEqual(['b', 'c']);
 });
 
-it('keeps the old consumer if the broker rejects the new one', async () => {
+it('a paused consumer is not replaced if the broker rejects its replacement', async () => {
   const { subscription, server, script, after, consumerIds } = await pausedWithSurplus(3);
   script.SUBSCRIBE = ({ requestId }, peer) => peer.send('ERROR', { requestId, error: 5, message: 'consumer limit' });
   await after(1_000);

@@ -66,8 +66,8 @@ const named = (server: WireServer, name: CommandName): number =>
   server.received.filter((command) => command.name === name).length;
 const stateOf = (states: readonly SubscriptionState[], topic: string) => states.find((state) => state.topic === topic);
 
-describe('required', () => {
-  it('is refused for all partitions when the broker of one cannot, by the name of that one', async () => {
+describe('orderedNegativeAck: required', () => {
+  it("fails the whole subscription if one partition's broker lacks support, and names that partition", async () => {
     const { client, server, otherServer } = await start({ second: cannot });
 
     await expect(client.openSubscription({ ...SPEC, orderedNegativeAck: 'required' })).rejects.toMatchObject({
@@ -79,7 +79,7 @@ describe('required', () => {
     expect(named(otherServer, 'SUBSCRIBE')).toBe(0);
   });
 
-  it('suspends a partition that comes to a broker that cannot, alone, until one can', async () => {
+  it('suspends only the partition that moves to an unsupporting broker, until it moves again', async () => {
     const { client, server, otherServer, other, passing, lines } = await start();
     const subscription = await client.openSubscription({ ...SPEC, orderedNegativeAck: 'required' });
     const told: string[] = [];
@@ -116,7 +116,7 @@ describe('required', () => {
     expect(named(server, 'SUBSCRIBE')).toBe(1);
   });
 
-  it('tells of a suspended partition once a minute at most, however often it comes again', async () => {
+  it('logs a suspended partition at most once a minute', async () => {
     const { client, otherServer, other, passing, lines, clock } = await start();
     const subscription = await client.openSubscription({ ...SPEC, orderedNegativeAck: 'required' });
     other.CONNECT = cannot;
@@ -135,7 +135,7 @@ describe('required', () => {
     expect([inTheFirstMinute, errors()]).toEqual([1, 2]);
   });
 
-  it('suspends a new partition on a broker that cannot, and reads the others', async () => {
+  it('suspends a new partition on an unsupporting broker, and reads the others', async () => {
     const { client, cluster, passing, otherServer } = await start({ second: cannot, partitions: 1 });
     const subscription = await client.openSubscription({ ...SPEC, orderedNegativeAck: 'required' });
     cluster.partitions = 2;
@@ -149,8 +149,8 @@ describe('required', () => {
   });
 });
 
-describe('best-effort', () => {
-  it('goes on everywhere, and says which connections keep the order', async () => {
+describe('orderedNegativeAck: best-effort', () => {
+  it('reads all partitions and reports which connections support ordered nacks', async () => {
     const { client, otherServer } = await start({ second: cannot });
 
     const subscription = await client.openSubscription({ ...SPEC, orderedNegativeAck: 'best-effort' });

@@ -38,8 +38,8 @@ async function start(spec: Wanted = {}, script: Script = { CONNECT: keepsOrder }
 
 const idOf = (entryId: number) => ({ ledgerId: 1, entryId });
 
-describe('in the protocol', () => {
-  it('the command is 82, with the consumer, what failed and what is returned (K-21)', () => {
+describe('the ordered nack protocol', () => {
+  it('encodes NEGATIVE_ACK as command 82 with the consumer id and the nacked and returned ids (K-21)', () => {
     const frame = encodeCommand('NEGATIVE_ACK', {
       consumerId: 7,
       negativeAcked: [{ ledgerId: 3, entryId: 4, batchIndex: 2, ackSet: [0b101n] }],
@@ -57,14 +57,14 @@ describe('in the protocol', () => {
     expect(frame.toString('hex')).toBe(bytes.join(''));
   });
 
-  it('the feature is the tenth flag of both sides (K-21)', () => {
+  it('uses feature flag 10 in CONNECT and CONNECTED (K-21)', () => {
     const featureFlags = { supportsKeyOrderedNegativeAck: true };
 
     expect(encodeCommand('CONNECTED', { serverVersion: 'x', featureFlags }).toString('hex')).toMatch(/22025001$/);
     expect(encodeCommand('CONNECT', { clientVersion: 'x', featureFlags }).toString('hex')).toMatch(/52025001$/);
   });
 
-  it('brokers hear of the feature only with the option', async () => {
+  it('is announced to brokers only with experimentalOrderedNegativeAck', async () => {
     const flags = async (options: Partial<WireOptions>) => (await start({}, {}, options)).server.command('CONNECT');
 
     expect((await flags({})).featureFlags?.supportsKeyOrderedNegativeAck).toBe(true);
@@ -74,22 +74,22 @@ describe('in the protocol', () => {
   });
 });
 
-describe('the option', () => {
+describe('experimentalOrderedNegativeAck', () => {
   const serviceUrl = 'pulsar://localhost:1';
 
-  it('makes the capability, which is not there without it', () => {
+  it('enables the ordered-negative-ack capability', () => {
     expect(wire({ serviceUrl, experimentalOrderedNegativeAck: true }).capabilities).toContain('ordered-negative-ack');
     expect(wire({ serviceUrl }).capabilities).not.toContain('ordered-negative-ack');
   });
 
-  it('is true or false', () => {
+  it('must be a boolean', () => {
     const experimentalOrderedNegativeAck = 'yes' as never;
     expect(() => wire({ serviceUrl, experimentalOrderedNegativeAck })).toThrow(
       /"experimentalOrderedNegativeAck" must be/,
     );
   });
 
-  it('is what a subscription lacks that requires the order and is opened without it', async () => {
+  it('is named in the error when a subscription requires ordered nacks without it', async () => {
     const { client } = await startClient({ CONNECT: keepsOrder });
 
     await expect(client.openSubscription({ ...SPEC, orderedNegativeAck: 'required' })).rejects.toMatchObject({
@@ -99,8 +99,8 @@ describe('the option', () => {
   });
 });
 
-describe('what may be asked for', () => {
-  it('to require the order needs Key_Shared', async () => {
+describe('the orderedNegativeAck option', () => {
+  it('can be required only on Key_Shared', async () => {
     const { client } = await startClient();
 
     await expect(client.openSubscription({ ...SPEC, type: 'shared', orderedNegativeAck: 'required' })).rejects.toThrow(
@@ -109,8 +109,8 @@ describe('what may be asked for', () => {
   });
 });
 
-describe('a negative acknowledgement in order', () => {
-  it('names what failed and what is returned, behind what was acknowledged before (K-42)', async () => {
+describe('negativeAcknowledgeOrdered', () => {
+  it('sends the nacked and returned ids after earlier acknowledgements (K-42)', async () => {
     const { deliver, subscription, server, consumerId } = await start();
     for (const entryId of [0, 1, 2]) deliver(entryId, section('x'));
     const [first, second, third] = (await receiveMany(subscription, 3)).map(({ id }) => id);
@@ -127,7 +127,7 @@ describe('a negative acknowledgement in order', () => {
     ]);
   });
 
-  it('names messages of a batch with their place and what of it is not acknowledged (K-21)', async () => {
+  it('sends a batch message with its batch index and ack set (K-21)', async () => {
     const { deliver, subscription, server } = await start();
     deliver(0, batchSection(['a', 'b', 'c']));
     const [a, b] = (await receiveMany(subscription, 3)).map(({ id }) => id);
@@ -139,7 +139,7 @@ describe('a negative acknowledgement in order', () => {
     expect(negativeAcked).toEqual([{ ...idOf(0), batchIndex: 1, ackSet: [0b110n] }]);
   });
 
-  it('forgets nothing of a batch: when it comes again, acknowledged messages are not handed on (K-47)', async () => {
+  it('keeps batch index acks, so a redelivered batch omits acknowledged messages (K-47)', async () => {
     const { deliver, subscription } = await start();
     deliver(0, batchSection(['a', 'b', 'c']));
     const [a, b] = (await receiveMany(subscription, 3)).map(({ id }) => id);
@@ -152,7 +152,7 @@ describe('a negative acknowledgement in order', () => {
     expect((await receiveMany(subscription, 2)).map(textOf)).toEqual(['b', 'c']);
   });
 
-  it('of what is returned nothing is left here, and its permits come back once (K-45)', async () => {
+  it('drops the queued messages of a returned entry and returns their permits once (K-45)', async () => {
     const { deliver, subscription, granted, settled, all } = await start({ prefetch: 4 });
     deliver(0, batchSection(['a', 'b', 'c', 'd']));
     const message = await subscription.receive(never);
@@ -168,7 +168,7 @@ describe('a negative acknowledgement in order', () => {
     expect(all('REDELIVER_UNACKNOWLEDGED_MESSAGES')).toEqual([]);
   });
 
-  it('has at most 1,000 ids in a command, and all that failed before the first that is returned', async () => {
+  it('sends at most 1,000 ids per command, nacked ids first', async () => {
     const { subscription, all, server } = await start();
     const ids = (from: number, to: number) =>
       Array.from({ length: to - from }, (_, at) => ({
@@ -188,7 +188,7 @@ describe('a negative acknowledgement in order', () => {
     ]);
   });
 
-  it('goes to the consumer of each topic', async () => {
+  it("sends each id through its own topic's consumer", async () => {
     const other = `${TOPIC}-2`;
     const { subscription, server, all } = await start({ topics: [TOPIC, other] });
     const rest = { partition: -1, batchIndex: -1, batchSize: 0 };
@@ -209,7 +209,7 @@ describe('a negative acknowledgement in order', () => {
     ]);
   });
 
-  it('asks nothing over a connection that is gone, and nothing later of it over the next one', async () => {
+  it('sends nothing for a lost connection, even after the reconnect', async () => {
     const { deliver, subscription, server, all, settled } = await start();
     deliver(0, section('x'));
     const message = await subscription.receive(never);
@@ -224,7 +224,7 @@ describe('a negative acknowledgement in order', () => {
     expect([all('NEGATIVE_ACK'), all('REDELIVER_UNACKNOWLEDGED_MESSAGES')]).toEqual([[], []]);
   });
 
-  it('asks nothing while a seek is under way: all of it comes again', async () => {
+  it('sends nothing during a seek', async () => {
     const { deliver, subscription, all, settled, server, script, say } = await start();
     deliver(0, section('x'));
     const message = await subscription.receive(never);
@@ -240,7 +240,7 @@ describe('a negative acknowledgement in order', () => {
     expect(all('NEGATIVE_ACK')).toEqual([]);
   });
 
-  it('is refused once the subscription is closed', async () => {
+  it('throws once the subscription is closed', async () => {
     const { subscription } = await start();
     await subscription.close();
 
@@ -250,7 +250,7 @@ describe('a negative acknowledgement in order', () => {
   });
 });
 
-describe('the command is sent only where it is known and asked for (K-40)', () => {
+describe('K-40: ordered nack negotiation', () => {
   const withoutFeature = connectedWith({ supportsTopicWatchers: true });
   it.each<[string, Wanted, Partial<WireOptions>, NonNullable<Script['CONNECT']>]>([
     ['a broker without the feature', {}, {}, withoutFeature],
@@ -259,7 +259,7 @@ describe('the command is sent only where it is known and asked for (K-40)', () =
     ['no mode', { orderedNegativeAck: undefined }, {}, keepsOrder],
     ['Shared', { type: 'shared' }, {}, keepsOrder],
   ])(
-    'with %s what failed stays, and what is returned is asked back in the plain way',
+    'with %s, returned messages use a plain redelivery request and no NEGATIVE_ACK is sent',
     async (_, spec, options, CONNECT) => {
       const { deliver, subscription, all, settled, server } = await start(spec, { CONNECT }, options);
       for (const entryId of [0, 1]) deliver(entryId, section('x'));
@@ -278,7 +278,7 @@ describe('the command is sent only where it is known and asked for (K-40)', () =
   );
 
   it.each<OrderedNegativeAckMode>(['best-effort', 'required'])(
-    '%s: a state says that the broker has it',
+    'in mode %s the subscription state reports broker support',
     async (mode) => {
       const { subscription } = await start({ orderedNegativeAck: mode });
 

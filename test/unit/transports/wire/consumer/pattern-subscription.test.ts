@@ -76,14 +76,14 @@ async function start(
   };
 }
 
-describe('where the broker tells of topics', () => {
-  it('those that match are read, also when the broker does not filter', async () => {
+describe('a pattern subscription with a topic watcher', () => {
+  it('reads only matching topics, even if the broker does not filter', async () => {
     const { names } = await start(namespaceOf(['orders-a', 'other', 'orders-b', '__orders-c', 'orders-s-DLQ']));
 
     expect(names()).toEqual(['orders-a', 'orders-b']);
   });
 
-  it('those that are deleted have nothing to ask back: a negative acknowledgement of their message is no error', async () => {
+  it('ignores a nack for a message of a deleted topic', async () => {
     const { tell, until, subscription, subscribed, server } = await start(namespaceOf(['orders-a', 'orders-b']), {
       negativeAckRedeliveryDelayMs: 0,
     });
@@ -100,7 +100,7 @@ describe('where the broker tells of topics', () => {
     expect(server.received.some(({ name }) => name === 'REDELIVER_UNACKNOWLEDGED_MESSAGES')).toBe(false);
   });
 
-  it('those that are made later join, from where the subscription begins', async () => {
+  it("adds new topics at the subscription's initial position", async () => {
     const { tell, until, subscribed } = await start(namespaceOf(['orders-a']));
 
     await tell(['orders-b', 'other']);
@@ -109,7 +109,7 @@ describe('where the broker tells of topics', () => {
     expect(subscribed('orders-b')).toMatchObject([{ initialPosition: 1, forceTopicCreation: false }]);
   });
 
-  it('those that are deleted leave, and late settlements of their messages say so', async () => {
+  it('drops deleted topics, and late acks of their messages fail with TOPIC_NOT_FOUND', async () => {
     const { tell, until, subscription, subscribed, server } = await start(namespaceOf(['orders-a', 'orders-b']));
     const states: SubscriptionState[] = [];
     subscription.onState((state) => states.push(state));
@@ -128,7 +128,7 @@ describe('where the broker tells of topics', () => {
     });
   });
 
-  it('a topic that is made between the list and the watching is found at once', async () => {
+  it('finds a topic created between the listing and the start of the watcher', async () => {
     const broker = namespaceOf(['orders-a']);
     const { WATCH_TOPIC_LIST: watch } = broker.answers;
     broker.answers.WATCH_TOPIC_LIST = (body, peer) => {
@@ -141,7 +141,7 @@ describe('where the broker tells of topics', () => {
     expect(names()).toEqual(['orders-a', 'orders-b']);
   });
 
-  it('what is told while a list is under way is not undone by that list', async () => {
+  it('does not let a stale topic list undo a watcher update', async () => {
     const broker = namespaceOf(['orders-a', 'orders-b']);
     broker.answers.GET_TOPICS_OF_NAMESPACE = ({ requestId }, peer) => {
       const newTopics = full('orders-c');
@@ -155,7 +155,7 @@ describe('where the broker tells of topics', () => {
     expect(names()).toEqual(['orders-b', 'orders-c']);
   });
 
-  it('they are watched again after the connection was lost, and what came meanwhile joins', async () => {
+  it('watches again after a reconnect, and adds topics created meanwhile', async () => {
     const broker = namespaceOf(['orders-a']);
     const { server, until } = await start(broker);
     broker.set('orders-a', 'orders-b');
@@ -166,7 +166,7 @@ describe('where the broker tells of topics', () => {
     await until(['orders-a', 'orders-b']);
   });
 
-  it('a pattern that the broker refuses is watched as the whole namespace', async () => {
+  it('watches the whole namespace if the broker rejects the pattern', async () => {
     const broker = namespaceOf(['orders-a', 'other']);
     const { WATCH_TOPIC_LIST: watch } = broker.answers;
     broker.answers.WATCH_TOPIC_LIST = (body, peer) => {
@@ -181,7 +181,7 @@ describe('where the broker tells of topics', () => {
     await until(['orders-a', 'orders-b']);
   });
 
-  it('closing ends the watching', async () => {
+  it('closes the watcher when it closes', async () => {
     const { subscription, server } = await start(namespaceOf(['orders-a']));
 
     await subscription.close();
@@ -190,8 +190,8 @@ describe('where the broker tells of topics', () => {
   });
 });
 
-describe('where the broker does not tell', () => {
-  it('it is asked at an interval, and says nothing when nothing changed', async () => {
+describe('a pattern subscription without a topic watcher', () => {
+  it('polls the topic list and follows its changes', async () => {
     const clock = new SocketClock();
     const broker = namespaceOf(['orders-a'], { watches: false });
     const { server, until } = await start(broker, {}, { clock, keepAliveMs: 10_000_000, requestTimeoutMs: 10_000_000 });
@@ -212,7 +212,7 @@ describe('where the broker does not tell', () => {
     await until(['orders-b']);
   });
 
-  it('topics that are not stored are asked for without a pattern of the broker', async () => {
+  it('lists non-persistent topics without a broker-side pattern', async () => {
     const { server } = await start(namespaceOf([]), { pattern: 'non-persistent://public/default/.*' });
 
     const asked = await server.command('GET_TOPICS_OF_NAMESPACE');
@@ -222,8 +222,8 @@ describe('where the broker does not tell', () => {
   });
 });
 
-describe('topics of a pattern', () => {
-  it('with partitions are read with all of them, and with those that come later from their start', async () => {
+describe('a pattern subscription', () => {
+  it('reads all partitions of a topic, and later partitions from the earliest message', async () => {
     let partitions = 2;
     const broker = namespaceOf(['orders-a-partition-0', 'orders-a-partition-1'], {
       script: {
@@ -243,7 +243,7 @@ describe('topics of a pattern', () => {
     await expect(server.command('PARTITIONED_METADATA')).resolves.toMatchObject({ metadataAutoCreationEnabled: false });
   });
 
-  it('that are gone before they are read are left out', async () => {
+  it('skips a topic that is deleted before it subscribes', async () => {
     const broker = namespaceOf(['orders-a', 'orders-b']);
     broker.answers.SUBSCRIBE = ({ requestId, topic }, peer) =>
       topic.endsWith('b')
@@ -255,7 +255,7 @@ describe('topics of a pattern', () => {
     expect(names()).toEqual(['orders-a']);
   });
 
-  it('that cannot be joined for a passing reason are tried again', async () => {
+  it('retries a topic after a transient subscribe error', async () => {
     const broker = namespaceOf(['orders-a']);
     const { tell, until, server } = await start(broker, {}, { operationTimeoutMs: 0 });
     let refused = 0;
@@ -270,7 +270,7 @@ describe('topics of a pattern', () => {
     await until(['orders-a', 'orders-b']);
   });
 
-  it('may be none', async () => {
+  it('can start with no matching topics', async () => {
     const { names, subscription, tell, until } = await start(namespaceOf([]));
     expect([names(), subscription.hasReachedEnd()]).toEqual([[], false]);
 
@@ -280,7 +280,7 @@ describe('topics of a pattern', () => {
   });
 });
 
-it('topics and a pattern at once, a bad pattern, a bad interval: all are told at once', async () => {
+it('reports conflicting and invalid options together', async () => {
   const { client } = await startClient();
 
   await expect(

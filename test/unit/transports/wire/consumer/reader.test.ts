@@ -52,7 +52,7 @@ const starts = (server: WireServer) =>
   server.received.flatMap(({ name, body }) => (name === 'SUBSCRIBE' ? [body.startMessageId] : []));
 
 describe('a reader', () => {
-  it('has a subscription of its own that the broker does not keep', async () => {
+  it('uses its own non-durable subscription', async () => {
     const { server } = await open(topicWith(0));
 
     await expect(server.command('SUBSCRIBE')).resolves.toMatchObject({
@@ -63,17 +63,17 @@ describe('a reader', () => {
     });
   });
 
-  it('leaves out the message it starts behind, which the broker sends', async () => {
+  it('skips the start message by default', async () => {
     const { read } = await open(topicWith(5), { start: PLACE });
     expect(await read(2)).toEqual(['4', '5']);
   });
 
-  it('reads it when it is told to', async () => {
+  it('includes the start message with startInclusive', async () => {
     const { read } = await open(topicWith(5), { start: PLACE, startInclusive: true });
     expect(await read(3)).toEqual(['3', '4', '5']);
   });
 
-  it('leaves out the lower messages of the batch it starts in', async () => {
+  it('skips the messages up to its start index within a batch', async () => {
     const batch: Script = {
       FLOW: ({ consumerId }, peer) => {
         const messageId = { ledgerId: 1, entryId: 3 };
@@ -85,7 +85,7 @@ describe('a reader', () => {
     expect(await read(2)).toEqual(['c', 'd']);
   });
 
-  it('goes on behind what it gave out last, not behind what lay in the client', async () => {
+  it('resumes after the last message that it returned, not the last one prefetched', async () => {
     const { read, server } = await open(topicWith(5));
     expect(await read(2)).toEqual(['0', '1']);
 
@@ -96,7 +96,7 @@ describe('a reader', () => {
     expect(starts(server)).toMatchObject([{ entryId: -1 }, { ledgerId: 1, entryId: 1 }]);
   });
 
-  it('that starts at the end misses nothing published while it has no connection', async () => {
+  it('that starts at latest misses nothing published while it is disconnected', async () => {
     const script = topicWith(5);
     const { read, server } = await open(script, { start: 'latest' });
     Object.assign(script, topicWith(7));
@@ -107,14 +107,14 @@ describe('a reader', () => {
     expect(starts(server).at(-1)).toMatchObject({ ledgerId: 1, entryId: 5 });
   });
 
-  it('that starts at a time leaves out what was published before, also after a lost connection', async () => {
+  it('that starts at a time seeks to it and skips earlier messages', async () => {
     const { read, server } = await open(topicWith(5), { start: new Date(1_003) });
 
     await expect(server.command('SEEK')).resolves.toMatchObject({ messagePublishTime: 1_003 });
     expect(await read(3)).toEqual(['3', '4', '5']);
   });
 
-  it('that is moved gives out nothing from before', async () => {
+  it('returns no prefetched messages after a forward seek', async () => {
     const { reader, read } = await open(topicWith(5));
     expect(await read(1)).toEqual(['0']);
 
@@ -123,7 +123,7 @@ describe('a reader', () => {
     expect(await read(2)).toEqual(['4', '5']);
   });
 
-  it('that is being moved back gives out nothing that lay in the client', async () => {
+  it('returns no prefetched messages while a backward seek is in progress', async () => {
     let move = (): void => undefined;
     const hold: Script = { SEEK: ({ requestId }, peer) => (move = () => peer.send('SUCCESS', { requestId })) };
     const { reader, read, server } = await open(topicWith(5, hold));
@@ -138,7 +138,7 @@ describe('a reader', () => {
     expect(textOf(await next)).toBe('1');
   });
 
-  it('stays where it is when the broker refuses to move it', async () => {
+  it('keeps its position if the broker rejects a seek', async () => {
     const refuse: Script = {
       SEEK: ({ requestId }, peer) => peer.send('ERROR', { requestId, error: 22, message: 'no' }),
     };
@@ -150,7 +150,7 @@ describe('a reader', () => {
     expect(await read(2)).toEqual(['1', '2']);
   });
 
-  it('tells whether there is more', async () => {
+  it('reports whether a message is available', async () => {
     const { reader, read } = await open(topicWith(1));
     expect(await reader.hasMessageAvailable()).toBe(true);
     await read(2);
@@ -162,7 +162,7 @@ describe('a reader', () => {
     expect(await last.reader.hasMessageAvailable()).toBe(true);
   });
 
-  it('at a time that nothing was published at or after has no more', async () => {
+  it('reports no message available if nothing was published at or after its start time', async () => {
     let behind = 5;
     const { reader } = await open(
       topicWith(5, {
@@ -180,7 +180,7 @@ describe('a reader', () => {
     expect(await reader.hasMessageAvailable()).toBe(true);
   });
 
-  it('at a time has no more once all that the broker sent was too early', async () => {
+  it('reports no message available once all delivered messages precede its start time', async () => {
     const { reader } = await open(topicWith(5), { start: new Date(1_006) });
     // A broker that does not say where it begins.
     expect(await reader.hasMessageAvailable()).toBe(true);
@@ -190,7 +190,7 @@ describe('a reader', () => {
     expect(await reader.hasMessageAvailable()).toBe(false);
   });
 
-  it('ends a waiting read when it is closed', async () => {
+  it('ends a pending read when it is closed', async () => {
     const { reader, server } = await open(topicWith(-1));
     const waiting = reader.read(never);
 
@@ -201,8 +201,8 @@ describe('a reader', () => {
   });
 });
 
-describe('a reader is refused', () => {
-  it('with all that is wrong at once', async () => {
+describe('opening a reader fails', () => {
+  it('with all invalid options reported together', async () => {
     const { client } = await startClient();
 
     await expect(
@@ -210,7 +210,7 @@ describe('a reader is refused', () => {
     ).rejects.toMatchObject({ problems: { length: 4 } });
   });
 
-  it('when its start is a message of another topic or partition', async () => {
+  it('if the start id belongs to another topic or partition', async () => {
     const { client } = await startClient();
 
     await expect(client.reader({ topic: 'other', start: PLACE })).rejects.toThrow('is a message id from persistent://');
@@ -218,7 +218,7 @@ describe('a reader is refused', () => {
     await expect(client.reader({ topic: TOPIC, start })).rejects.toThrow('partition 2');
   });
 
-  it('when its start is a message and its topic has partitions', async () => {
+  it('if it starts at a message id on a partitioned topic', async () => {
     const { client, server } = await startClient({
       PARTITIONED_METADATA: ({ requestId }, peer) =>
         peer.send('PARTITIONED_METADATA_RESPONSE', { requestId, partitions: 2, response: 0 }),

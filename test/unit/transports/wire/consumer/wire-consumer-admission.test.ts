@@ -13,7 +13,7 @@ const admitted = { outcome: 'admitted' };
 const returned = (reason: string) => ({ outcome: 'returned', reason });
 
 describe('acquireForOrderedProcessing (K-51)', () => {
-  it('admits the earliest message of each key that is not acknowledged', async () => {
+  it('admits the earliest unacknowledged message of each key', async () => {
     const { arrived, subscription, told } = await startAdmitting();
     await arrived(['a1', 'b2', 'a3']);
     const [a1, b2, a3] = await takeAll(subscription);
@@ -26,7 +26,7 @@ describe('acquireForOrderedProcessing (K-51)', () => {
     expect(await told()).toEqual([]);
   });
 
-  it('gives back what was received before an earlier one failed, uncounted and once, and admits it behind the retry', async () => {
+  it('returns messages behind a nacked one to the broker once, and admits them after the retry', async () => {
     const { arrived, subscription, told, askedBack, after, granted } = await startAdmitting();
     await arrived(['a1', 'a2', 'a3']);
     const [a1, a2, a3] = await takeAll(subscription);
@@ -53,7 +53,7 @@ describe('acquireForOrderedProcessing (K-51)', () => {
     expect(granted()).toBe(10 + 5);
   });
 
-  it('waits for the failed message for as long as it takes: a queue of the application knows no time', async () => {
+  it('keeps blocking a key behind a nacked message without a timeout', async () => {
     const { arrived, subscription, after } = await startAdmitting();
     await arrived(['a1', 'a2']);
     const [a1, a2] = await takeAll(subscription);
@@ -63,7 +63,7 @@ describe('acquireForOrderedProcessing (K-51)', () => {
     expect(subscription.acquireForOrderedProcessing(a2!)).toEqual(returned('key-awaiting-retry'));
   });
 
-  it('goes by messages, not by failures: an earlier one that is not acknowledged is waited for', async () => {
+  it('returns a message whose predecessor is unacknowledged, even without a nack', async () => {
     const { arrived, subscription, told } = await startAdmitting();
     await arrived(['a1', 'a2']);
     const [, a2] = await takeAll(subscription);
@@ -72,7 +72,7 @@ describe('acquireForOrderedProcessing (K-51)', () => {
     expect(await told()).toEqual([[[], [2]]]);
   });
 
-  it('within a batch by the place in it, and gives back whole entries, once', async () => {
+  it('orders a batch by index, and returns the whole entry once', async () => {
     const { deliver, settled, arrived, subscription, told } = await startAdmitting();
     await arrived(['a1']);
     deliver(2, keyedBatch('a', ['x', 'y']));
@@ -92,7 +92,7 @@ describe('acquireForOrderedProcessing (K-51)', () => {
     expect(subscription.acquireForOrderedProcessing(last!)).toEqual(admitted);
   });
 
-  it('knows of an entry that went back from the queue behind a failure, and gives it back no second time', async () => {
+  it('does not return an entry again after a nack has already returned it', async () => {
     const { deliver, settled, arrived, subscription, told } = await startAdmitting();
     await arrived(['a1']);
     deliver(2, keyedBatch('a', ['x', 'y']));
@@ -104,7 +104,7 @@ describe('acquireForOrderedProcessing (K-51)', () => {
     expect(await told()).toEqual([[[1], [2]]]);
   });
 
-  it('what went back is waited for by no ack timeout', async () => {
+  it('cancels the ack timeout of a returned entry', async () => {
     const { deliver, settled, arrived, subscription, askedBack, after } = await startAdmitting({ ackTimeoutMs: 5_000 });
     await arrived(['a1']);
     deliver(2, keyedBatch('a', ['x', 'never asked about']));
@@ -119,9 +119,9 @@ describe('acquireForOrderedProcessing (K-51)', () => {
 
   it.each<[string, (world: Awaited<ReturnType<typeof startAdmitting>>) => Promise<unknown>]>([
     ['after its ack timeout', ({ after }) => after(2_000)],
-    ['when it is asked back', async ({ subscription }) => subscription.redeliver([{ ...ID, batchIndex: -1 }])],
-    ['when it fails by id', async ({ subscription }) => subscription.negativeAcknowledgeId(ID)],
-  ])('a message that is handled is not resolved %s: later ones go back', async (_, leave) => {
+    ['after a redelivery request', async ({ subscription }) => subscription.redeliver([{ ...ID, batchIndex: -1 }])],
+    ['after a nack by id', async ({ subscription }) => subscription.negativeAcknowledgeId(ID)],
+  ])('returns later messages while an admitted message awaits a retry %s', async (_, leave) => {
     const world = await startAdmitting({ ackTimeoutMs: 2_000 });
     const { arrived, subscription } = world;
     await arrived(['a1', 'a2']);
@@ -135,7 +135,7 @@ describe('acquireForOrderedProcessing (K-51)', () => {
     expect(subscription.acquireForOrderedProcessing(await take(subscription))).toEqual(admitted);
   });
 
-  it('in a queue of the client, too: what goes back from there counts as gone back', async () => {
+  it('admits a redelivered message that was returned from the receiver queue', async () => {
     const { arrived, subscription } = await startAdmitting();
     await arrived(['a1', 'a2', 'a3']);
     const a1 = await take(subscription);
@@ -151,19 +151,24 @@ describe('acquireForOrderedProcessing (K-51)', () => {
 
 const ID = { ledgerId: 1, entryId: 1, partition: -1, batchIndex: -1, batchSize: 0, topic: TOPIC };
 
-describe('what may be asked for (K-52)', () => {
+describe('K-52: orderedProcessingAdmission', () => {
   const withOption: Partial<WireOptions> = { experimentalOrderedNegativeAck: true };
   it.each<[string, Partial<WireConsumerOptions>, Partial<WireOptions>, RegExp]>([
-    ['beside disabled', { orderedNegativeAck: 'disabled' }, withOption, /"orderedNegativeAck" that is not "disabled"$/],
-    ['without the option of the client', {}, {}, /not "disabled"; set "experimentalOrderedNegativeAck" on the client$/],
+    [
+      'with ordered nacks disabled',
+      { orderedNegativeAck: 'disabled' },
+      withOption,
+      /"orderedNegativeAck" that is not "disabled"$/,
+    ],
+    ['without the client option', {}, {}, /not "disabled"; set "experimentalOrderedNegativeAck" on the client$/],
     ['on Shared', { type: 'shared' }, withOption, /"orderedProcessingAdmission" needs the type "key-shared"/],
     [
-      'by other than true or false',
+      'with a non-boolean value',
       { orderedProcessingAdmission: 1 as never },
       withOption,
       /must be true or false|boolean/,
     ],
-  ])('admission is refused at opening %s', async (_, options, client, rule) => {
+  ])('is rejected when subscribing %s', async (_, options, client, rule) => {
     const started = await startClient({ CONNECT: keepsOrder }, client);
     const asked = { topics: [TOPIC], subscription: 's', type: 'key-shared', orderedProcessingAdmission: true } as const;
 
@@ -173,25 +178,28 @@ describe('what may be asked for (K-52)', () => {
     expect(started.server.received).toEqual([]);
   });
 
-  it.each(['best-effort', 'required', 'disabled'] as const)('%s without it: a call is ILLEGAL_STATE', async (mode) => {
-    const { arrived, subscription } = await start({ orderedNegativeAck: mode });
-    await arrived(['a1']);
-    const message = await take(subscription);
+  it.each(['best-effort', 'required', 'disabled'] as const)(
+    'must be set in mode %s, or acquiring a message throws ILLEGAL_STATE',
+    async (mode) => {
+      const { arrived, subscription } = await start({ orderedNegativeAck: mode });
+      await arrived(['a1']);
+      const message = await take(subscription);
 
-    expect(() => subscription.acquireForOrderedProcessing(message)).toThrow(
-      expect.objectContaining({
-        code: 'ILLEGAL_STATE',
-        message: expect.stringContaining('"orderedProcessingAdmission"') as unknown,
-      }),
-    );
-  });
+      expect(() => subscription.acquireForOrderedProcessing(message)).toThrow(
+        expect.objectContaining({
+          code: 'ILLEGAL_STATE',
+          message: expect.stringContaining('"orderedProcessingAdmission"') as unknown,
+        }),
+      );
+    },
+  );
 
-  it('required beside it fails at opening where a broker cannot', async () => {
+  it('with required ordered nacks fails on an unsupporting broker', async () => {
     const opening = startAdmitting({ orderedNegativeAck: 'required' }, { CONNECT: cannotKeepOrder });
     await expect(opening).rejects.toMatchObject({ code: 'NOT_SUPPORTED' });
   });
 
-  it('best-effort: over a connection without the feature messages are admitted without a guarantee', async () => {
+  it('with best-effort admits messages without a guarantee on an unsupporting broker', async () => {
     const { arrived, subscription, told } = await startAdmitting({}, { CONNECT: cannotKeepOrder });
     await arrived(['a1', 'a2']);
     const answers = (await takeAll(subscription)).map((one) => subscription.acquireForOrderedProcessing(one));
@@ -200,7 +208,7 @@ describe('what may be asked for (K-52)', () => {
     expect(await told()).toEqual([]);
   });
 
-  it('so is a message without a key', async () => {
+  it('admits a message without a key without a guarantee', async () => {
     const { deliver, settled, subscription } = await startAdmitting();
     deliver(1, section('x'));
     await settled();
@@ -208,7 +216,7 @@ describe('what may be asked for (K-52)', () => {
     expect(subscription.acquireForOrderedProcessing(message)).toEqual({ outcome: 'admitted-without-guarantee' });
   });
 
-  it('a copy from a connection that was replaced is returned, also the one that was admitted', async () => {
+  it('returns messages from a replaced connection, even if they were admitted', async () => {
     const { arrived, subscription, server, clock, told } = await startAdmitting();
     await arrived(['a1', 'a2']);
     const [a1, a2] = await takeAll(subscription);
@@ -226,7 +234,7 @@ describe('what may be asked for (K-52)', () => {
     expect(await told()).toEqual([]);
   });
 
-  it('so is everything once the consumer is closed; a foreign message is refused', async () => {
+  it('returns every message after close, and rejects a message from another topic', async () => {
     const { arrived, subscription } = await startAdmitting();
     await arrived(['a1']);
     const message = await take(subscription);

@@ -5,7 +5,7 @@ import { TOPIC, receiveMany, section } from '../../../../support/fakes/scripted-
 import { PATIENCE_MS, reconnected, start } from './wire-consumer-kit.js';
 
 describe('a lost connection', () => {
-  it('forgets what waits: the broker sends it again at once, and a late request would count (N-16, N-29)', async () => {
+  it('cancels delayed nacks, because the broker redelivers immediately (N-16, N-29)', async () => {
     const { subscription, next, after, server, clock } = await start();
     subscription.negativeAcknowledge(await next(1));
     server.peers.at(-1)?.cut();
@@ -16,7 +16,7 @@ describe('a lost connection', () => {
     expect(await after(minutes(5))).toEqual([]);
   });
 
-  it('makes the negative acknowledgement of an older message mean nothing, its copy counts (N-29)', async () => {
+  it('voids a nack of the old delivery, but not of the redelivered copy (N-29)', async () => {
     const { subscription, next, after, server, clock } = await start();
     const old = await next(1);
     server.peers.at(-1)?.cut();
@@ -30,7 +30,7 @@ describe('a lost connection', () => {
     expect(await after(60_000)).toEqual([[1]]);
   });
 
-  it('makes one by message or id mean nothing while it lasts, without an error (N-32)', async () => {
+  it('silently ignores nacks until the reconnect (N-32)', async () => {
     const lost = vi.fn();
     const { subscription, next, after, server, clock } = await start();
     const message = await next(1);
@@ -47,7 +47,7 @@ describe('a lost connection', () => {
     expect(await after(minutes(5))).toEqual([]);
   });
 
-  it('of one topic leaves what waits for the others', async () => {
+  it('of one topic keeps the delayed nacks of other topics', async () => {
     const topics = [TOPIC, `${TOPIC}2`];
     const { subscription, deliver, say, after, settled, consumerIds } = await start({ topics });
     const [one = 0, two = 0] = consumerIds();
@@ -60,7 +60,7 @@ describe('a lost connection', () => {
     expect(await after(60_000)).toEqual([[1]]);
   });
 
-  it('standing by on Failover does the same: another consumer is sent everything', async () => {
+  it('or a Failover switch to standby cancels delayed nacks', async () => {
     const { subscription, next, after, say, consumerId, settled } = await start({ type: 'failover' });
     subscription.negativeAcknowledge(await next(1));
     say('ACTIVE_CONSUMER_CHANGE', { consumerId, isActive: false });
@@ -70,8 +70,8 @@ describe('a lost connection', () => {
   });
 });
 
-describe('partitions', () => {
-  it('each is asked by its own consumer, and ids of two partitions are told apart', async () => {
+describe('nacks on a partitioned topic', () => {
+  it("go through the partition's own consumer, even when ids are equal", async () => {
     const { subscription, deliver, after, all, consumerIds } = await start(
       {},
       {
@@ -93,8 +93,8 @@ describe('partitions', () => {
   });
 });
 
-describe('a request for redelivery that concerns several topics', () => {
-  it('is made for all of them or none: a repeated part would count twice', async () => {
+describe('a redelivery request for several topics', () => {
+  it('sends nothing if one of the topics is disconnected', async () => {
     const topics = [TOPIC, `${TOPIC}2`];
     const { subscription, deliver, all, say, settled, consumerIds } = await start({ topics, prefetch: 20 });
     const consumers = consumerIds();

@@ -5,8 +5,8 @@ import { exponentialBackoff, fixedBackoff } from '../../../../../src/wire.js';
 import { batchSection, never, receiveMany } from '../../../../support/fakes/scripted-consumer.js';
 import { everything, start } from './wire-consumer-kit.js';
 
-describe('the delay of a negative acknowledgement', () => {
-  it('follows the default backoff over five: 1, 2, 4, 8, 16 s (N-08)', async () => {
+describe('the nack delay', () => {
+  it('is 1, 2, 4, 8 and 16 s with the default exponential backoff (N-08)', async () => {
     const { subscription, next, after } = await start({ negativeAckBackoff: exponentialBackoff() });
     for (const [redeliveryCount, waitMs] of [1_000, 2_000, 4_000, 8_000, 16_000].entries()) {
       subscription.negativeAcknowledge(await next(7, redeliveryCount));
@@ -17,7 +17,7 @@ describe('the delay of a negative acknowledgement', () => {
     expect(await after(minutes(60))).toEqual([[7], [7], [7], [7], [7]]);
   });
 
-  it('is 60 s without options (N-10)', async () => {
+  it('is 60 s by default (N-10)', async () => {
     const { subscription, next, after } = await start();
     subscription.negativeAcknowledge(await next(1));
 
@@ -25,7 +25,7 @@ describe('the delay of a negative acknowledgement', () => {
     expect(await after(1)).toEqual([[1]]);
   });
 
-  it('is the fixed one for an id, also beside a backoff (N-13, N-14)', async () => {
+  it('is the fixed delay for a nack by id, even with a backoff (N-13, N-14)', async () => {
     const backoff = vi.fn(() => 10);
     const { subscription, next, after } = await start({
       negativeAckBackoff: backoff,
@@ -38,7 +38,7 @@ describe('the delay of a negative acknowledgement', () => {
     expect(backoff).not.toHaveBeenCalled();
   });
 
-  it('is the fixed one for a message whose count is not known (N-13)', async () => {
+  it('is the fixed delay for a message without a redelivery count (N-13)', async () => {
     const { subscription, next, after } = await start({
       negativeAckBackoff: fixedBackoff(10),
       negativeAckRedeliveryDelayMs: 5_000,
@@ -50,7 +50,7 @@ describe('the delay of a negative acknowledgement', () => {
     expect(await after(1)).toEqual([[1]]);
   });
 
-  it('of 0 asks at once, also for what waits already, with one request (N-11)', async () => {
+  it('of 0 sends one immediate request, even for a message that is already waiting (N-11)', async () => {
     const { subscription, next, after } = await start({
       negativeAckBackoff: fixedBackoff(9_000),
       negativeAckRedeliveryDelayMs: 0,
@@ -63,7 +63,7 @@ describe('the delay of a negative acknowledgement', () => {
     expect(await after(minutes(1))).toEqual([[1]]);
   });
 
-  it('asks the backoff once per negative acknowledgement, with the count of the broker', async () => {
+  it("comes from one backoff call per nack, with the broker's redelivery count", async () => {
     const negativeAckBackoff = vi.fn(() => 1_000);
     const { subscription, next } = await start({ negativeAckBackoff });
     const message = await next(1, 6);
@@ -76,7 +76,7 @@ describe('the delay of a negative acknowledgement', () => {
     ]);
   });
 
-  it('of a backoff that throws is the fixed one, and the log says so', async () => {
+  it('falls back to the fixed delay and logs an error if the backoff throws', async () => {
     const { subscription, next, after, lines } = await start({
       negativeAckBackoff: () => {
         throw new Error('bug');
@@ -89,14 +89,14 @@ describe('the delay of a negative acknowledgement', () => {
     expect(lines).toMatchObject([{ level: 'error', text: 'subscription "s": the backoff function failed: bug' }]);
   });
 
-  it('ends for several entries in one request when they are due together (N-21)', async () => {
+  it('ends in one request for entries that are due together (N-21)', async () => {
     const { subscription, next, after } = await start();
     for (const entry of [1, 2, 3]) subscription.negativeAcknowledge(await next(entry));
 
     expect(await after(60_000)).toEqual([[1, 2, 3]]);
   });
 
-  it('on Exclusive ends with everything sent again, once for all that waits (N-31)', async () => {
+  it('on Exclusive ends in one redelivery of everything for all waiting nacks (N-31)', async () => {
     const { subscription, next, after } = await start({ type: 'exclusive', negativeAckBackoff: exponentialBackoff() });
     subscription.negativeAcknowledge(await next(1));
     await after(500);
@@ -106,7 +106,7 @@ describe('the delay of a negative acknowledgement', () => {
     expect(await after(minutes(5))).toEqual(everything);
   });
 
-  it('is refused for a message of another topic', async () => {
+  it('is not started for a message of another topic, whose nack throws', async () => {
     const { subscription, next } = await start();
     const message = await next(1);
     const foreign = { ...message, id: { ...message.id, topic: 'persistent://public/default/other' } };
@@ -118,8 +118,8 @@ describe('the delay of a negative acknowledgement', () => {
   });
 });
 
-describe('what cancels a negative acknowledgement', () => {
-  it('the acknowledgement of the message (N-27)', async () => {
+describe('a delayed nack', () => {
+  it('is cancelled by an ack of the message (N-27)', async () => {
     const { subscription, next, after } = await start();
     const message = await next(1);
     subscription.negativeAcknowledge(message);
@@ -128,7 +128,7 @@ describe('what cancels a negative acknowledgement', () => {
     expect(await after(minutes(5))).toEqual([]);
   });
 
-  it('not the acknowledgement of its batch siblings (N-27)', async () => {
+  it('is not cancelled by acks of other messages in its batch (N-27)', async () => {
     const { subscription, deliver, after } = await start();
     deliver(1, batchSection(['a', 'b', 'c']));
     const [a, b, c] = await receiveMany(subscription, 3);
@@ -138,7 +138,7 @@ describe('what cancels a negative acknowledgement', () => {
     expect(await after(60_000)).toEqual([[1]]);
   });
 
-  it('of a whole batch, all acknowledgements together (N-27)', async () => {
+  it('of a batch is cancelled once all its messages are acknowledged (N-27)', async () => {
     const { subscription, deliver, after } = await start();
     deliver(1, batchSection(['a', 'b']));
     const [a, b] = await receiveMany(subscription, 2);
@@ -150,7 +150,7 @@ describe('what cancels a negative acknowledgement', () => {
     expect(await after(minutes(5))).toEqual([]);
   });
 
-  it('a cumulative acknowledgement up to it or beyond (N-28)', async () => {
+  it('is cancelled by a cumulative ack that covers it (N-28)', async () => {
     const { subscription, next, after } = await start({ type: 'exclusive' });
     const [first, second, third] = [await next(1), await next(2), await next(3)];
     subscription.negativeAcknowledge(first);
@@ -164,7 +164,7 @@ describe('what cancels a negative acknowledgement', () => {
     expect(await after(minutes(5))).toEqual(everything);
   });
 
-  it('not an acknowledgement that is refused, because then nothing is acknowledged (G-04)', async () => {
+  it('is not cancelled by a rejected ack (G-04)', async () => {
     const { subscription, next, after, all } = await start();
     const message = await next(1);
     subscription.negativeAcknowledge(message);
@@ -176,7 +176,7 @@ describe('what cancels a negative acknowledgement', () => {
     expect(all('ACK')).toEqual([]);
   });
 
-  it('asking for the entry at once', async () => {
+  it('is replaced by an immediate redelivery request', async () => {
     const { subscription, next, after } = await start();
     const message = await next(1);
     subscription.negativeAcknowledge(message);
@@ -185,7 +185,7 @@ describe('what cancels a negative acknowledgement', () => {
     expect(await after(minutes(5))).toEqual([[1]]);
   });
 
-  it('a seek, after which everything comes again', async () => {
+  it('is cancelled by a seek', async () => {
     const { subscription, next, after } = await start({}, {});
     const message = await next(1);
     subscription.negativeAcknowledge(message);
@@ -196,7 +196,7 @@ describe('what cancels a negative acknowledgement', () => {
     expect(await after(minutes(5))).toEqual([]);
   });
 
-  it('closing: the broker has everything again, and later ones mean nothing (N-16, N-29)', async () => {
+  it('is cancelled when the consumer closes, and later nacks are ignored (N-16, N-29)', async () => {
     const { subscription, next, all, clock, server } = await start();
     const message = await next(1);
     subscription.negativeAcknowledge(message);
@@ -212,7 +212,7 @@ describe('what cancels a negative acknowledgement', () => {
     expect(all('REDELIVER_UNACKNOWLEDGED_MESSAGES')).toEqual([]);
   });
 
-  it('closing the client', async () => {
+  it('is cancelled when the client closes', async () => {
     const { subscription, next, all, client: opened, clock } = await start();
     subscription.negativeAcknowledge(await next(1));
     await opened.close();

@@ -5,8 +5,8 @@ import { cluster } from '../cluster/transaction-kit.js';
 import { reconnected } from './wire-consumer-kit.js';
 import { keyedBatch, start, take, takeAll } from './wire-consumer-order-kit.js';
 
-describe('later messages are handed on again (K-46)', () => {
-  it('once the acknowledgement is on its way, before its receipt', async () => {
+describe('K-46: a key blocked by a nack on the consumer', () => {
+  it('is released when the ack is sent, before its receipt', async () => {
     const { arrived, subscription, received, told, settled } = await start({}, { ACK: () => undefined });
     await arrived(['a1']);
     const failed = await take(subscription);
@@ -21,7 +21,7 @@ describe('later messages are handed on again (K-46)', () => {
     await acknowledged;
   });
 
-  it('not while one of several that failed is not acknowledged', async () => {
+  it('stays blocked until all its nacked messages are acknowledged', async () => {
     const { arrived, subscription, received } = await start();
     await arrived(['a1', 'a2']);
     const [first, second] = await takeAll(subscription);
@@ -36,7 +36,7 @@ describe('later messages are handed on again (K-46)', () => {
     expect(await received()).toEqual(['a3']);
   });
 
-  it('in a transaction once that is committed, not before, and not when it is aborted', async () => {
+  it('is released by a transactional ack on commit, but not before or on abort', async () => {
     const { arrived, subscription, received, client } = await start({}, cluster());
     await arrived(['a1']);
     const failed = await take(subscription);
@@ -56,7 +56,7 @@ describe('later messages are handed on again (K-46)', () => {
     expect(await received()).toEqual(['a2', 'a3', 'a4']);
   });
 
-  it('in a transaction that is committed, also where nothing went back', async () => {
+  it('is released by a committed ack even if no message was returned', async () => {
     const { arrived, subscription, received, client } = await start({}, cluster());
     await arrived(['a1']);
     const failed = await take(subscription);
@@ -69,7 +69,7 @@ describe('later messages are handed on again (K-46)', () => {
     expect(await received()).toEqual(['a2']);
   });
 
-  it('when one that went back comes again: the broker waits no longer', async () => {
+  it('is released when the broker redelivers a returned message', async () => {
     const { arrived, subscription, received } = await start();
     await arrived(['a1', 'a2']);
     subscription.negativeAcknowledge(await take(subscription));
@@ -78,7 +78,7 @@ describe('later messages are handed on again (K-46)', () => {
     expect(await received()).toEqual(['a2', 'a3']);
   });
 
-  it('over a new connection: everything comes again, in order', async () => {
+  it('is released by a reconnect', async () => {
     const { arrived, subscription, received, server, clock, told } = await start();
     await arrived(['a1']);
     subscription.negativeAcknowledge(await take(subscription));
@@ -91,7 +91,7 @@ describe('later messages are handed on again (K-46)', () => {
     expect(await told()).toHaveLength(1);
   });
 
-  it('60 s after the delay of the message, not before', async () => {
+  it('is released 60 s after the nack delay ends, not before', async () => {
     const { arrived, subscription, received, after } = await start();
     await arrived(['a1']);
     subscription.negativeAcknowledge(await take(subscription));
@@ -105,7 +105,7 @@ describe('later messages are handed on again (K-46)', () => {
     expect(await received()).toEqual(['a3']);
   });
 
-  it('not when the retry is asked for, nor when it is received', async () => {
+  it('stays blocked when the retry is requested and received', async () => {
     const { arrived, subscription, received, after } = await start();
     await arrived(['a1']);
     subscription.negativeAcknowledge(await take(subscription));
@@ -116,8 +116,8 @@ describe('later messages are handed on again (K-46)', () => {
   });
 });
 
-describe('a batch that failed in part (K-47)', () => {
-  it('what does not come again was acknowledged elsewhere: the rest alone is waited for', async () => {
+describe('a partly nacked batch (K-47)', () => {
+  it('does not wait for messages that the redelivered ack set marks as acknowledged', async () => {
     const { deliver, arrived, subscription, received, settled } = await start();
     deliver(1, keyedBatch('a', ['x', 'y', 'z']));
     await settled();
@@ -133,7 +133,7 @@ describe('a batch that failed in part (K-47)', () => {
     expect(await received()).toEqual(['a2']);
   });
 
-  it('what was acknowledged here is not handed on again, though the broker sends it', async () => {
+  it('omits locally acknowledged messages when the broker redelivers it', async () => {
     const { deliver, subscription, received, after, settled } = await start();
     deliver(1, keyedBatch('a', ['x', 'y']));
     await settled();
@@ -147,7 +147,7 @@ describe('a batch that failed in part (K-47)', () => {
   });
 });
 
-it('a later message that was acknowledged before an earlier one failed is not taken back: its order is lost (K-54)', async () => {
+it('a later message acknowledged before the nack is not returned (K-54)', async () => {
   const { arrived, subscription, received, told, after, deliverNamed } = await start();
   await arrived(['a1', 'a2', 'a3']);
   const [first, second] = [await take(subscription), await take(subscription)];

@@ -6,8 +6,8 @@ import { TOPIC, section, startClient, textOf } from '../../../../support/fakes/s
 import type { Script } from '../../../../support/fakes/wire-server.js';
 import { cannotKeepOrder, keepsOrder, keyedBatch, start, take, takeAll } from './wire-consumer-order-kit.js';
 
-describe('what the broker is told', () => {
-  it('of A1 B1 A2 B2 A3 B3 A1 fails: B goes on, A comes in order, uncounted behind the retry (K-55)', async () => {
+describe('an ordered nack on the wire consumer', () => {
+  it('lets other keys continue, and redelivers its key in order with only the nacked message counted (K-55)', async () => {
     const { arrived, subscription, told, received, after, askedBack, deliverNamed } = await start();
     await arrived(['a1', 'b2', 'a3', 'b4', 'a5', 'b6']);
     subscription.negativeAcknowledge(await take(subscription));
@@ -32,7 +32,7 @@ describe('what the broker is told', () => {
     expect(await told()).toHaveLength(1);
   });
 
-  it('is told at once; the delay and the backoff stay here, and end in the ordinary request (K-41)', async () => {
+  it('is sent immediately, and a redelivery request follows after the backoff (K-41)', async () => {
     const { arrived, subscription, told, askedBack, after } = await start({ negativeAckBackoff: exponentialBackoff() });
     await arrived(['a1'], { redeliveryCount: 2 });
     subscription.negativeAcknowledge(await take(subscription));
@@ -44,7 +44,7 @@ describe('what the broker is told', () => {
     expect(await askedBack()).toEqual([[1]]);
   });
 
-  it('a delay of 0 is asked for behind it (K-41)', async () => {
+  it('is sent before the redelivery request when the delay is 0 (K-41)', async () => {
     const { arrived, subscription, after, server } = await start({ negativeAckRedeliveryDelayMs: 0 });
     await arrived(['a1']);
     subscription.negativeAcknowledge(await take(subscription));
@@ -57,7 +57,7 @@ describe('what the broker is told', () => {
     ]);
   });
 
-  it('what was acknowledged before goes out before it (K-42)', async () => {
+  it('is sent after earlier acknowledgements (K-42)', async () => {
     const { arrived, subscription, told, server } = await start();
     await arrived(['b1', 'a2']);
     const [first, second] = await takeAll(subscription);
@@ -70,7 +70,7 @@ describe('what the broker is told', () => {
     expect(names).toEqual(['ACK', 'NEGATIVE_ACK']);
   });
 
-  it('a position that the broker skips is no error, and is not told again: the delay brings it (K-49)', async () => {
+  it('is sent only once and logs no error if the broker ignores it (K-49)', async () => {
     const { arrived, subscription, told, askedBack, after, lines } = await start();
     await arrived(['a1']);
     subscription.negativeAcknowledge(await take(subscription));
@@ -82,12 +82,12 @@ describe('what the broker is told', () => {
   });
 });
 
-describe('the broker is told nothing, and later messages are received (K-40)', () => {
+describe('K-40: a nack is unordered and does not block its key', () => {
   it.each<[string, Partial<WireConsumerOptions>, Script, Partial<WireOptions>]>([
-    ['where it is disabled', { orderedNegativeAck: 'disabled' }, {}, {}],
+    ['when orderedNegativeAck is disabled', { orderedNegativeAck: 'disabled' }, {}, {}],
     ['on Shared', { type: 'shared' }, {}, {}],
-    ['by a broker without it', {}, { CONNECT: cannotKeepOrder }, {}],
-    ['by a client without the option', {}, { CONNECT: keepsOrder }, { experimentalOrderedNegativeAck: false }],
+    ['on a broker without support', {}, { CONNECT: cannotKeepOrder }, {}],
+    ['on a client without the option', {}, { CONNECT: keepsOrder }, { experimentalOrderedNegativeAck: false }],
   ])('%s', async (_, options, script, client) => {
     const { arrived, subscription, told, received, askedBack, after } = await start(options, script, client);
     await arrived(['a1', 'a2']);
@@ -99,7 +99,7 @@ describe('the broker is told nothing, and later messages are received (K-40)', (
     expect(await askedBack()).toEqual([[1]]);
   });
 
-  it('of an id alone: its key is not known (K-48)', async () => {
+  it('when only an id is nacked (K-48)', async () => {
     const { arrived, subscription, told, received, askedBack, after } = await start();
     await arrived(['a1', 'a2']);
     subscription.negativeAcknowledgeId((await take(subscription)).id);
@@ -110,7 +110,7 @@ describe('the broker is told nothing, and later messages are received (K-40)', (
     expect(await askedBack()).toEqual([[1]]);
   });
 
-  it('of a message without a key, nor of one that came in chunks (K-43)', async () => {
+  it('for a message without a key or a chunked message (K-43)', async () => {
     const { deliver, subscription, told, settled, received } = await start();
     const chunk = { uuid: 'u', numChunksFromMsg: 2, totalChunkMsgSize: 2, partitionKey: 'a' };
     deliver(1, section('x'));
@@ -126,8 +126,8 @@ describe('the broker is told nothing, and later messages are received (K-40)', (
   });
 });
 
-describe('the key is the ordering key, else the key, whatever its length (K-43)', () => {
-  it('the ordering key goes before the key', async () => {
+describe('K-43: the key of an ordered nack', () => {
+  it('is the ordering key when there is one', async () => {
     const { deliver, subscription, told, received, settled } = await start();
     const keyed = (orderingKey: string, partitionKey: string) => ({
       orderingKey: Buffer.from(orderingKey),
@@ -143,7 +143,7 @@ describe('the key is the ordering key, else the key, whatever its length (K-43)'
     expect(await told()).toEqual([[[1], [3]]]);
   });
 
-  it('an empty key is a key, and bytes are their text', async () => {
+  it('may be empty, and a binary key equals its string form', async () => {
     const { deliver, subscription, told, received, settled } = await start();
     deliver(1, section('empty', { partitionKey: '' }));
     deliver(2, section('bytes', { partitionKey: Buffer.from('k').toString('base64'), partitionKeyB64Encoded: true }));
@@ -161,8 +161,8 @@ describe('the key is the ordering key, else the key, whatever its length (K-43)'
   });
 });
 
-describe('just before a message is handed on (K-44)', () => {
-  it('a later one of the key goes back that comes after the failure, also to a receive that waits', async () => {
+describe('K-44: the receiver queue after an ordered nack', () => {
+  it('returns later messages of the key to the broker, even while a receive is pending', async () => {
     const { arrived, subscription, told, deliverNamed } = await start();
     await arrived(['a1']);
     subscription.negativeAcknowledge(await take(subscription));
@@ -177,7 +177,7 @@ describe('just before a message is handed on (K-44)', () => {
     ]);
   });
 
-  it('an earlier one is handed on, and so is the retry', async () => {
+  it('delivers earlier messages of the key and the retry', async () => {
     const { arrived, subscription, received } = await start();
     await arrived(['a5']);
     subscription.negativeAcknowledge(await take(subscription));
@@ -186,7 +186,7 @@ describe('just before a message is handed on (K-44)', () => {
     expect(await received()).toEqual(['a4', 'a5']);
   });
 
-  it('so are the other messages of its batch; a later batch goes back whole', async () => {
+  it('delivers the rest of the nacked batch, and returns a later batch whole', async () => {
     const { deliver, subscription, told, received, settled } = await start();
     deliver(1, keyedBatch('a', ['x', 'y']));
     deliver(2, keyedBatch('a', ['u', 'v']));
@@ -197,7 +197,7 @@ describe('just before a message is handed on (K-44)', () => {
     expect(await told()).toEqual([[[1], [2]]]);
   });
 
-  it('of two that failed the later one waits for the earlier one, and its entry is in one list alone (K-22)', async () => {
+  it('holds the later of two nacked entries until the earlier is acknowledged, and never lists it as both nacked and returned (K-22)', async () => {
     const { deliver, arrived, subscription, told, received, settled, all } = await start();
     await arrived(['a1']);
     deliver(2, keyedBatch('a', ['x', 'y']));
@@ -219,7 +219,7 @@ describe('just before a message is handed on (K-44)', () => {
     expect(await received()).toEqual(['x', 'y']);
   });
 
-  it('what fails is not given back with its entry, also where that waits for an earlier one (K-22)', async () => {
+  it('does not return an entry that is being nacked behind an earlier one (K-22)', async () => {
     const { deliver, arrived, subscription, told, settled } = await start();
     await arrived(['a1']);
     deliver(2, keyedBatch('a', ['x', 'y']));
@@ -237,7 +237,7 @@ describe('just before a message is handed on (K-44)', () => {
     ]);
   });
 
-  it('each topic for itself, on several and partitioned ones', async () => {
+  it('blocks a key only on the topic or partition of the nacked message', async () => {
     const topics = [TOPIC, `${TOPIC}2`];
     const script: Script = {
       PARTITIONED_METADATA: ({ requestId, topic }, peer) =>
@@ -258,8 +258,8 @@ describe('just before a message is handed on (K-44)', () => {
   });
 });
 
-describe('what goes back (K-45)', () => {
-  it('gives its permits back, once, however it went', async () => {
+describe('K-45: a message returned by an ordered nack', () => {
+  it('returns its permit exactly once', async () => {
     const { arrived, subscription, granted, received, settled } = await start({ prefetch: 4 });
     await arrived(['a1', 'a2', 'a3', 'b4']);
     subscription.negativeAcknowledge(await take(subscription));
@@ -271,7 +271,7 @@ describe('what goes back (K-45)', () => {
     expect(granted()).toBe(4 + 5);
   });
 
-  it('is not waited for by the ack timeout, also where a part of its entry was received', async () => {
+  it('has no ack timeout, even if part of its batch was received', async () => {
     const { deliver, arrived, subscription, askedBack, after, settled } = await start({
       ackTimeoutMs: 1_000,
       negativeAckRedeliveryDelayMs: 60_000,
@@ -289,8 +289,8 @@ describe('what goes back (K-45)', () => {
   });
 });
 
-describe('the mode', () => {
-  it('required fails at opening where a broker cannot, by the name of the topic (K-50)', async () => {
+describe('the orderedNegativeAck mode', () => {
+  it("required fails on an unsupporting broker with the topic's name, and invalid modes are rejected (K-50)", async () => {
     const { client } = await startClient({ CONNECT: cannotKeepOrder }, { experimentalOrderedNegativeAck: true });
     const asked = { topics: [TOPIC], subscription: 's', type: 'key-shared', orderedNegativeAck: 'required' } as const;
 
@@ -305,7 +305,7 @@ describe('the mode', () => {
     );
   });
 
-  it('is best-effort without being asked, where the client speaks it', async () => {
+  it('defaults to best-effort when the client option is set', async () => {
     const { client, subscription } = await start();
     const states: unknown[] = [];
     subscription.onState(({ orderedNegativeAck }) => states.push(orderedNegativeAck));

@@ -8,7 +8,7 @@ import { everything, reconnected, start } from './wire-consumer-kit.js';
 describe('the ack timeout', () => {
   const ackTimeoutMs = 10_000;
 
-  it('asks for a message back that was handed on and is not settled (A-05)', async () => {
+  it('redelivers a received message that is not acknowledged in time (A-05)', async () => {
     const { next, after } = await start({ ackTimeoutMs });
     await next(1);
 
@@ -17,7 +17,7 @@ describe('the ack timeout', () => {
     expect(await after(minutes(5))).toEqual([[1]]);
   });
 
-  it('does not run for a message that waits to be received (A-03)', async () => {
+  it('does not start until a message is received (A-03)', async () => {
     const { deliver, subscription, after, settled } = await start({ ackTimeoutMs });
     deliver(1, section('x'));
     await settled();
@@ -28,7 +28,7 @@ describe('the ack timeout', () => {
     expect(await after(10_000)).toEqual([[1]]);
   });
 
-  it('ends with the acknowledgement (A-07), also a cumulative one', async () => {
+  it('is cancelled by an individual or cumulative ack (A-07)', async () => {
     const { next, subscription, after } = await start({ ackTimeoutMs, type: 'exclusive' });
     const [first, second, third] = [await next(1), await next(2), await next(3)];
     await subscription.acknowledgeCumulative(second.id);
@@ -38,7 +38,7 @@ describe('the ack timeout', () => {
     expect(await after(minutes(5))).toEqual([]);
   });
 
-  it('ends with the negative acknowledgement: its delay counts (N-25)', async () => {
+  it('is replaced by the nack delay after a nack (N-25)', async () => {
     const { next, subscription, after } = await start({ ackTimeoutMs, negativeAckRedeliveryDelayMs: 20_000 });
     subscription.negativeAcknowledge(await next(1));
     subscription.negativeAcknowledgeId((await next(2)).id);
@@ -47,7 +47,7 @@ describe('the ack timeout', () => {
     expect(await after(minutes(5))).toEqual([[1, 2]]);
   });
 
-  it('has the backoff added (A-06)', async () => {
+  it('is extended by ackTimeoutBackoff (A-06)', async () => {
     const { next, after } = await start({ ackTimeoutMs, ackTimeoutBackoff: exponentialBackoff() });
     await next(1, 2);
 
@@ -55,7 +55,7 @@ describe('the ack timeout', () => {
     expect(await after(1)).toEqual([[1]]);
   });
 
-  it('of one message of a batch brings the whole entry, and what waits for a sibling is needless', async () => {
+  it('of one batch message redelivers the entry and cancels the delayed nack of another', async () => {
     const { deliver, subscription, after } = await start({ ackTimeoutMs });
     deliver(1, batchSection(['a', 'b']));
     const [a] = await receiveMany(subscription, 2);
@@ -65,7 +65,7 @@ describe('the ack timeout', () => {
     expect(await after(minutes(5))).toEqual([[1]]);
   });
 
-  it('on Exclusive brings everything again, once (N-31)', async () => {
+  it('on Exclusive redelivers everything once (N-31)', async () => {
     const { next, after } = await start({ ackTimeoutMs, type: 'exclusive' });
     await next(1);
     await after(5_000);
@@ -74,7 +74,7 @@ describe('the ack timeout', () => {
     expect(await after(minutes(5))).toEqual(everything);
   });
 
-  it('ends when the connection is lost', async () => {
+  it('is cancelled when the connection is lost', async () => {
     const { next, after, server, clock } = await start({ ackTimeoutMs });
     await next(1);
     server.peers.at(-1)?.cut();
@@ -83,7 +83,7 @@ describe('the ack timeout', () => {
     expect(await after(minutes(5))).toEqual([]);
   });
 
-  it('is none without the option, or with 0 (A-01)', async () => {
+  it('is off by default and with 0 (A-01)', async () => {
     for (const options of [{}, { ackTimeoutMs: 0 }]) {
       const { next, after } = await start(options);
       await next(1);
@@ -93,8 +93,8 @@ describe('the ack timeout', () => {
   });
 });
 
-describe('options', () => {
-  it('are all checked before any broker is asked', async () => {
+describe('consumer options', () => {
+  it('are validated together before connecting', async () => {
     const { client: opened, server } = await startClient();
     const options = {
       topics: [],
@@ -117,14 +117,14 @@ describe('options', () => {
     expect(server.received).toEqual([]);
   });
 
-  it('of an ack timeout backoff without a timeout are refused', async () => {
+  it('reject ackTimeoutBackoff without ackTimeoutMs', async () => {
     const { client: opened } = await startClient();
     const options = { topics: [TOPIC], subscription: 's', ackTimeoutBackoff: fixedBackoff(seconds(1)) };
 
     await expect(opened.subscribe(options)).rejects.toThrow(/"ackTimeoutBackoff" needs "ackTimeoutMs"/);
   });
 
-  it('of delays are refused by the subscription without delays, which the runtime uses', async () => {
+  it('for delays are rejected by openSubscription', async () => {
     const { client: opened } = await startClient();
     const options = { topics: [TOPIC], subscription: 's', ackTimeoutMs: 5_000 };
 
@@ -134,8 +134,8 @@ describe('options', () => {
   });
 });
 
-describe('states', () => {
-  it('are told to the one who asks, as they are now and as they change', async () => {
+describe('onState', () => {
+  it('reports the current state and later changes, and rejects a non-function', async () => {
     const { subscription, say, consumerId, settled } = await start({ type: 'failover' });
     say('ACTIVE_CONSUMER_CHANGE', { consumerId, isActive: true });
     await settled();

@@ -12,7 +12,7 @@ import {
 import { SocketClock } from '../../../../support/fakes/wire-server.js';
 
 describe('credentials', () => {
-  it('that the broker wants renewed are asked of their supplier again', async () => {
+  it('are fetched again from the supplier when the broker asks for a refresh', async () => {
     let calls = 0;
     const authentication = tokenAuthentication(async () => `token ${++calls}`);
     const { server, say } = await startSubscription({}, {}, { authentication });
@@ -23,7 +23,7 @@ describe('credentials', () => {
     expect([response?.authMethodName, Buffer.from(response?.authData ?? []).toString()]).toEqual(['token', 'token 2']);
   });
 
-  it('that cannot be renewed cost the connection, and the next one asks again', async () => {
+  it('that fail to refresh close the connection, and are fetched again on reconnect', async () => {
     let calls = 0;
     const authentication = tokenAuthentication(() => {
       calls += 1;
@@ -38,7 +38,7 @@ describe('credentials', () => {
     expect(Buffer.from(authData ?? []).toString()).toBe('token 3');
   });
 
-  it('that have expired do not make what was asked meanwhile look refused for good', async () => {
+  it('that expire make pending requests fail with a retriable error', async () => {
     const { subscription, server, say } = await startSubscription({}, { GET_LAST_MESSAGE_ID: () => undefined });
     const failure = subscription.lastMessageIds().catch((error: unknown) => error);
     await server.command('GET_LAST_MESSAGE_ID');
@@ -47,7 +47,7 @@ describe('credentials', () => {
     await expect(failure).resolves.toMatchObject({ code: 'CONNECTION_LOST', retriable: true });
   });
 
-  it('that are refused fail for good with a code of their own', async () => {
+  it('that the broker rejects fail permanently with AUTHENTICATION_FAILED', async () => {
     const { client } = await startClient({
       CONNECT: (_, peer) => peer.send('ERROR', { requestId: -1, error: 3, message: 'who are you' }),
     });
@@ -59,10 +59,10 @@ describe('credentials', () => {
   });
 });
 
-describe('a silent peer', () => {
+describe('a silent broker', () => {
   const KEEP_ALIVE = { keepAliveMs: 1_000, connectTimeoutMs: 60_000 };
 
-  it('is left after an interval without a word and the grace, and the subscription comes back elsewhere', async () => {
+  it('is disconnected after the keep-alive interval and grace period, and the consumer resubscribes', async () => {
     const clock = new SocketClock();
     const { server, subscription, deliver } = await startSubscription(
       {},
@@ -84,7 +84,7 @@ describe('a silent peer', () => {
     expect(await receiveTexts(subscription, 1)).toEqual(['after']);
   });
 
-  it('whose words come within the grace, say after a long computation here, is not left', async () => {
+  it('stays connected if its data arrives within the grace period', async () => {
     const clock = new SocketClock();
     const { server, subscription, settled } = await startSubscription(
       {},
@@ -103,8 +103,8 @@ describe('a silent peer', () => {
   });
 });
 
-describe('what is not the protocol', () => {
-  it('ends the connection with a reason that names it', async () => {
+describe("data that is not Pulsar's protocol", () => {
+  it('fails the connection with an error that identifies an HTTP port', async () => {
     const { client } = await startClient(
       { CONNECT: (_, peer) => peer.raw(Buffer.from('HTTP/1.1 400 Bad Request')) },
       { operationTimeoutMs: 0 },
@@ -113,7 +113,7 @@ describe('what is not the protocol', () => {
     await expect(client.publisher(TOPIC)).rejects.toThrow('this port speaks HTTP');
   });
 
-  it('costs one connection, and the subscription goes on over the next', async () => {
+  it('closes the connection, and the consumer continues after reconnecting', async () => {
     const { server, say, consumerId, subscription, deliver } = await startSubscription();
     server.peers[0]?.raw(Buffer.from('0000000a000000060802ffffffffff', 'hex'));
     await server.command('FLOW', 2);
@@ -124,8 +124,8 @@ describe('what is not the protocol', () => {
   });
 });
 
-describe('finding the broker', () => {
-  it('too many requests are asked again later, for partitions and for the broker', async () => {
+describe('topic lookup', () => {
+  it('retries partition metadata and lookup requests after TooManyRequests', async () => {
     let refusals = 4;
     const refuse = (): boolean => refusals-- > 0;
     const { server, client } = await startClient({
@@ -148,7 +148,7 @@ describe('finding the broker', () => {
     ]);
   });
 
-  it('no more than fifty lookups are under way at once', async () => {
+  it('runs at most fifty lookups at once', async () => {
     let underWay = 0;
     let most = 0;
     const { server, client } = await startClient({
@@ -168,7 +168,7 @@ describe('finding the broker', () => {
     expect(server.received.filter(({ name }) => name === 'SUBSCRIBE')).toHaveLength(120);
   });
 
-  it('a service that cannot be reached yet is tried again until it can', async () => {
+  it('retries until the service is reachable', async () => {
     let refused = 0;
     const { client } = await startClient({
       CONNECT: (_, peer) => {

@@ -7,7 +7,7 @@ import { resolveWireOptions } from '../../../../../src/transports/wire/network/w
 it.each([
   [28_000, 'connected'],
   [31_000, 'connection refused'],
-])('with a broker that starts after %i ms, ends within the timeout with "%s"', async (startsAfterMs, expected) => {
+])('retrying a broker that starts after %i ms ends within the timeout with "%s"', async (startsAfterMs, expected) => {
   const clock = new FakeClock();
   const upAtMs = clock.now() + startsAfterMs;
   const connect = () =>

@@ -45,18 +45,18 @@ const refuse = (error: number): Script => ({
   CONNECT: (_, peer) => peer.send('ERROR', { requestId: -1, error, message: 'no' }),
 });
 
-describe('several hosts', () => {
+describe('a service URL with several hosts', () => {
   it.each([
     ['first', FIRST, [1, 0]],
     ['second', SECOND, [0, 1]],
-  ])('the %s one is asked where chance says so, and no other', async (_, chance, expected) => {
+  ])('connects only to the %s host when the random choice selects it', async (_, chance, expected) => {
     const servers = [await broker(), await broker()];
     await clientOf(servers, chance).publisher(TOPIC);
 
     expect(servers.map(connects)).toEqual(expected);
   });
 
-  it('the next one is asked when a host refuses connections, and stays the one', async () => {
+  it('moves to the next host when one refuses connections, and stays there', async () => {
     const server = await broker();
     const client = clientOf([await deadHost(), server], { operationTimeoutMs: 0 });
     await Promise.all(Array.from({ length: 25 }, (_, i) => client.publisher(`t${i}`)));
@@ -64,7 +64,7 @@ describe('several hosts', () => {
     expect(connects(server)).toBe(1);
   });
 
-  it('after the loss of one the next is asked, and what was open comes back there', async () => {
+  it('resubscribes through the next host after one is lost', async () => {
     const server = await broker();
     const [a, b] = [
       await FaultyProxy.start({ targetPort: Number(new URL(server.url).port) }),
@@ -94,7 +94,7 @@ describe('several hosts', () => {
     await subscription.close();
   });
 
-  it('one that takes connections and says nothing holds the others up for its time only', async () => {
+  it('moves on from a silent host after the connect timeout', async () => {
     const clock = new SocketClock();
     const silent = await broker({ CONNECT: () => undefined });
     const server = await broker();
@@ -109,13 +109,13 @@ describe('several hosts', () => {
     expect(connects(server)).toBe(1);
   });
 
-  it('one that refuses for good is passed over', async () => {
+  it('skips a host that rejects the client permanently', async () => {
     const server = await broker();
 
     await expect(clientOf([await broker(refuse(3)), server]).publisher(TOPIC)).resolves.toBeDefined();
   });
 
-  it('fail for good only when all do', async () => {
+  it('fails permanently only if all hosts do', async () => {
     const [a, b, dead] = [await broker(refuse(3)), await broker(refuse(3)), await deadHost()];
 
     await expect(clientOf([a, b]).publisher(TOPIC)).rejects.toMatchObject({
@@ -130,7 +130,7 @@ describe('several hosts', () => {
     });
   });
 
-  it('a host that does not answer does not keep the client from closing', async () => {
+  it('lets the client close while a host is not answering', async () => {
     const silent = await broker({ CONNECT: () => undefined });
     const client = clientOf([silent]);
     const failure = client.publisher(TOPIC).catch((error: unknown) => error);
@@ -140,7 +140,7 @@ describe('several hosts', () => {
     await expect(failure).resolves.toMatchObject({ code: 'ALREADY_CLOSED' });
   });
 
-  it('redirects and brokers that are named at a hand-over are followed', async () => {
+  it('follows lookup redirects and brokers assigned in CLOSE_CONSUMER', async () => {
     const [owner, next] = [await broker(), await broker()];
     const redirecting = await broker({
       LOOKUP: ({ requestId }, peer) =>
@@ -175,7 +175,7 @@ describe('a Pulsar proxy', () => {
       }),
   });
 
-  it('has one connection for each broker behind it, and one for lookups', async () => {
+  it('gets one connection per broker behind it, and one for lookups', async () => {
     const proxy = await broker(proxyBefore((topic) => (topic.endsWith('a') ? 'inside-a:6650' : 'inside-b:6650')));
     const client = clientOf([proxy]);
     for (const topic of ['1a', '2a', '1b', '2b']) await client.publisher(topic);
@@ -186,7 +186,7 @@ describe('a Pulsar proxy', () => {
     expect(wanted).toEqual([undefined, 'inside-a:6650', 'inside-b:6650']);
   });
 
-  it('is used for the broker that is named at a hand-over', async () => {
+  it('is also used for a broker assigned in CLOSE_CONSUMER', async () => {
     const proxy = await broker(proxyBefore(() => 'inside-a:6650'));
     await clientOf([proxy]).subscribe({ topics: [TOPIC], subscription: 's' });
     const { consumerId } = await proxy.command('FLOW');
@@ -196,7 +196,7 @@ describe('a Pulsar proxy', () => {
     await expect(proxy.command('CONNECT', 3)).resolves.toMatchObject({ proxyToBrokerUrl: 'inside-b:6650' });
   });
 
-  it('of several the one that was asked is the one that leads to the broker', async () => {
+  it('that answered the lookup is used to reach the broker', async () => {
     const proxy = await broker(proxyBefore(() => 'inside:6650'));
     await clientOf([await deadHost(), proxy]).publisher(TOPIC);
 

@@ -32,7 +32,7 @@ const refusedServers: readonly {
   readonly node: string;
 }[] = [
   {
-    what: 'that has run out',
+    what: 'that has expired',
     identity: () => authority.issue({ days: -1 }),
     code: 'CERTIFICATE_EXPIRED',
     node: 'CERT_HAS_EXPIRED',
@@ -50,13 +50,13 @@ const refusedServers: readonly {
     node: 'DEPTH_ZERO_SELF_SIGNED_CERT',
   },
   {
-    what: 'of another authority',
+    what: 'from another CA',
     identity: () => stranger.issue(),
     code: 'CERTIFICATE_UNTRUSTED',
     node: 'UNABLE_TO_VERIFY_LEAF_SIGNATURE',
   },
   {
-    what: 'of an authority that Node does not know',
+    what: 'from a CA that Node does not know',
     identity: () => authority.issue(),
     tls: {},
     code: 'CERTIFICATE_UNTRUSTED',
@@ -65,28 +65,31 @@ const refusedServers: readonly {
 ];
 
 describe("the broker's certificate", () => {
-  it('of the given authority, for its address, is accepted', async () => {
+  it("is accepted if the configured CA signed it for the broker's address", async () => {
     const { server, subscribed } = await connect(authority.issue(), { ca });
 
     await expect(subscribed).resolves.toBeDefined();
     await expect(server.command('FLOW')).resolves.toMatchObject({ messagePermits: 1_000 });
   });
 
-  it.each(refusedServers)('$what is refused for good, as $code', async ({ identity, tls = { ca }, code, node }) => {
-    let lines = 0;
-    const count = (): void => void (lines += 1);
-    const logger = { debug: count, info: count, warn: count, error: count };
-    const { subscribed } = await connect(identity(), tls, { logger });
+  it.each(refusedServers)(
+    '$what is rejected permanently with $code',
+    async ({ identity, tls = { ca }, code, node }) => {
+      let lines = 0;
+      const count = (): void => void (lines += 1);
+      const logger = { debug: count, info: count, warn: count, error: count };
+      const { subscribed } = await connect(identity(), tls, { logger });
 
-    await expect(subscribed).rejects.toMatchObject({ code, retriable: false, cause: { code: node } });
-    // It was tried once: the default would repeat what may pass for half a minute.
-    expect(lines).toBe(1);
-  });
+      await expect(subscribed).rejects.toMatchObject({ code, retriable: false, cause: { code: node } });
+      // It was tried once: the default would repeat what may pass for half a minute.
+      expect(lines).toBe(1);
+    },
+  );
 
   it.each([
-    ['no authority', {}, false],
+    ['no CA', {}, false],
     ['a path in "ca"', { ca: '/etc/pulsar/ca.pem' }, true],
-  ])('that is untrusted with %s names the option for a file', async (_what, tls, mentionsPath) => {
+  ])('that is untrusted with %s gives an error that suggests tls.caFile', async (_what, tls, mentionsPath) => {
     const { subscribed } = await connect(authority.issue(), tls);
     const message = await subscribed.then(() => '', String);
 
@@ -94,14 +97,14 @@ describe("the broker's certificate", () => {
     expect(message.includes('not a file path')).toBe(mentionsPath);
   });
 
-  it('for another host is accepted where names are not to be verified', async () => {
+  it('for another host is accepted when verifyHostName is false', async () => {
     const other: IdentityOptions = { alternativeName: 'DNS:other.example' };
     const { subscribed } = await connect(authority.issue(other), { ca, verifyHostName: false });
 
     await expect(subscribed).resolves.toBeDefined();
   });
 
-  it('names the host where the service URL has a name', async () => {
+  it('is verified against the host name in the service URL', async () => {
     const server = await WireServer.start({}, authority.issue({ alternativeName: 'DNS:localhost' }));
     const serviceUrl = server.url.replace('127.0.0.1', 'localhost');
     const client = new WireClient({ serviceUrl, tls: { ca }, operationTimeoutMs: 0 });
@@ -116,7 +119,7 @@ describe("the broker's certificate", () => {
 describe("the client's certificate", () => {
   const wanting = (): ServerIdentity => ({ ...authority.issue(), ca, requestCert: true });
 
-  it('is given, with the method and without data', async () => {
+  it('is presented with the auth method "tls" and no auth data', async () => {
     const { server, subscribed } = await connect(
       wanting(),
       { ca, ...authority.issue({ name: 'client' }) },
@@ -128,7 +131,7 @@ describe("the client's certificate", () => {
     expect([authMethodName, authData.length]).toEqual(['tls', 0]);
   });
 
-  it('that is missing is told for good', async () => {
+  it('fails permanently with AUTHENTICATION_FAILED when it is missing', async () => {
     const { subscribed } = await connect(wanting(), { ca });
 
     await expect(subscribed).rejects.toMatchObject({ code: 'AUTHENTICATION_FAILED', retriable: false });
@@ -140,7 +143,7 @@ describe("the client's certificate", () => {
     ['ERR_SSL_SSL/TLS_ALERT_CERTIFICATE_EXPIRED', 'AUTHENTICATION_FAILED'],
     ['ERR_SSL_SSLV3_ALERT_HANDSHAKE_FAILURE', 'CONNECTION_LOST'],
     ['ECONNRESET', 'CONNECTION_LOST'],
-  ])('refused with %s is %s', (node, code) => {
+  ])('that is rejected with %s gives %s', (node, code) => {
     const error = socketError('connection to b:6651', Object.assign(new Error('alert'), { code: node }));
 
     expect(error).toMatchObject({
@@ -151,7 +154,7 @@ describe("the client's certificate", () => {
   });
 });
 
-it('a host whose addresses all refuse says so', () => {
+it('a connection error lists every address that refused', () => {
   const inner = ['connect ECONNREFUSED ::1:6650', 'connect ECONNREFUSED 127.0.0.1:6650'].map((text) => new Error(text));
   const error = Object.assign(new AggregateError(inner, ''), { code: 'ECONNREFUSED' });
 
@@ -160,7 +163,7 @@ it('a host whose addresses all refuse says so', () => {
   );
 });
 
-describe('options of TLS', () => {
+describe('TLS options', () => {
   const problemsOf = (tls: unknown, more: Partial<WireOptions> = {}): unknown => {
     try {
       return new WireClient({ serviceUrl: 'pulsar+ssl://h', tls: tls as TlsOptions, ...more });
@@ -169,7 +172,7 @@ describe('options of TLS', () => {
     }
   };
 
-  it('that cannot be used are refused before anything connects', () => {
+  it('are validated before connecting', () => {
     const { cert } = authority.issue();
     const { key } = authority.issue();
 
@@ -181,14 +184,14 @@ describe('options of TLS', () => {
     );
   });
 
-  it('without a certificate do not go with authentication by it', () => {
+  it('must include a certificate for TLS authentication', () => {
     const rule = expect.stringContaining('TLS authentication needs');
 
     expect(problemsOf({ ca }, { authentication: tlsAuthentication() })).toEqual([rule]);
     expect(problemsOf(undefined, { authentication: tlsAuthentication(), serviceUrl: 'pulsar://h' })).toEqual([rule]);
   });
 
-  it('are shown by no inspection and no error', async () => {
+  it('keep the private key out of inspect() output and errors', async () => {
     const { inspect } = await import('node:util');
     const { cert, key } = authority.issue();
     const client = new WireClient({

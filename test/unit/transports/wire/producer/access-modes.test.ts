@@ -8,7 +8,7 @@ const FENCED = 25;
 const message = { payload: Buffer.from('one'), properties: {} };
 
 describe('a producer', () => {
-  it('says what it is, how it wants the topic, and what the broker is to show', async () => {
+  it('sends its name, access mode and properties to the broker', async () => {
     const { client, server } = await startClient();
 
     const options = { accessMode: 'exclusive-with-fencing', producerName: 'p', properties: { team: 'a' } } as const;
@@ -21,7 +21,7 @@ describe('a producer', () => {
     });
   });
 
-  it('in line waits without a time limit until the broker says that it is ready', async () => {
+  it('waits for exclusive access without a timeout', async () => {
     const clock = new SocketClock();
     const { client, server } = await startClient(
       {
@@ -43,7 +43,7 @@ describe('a producer', () => {
     await opening;
   });
 
-  it('in line takes its place again when the connection is lost, however long it has waited', async () => {
+  it('that waits for exclusive access registers again after a reconnect', async () => {
     let first = true;
     const { client, server } = await startClient(
       {
@@ -65,7 +65,7 @@ describe('a producer', () => {
     await expect(server.command('PRODUCER', 2)).resolves.toMatchObject({ producerAccessMode: 2 });
   });
 
-  it('that waits fails when it is fenced, and when the client closes', async () => {
+  it('that waits for exclusive access fails when it is fenced or the client closes', async () => {
     const script: Script = {
       PRODUCER: ({ requestId }, peer) => {
         peer.send('PRODUCER_SUCCESS', { requestId, producerName: 'p', producerReady: false });
@@ -85,7 +85,7 @@ describe('a producer', () => {
     await expect(closed).rejects.toMatchObject({ code: 'ALREADY_CLOSED' });
   });
 
-  it('that is fenced when it comes back is not tried again: there would be two', async () => {
+  it('that is fenced on reconnect does not retry', async () => {
     let registrations = 0;
     const { client, server } = await startClient({
       PRODUCER: ({ requestId }, peer) =>
@@ -109,7 +109,7 @@ describe('a producer', () => {
     expect(server.received.filter(({ name }) => name === 'PRODUCER')).toHaveLength(2);
   });
 
-  it('takes the partitions of a topic one after the other, so that two who want all never wait for each other', async () => {
+  it('acquires exclusive partitions one at a time to avoid deadlocks', async () => {
     const { client, server } = await startClient({
       PARTITIONED_METADATA: ({ requestId }, peer) =>
         peer.send('PARTITIONED_METADATA_RESPONSE', { requestId, partitions: 3, response: 0 }),
@@ -128,7 +128,7 @@ describe('a producer', () => {
     expect(topics).toEqual([`${TOPIC}-partition-0`, `${TOPIC}-partition-1`]);
   });
 
-  it('with wrong options is refused with all that is wrong', async () => {
+  it('reports all invalid options together', async () => {
     const { client } = await startClient();
     const wrong = { accessMode: 'alone' as never, properties: { a: 1 as never }, partitionsUpdateMs: -1 };
 
@@ -136,10 +136,10 @@ describe('a producer', () => {
   });
 });
 
-describe('a topic that migrated', () => {
+describe('a migrated topic', () => {
   const urlsOf = (other: WireServer) => ({ brokerServiceUrl: other.url });
 
-  it('is published to on the other cluster, with what had no receipt yet', async () => {
+  it('receives unconfirmed messages on the new cluster', async () => {
     const other = await WireServer.start();
     const { client, server } = await startClient({ SEND: () => undefined });
     const publisher = await client.publisher(TOPIC);
@@ -154,7 +154,7 @@ describe('a topic that migrated', () => {
     await other.close();
   });
 
-  it('is read on the other cluster', async () => {
+  it('is consumed on the new cluster', async () => {
     const other = await WireServer.start();
     const { client, server } = await startClient();
     await client.subscribe({ topics: [TOPIC], subscription: 's' });
@@ -168,7 +168,7 @@ describe('a topic that migrated', () => {
     await other.close();
   });
 
-  it('sends who only registers to the other cluster, without an answer to the registration', async () => {
+  it('redirects a producer whose registration is still unanswered', async () => {
     const other = await WireServer.start();
     const { client, server } = await startClient({
       PRODUCER: ({ producerId }, peer) => {
@@ -184,7 +184,7 @@ describe('a topic that migrated', () => {
     await other.close();
   });
 
-  it('is announced: the protocol version says that it is understood', async () => {
+  it('is supported by the protocol version that the client announces', async () => {
     const { client, server } = await startClient();
     await client.publisher(TOPIC);
 

@@ -42,8 +42,8 @@ const message = (bytes: number, more: object = {}) => ({ payload: noise(bytes), 
 const joined = (entries: readonly Entry[]): Buffer => Buffer.concat(entries.map(({ payload }) => payload));
 const count = (server: WireServer, name: string) => server.received.filter((command) => command.name === name).length;
 
-describe('a message that is larger than an entry may be', () => {
-  it('goes out in chunks with the same metadata, and its id is that of the last chunk and of the first', async () => {
+describe('a message published with chunking', () => {
+  it('is sent in chunks with the same metadata, and its id has the first and last chunk', async () => {
     const { client, server, chunks } = await start();
     const publisher = await client.publisher(TOPIC, CHUNKING);
     const large = message(250_000, { key: 'k', properties: { a: 'b' }, eventTimeMs: 5 });
@@ -64,17 +64,20 @@ describe('a message that is larger than an entry may be', () => {
     });
   });
 
-  it.each([0, 1, 1_000, 30_000])('leaves 10 KiB free below the limit beside %i bytes of properties', async (bytes) => {
-    const { client, server } = await start();
-    const publisher = await client.publisher(TOPIC, CHUNKING);
+  it.each([0, 1, 1_000, 30_000])(
+    "has chunks 10 KiB below the broker's limit with %i bytes of properties",
+    async (bytes) => {
+      const { client, server } = await start();
+      const publisher = await client.publisher(TOPIC, CHUNKING);
 
-    await publisher.publish(message(LIMIT, { properties: { filler: 'x'.repeat(bytes) } }), 0);
+      await publisher.publish(message(LIMIT, { properties: { filler: 'x'.repeat(bytes) } }), 0);
 
-    expect(Math.max(...server.sections.map(({ length }) => length))).toBeLessThanOrEqual(LIMIT - 10 * 1024);
-    expect(Math.max(...server.sections.map(({ length }) => length))).toBeGreaterThan(LIMIT - 11 * 1024);
-  });
+      expect(Math.max(...server.sections.map(({ length }) => length))).toBeLessThanOrEqual(LIMIT - 10 * 1024);
+      expect(Math.max(...server.sections.map(({ length }) => length))).toBeGreaterThan(LIMIT - 11 * 1024);
+    },
+  );
 
-  it('is a plain entry when it fits', async () => {
+  it('is sent as a plain entry if it fits', async () => {
     const { client, chunks } = await start();
     const publisher = await client.publisher(TOPIC, CHUNKING);
 
@@ -85,7 +88,7 @@ describe('a message that is larger than an entry may be', () => {
     expect(id).not.toHaveProperty('firstChunk');
   });
 
-  it('is compressed first, then cut', async () => {
+  it('is compressed before it is split', async () => {
     const { client, chunks } = await start();
     const publisher = await client.publisher(TOPIC, { ...CHUNKING, compression: 'zlib' });
     const half = noise(150_000);
@@ -99,7 +102,7 @@ describe('a message that is larger than an entry may be', () => {
     expect(decompress(await loadCodec(2), joined(chunks()), 250_000).equals(payload)).toBe(true);
   });
 
-  it('is cut in two when only compression makes it small: readers refuse such an entry', async () => {
+  it('is split in two if only compression makes it fit, because consumers reject such an entry', async () => {
     const { client, chunks } = await start();
     const publisher = await client.publisher(TOPIC, { ...CHUNKING, compression: 'zlib' });
 
@@ -109,7 +112,7 @@ describe('a message that is larger than an entry may be', () => {
     expect(decompress(await loadCodec(2), joined(chunks()), 250_000).equals(Buffer.alloc(250_000))).toBe(true);
   });
 
-  it('is cut into chunks of the size asked for', async () => {
+  it('is split into chunks of maxChunkBytes', async () => {
     const { client, chunks } = await start();
     const publisher = await client.publisher(TOPIC, { ...CHUNKING, maxChunkBytes: 1_024 });
 
@@ -118,7 +121,7 @@ describe('a message that is larger than an entry may be', () => {
     expect(chunks().map(({ payload }) => payload.length)).toEqual([1_024, 1_024, 452]);
   });
 
-  it('is refused when its properties leave no room for the payload', async () => {
+  it('is rejected if its properties leave no room for the payload', async () => {
     const { client, server } = await start();
     const publisher = await client.publisher(TOPIC, CHUNKING);
     const full = message(LIMIT, { properties: { filler: 'x'.repeat(60_000) } });
@@ -127,14 +130,14 @@ describe('a message that is larger than an entry may be', () => {
     expect(count(server, 'SEND')).toBe(0);
   });
 
-  it('is refused without chunking, as before', async () => {
+  it('is rejected as too large once chunking is off', async () => {
     const { client } = await start();
     const publisher = await client.publisher(TOPIC, { batching: false });
 
     await expect(publisher.publish(message(250_000), 0)).rejects.toMatchObject({ code: 'MESSAGE_TOO_LARGE' });
   });
 
-  it('is what it was at the call, whatever its publisher does to the bytes', async () => {
+  it('is copied when publish is called', async () => {
     const { client, chunks } = await start();
     const publisher = await client.publisher(TOPIC, CHUNKING);
     const { payload, properties } = message(250_000);
@@ -147,7 +150,7 @@ describe('a message that is larger than an entry may be', () => {
     expect(joined(chunks()).equals(before)).toBe(true);
   });
 
-  it('counts in the limit in bytes: the next one waits', async () => {
+  it('counts towards maxPendingBytes, so the next message waits', async () => {
     const sends: Send[] = [];
     const script: Script = { SEND: (send) => void sends.push(send) };
     const { client, server } = await start(script, { maxPendingBytes: 300_000 });
@@ -166,8 +169,8 @@ describe('a message that is larger than an entry may be', () => {
   });
 });
 
-describe('receipts of chunks', () => {
-  it('are needed for each of them', async () => {
+describe('a chunked publish', () => {
+  it('resolves only after every chunk has a receipt', async () => {
     const sends: Send[] = [];
     const { client, server } = await start({ SEND: (send) => void sends.push(send) });
     const publisher = await client.publisher(TOPIC, CHUNKING);
@@ -183,7 +186,7 @@ describe('receipts of chunks', () => {
     await expect(published).resolves.toMatchObject({ entryId: 2, firstChunk: { entryId: 0 } });
   });
 
-  it('that did not come: these chunks are sent again in order, unchanged, before what follows', async () => {
+  it('resends unconfirmed chunks unchanged and in order, before later messages', async () => {
     let connections = 0;
     let entryId = 0;
     const { client, server } = await start({
@@ -208,7 +211,7 @@ describe('receipts of chunks', () => {
     expect(ids).toMatchObject([{ entryId: 2, firstChunk: { entryId: 0 } }, { entryId: 3 }]);
   });
 
-  it('of a broker that had the last chunk before: the message is stored, at a place that is not known', async () => {
+  it('resolves with entry id -1 if the broker deduplicates its last chunk', async () => {
     const sends: Send[] = [];
     const { client } = await start({
       SEND: (send, peer) => {
@@ -227,8 +230,8 @@ describe('receipts of chunks', () => {
   });
 });
 
-describe('a chunk that fails', () => {
-  it('fails its message, which then takes the room of one message no more', async () => {
+describe('a failed chunk', () => {
+  it("fails its message and frees the message's pending slot", async () => {
     const sends: Send[] = [];
     const { client, server } = await start({
       SEND: (send, peer) => {
@@ -250,7 +253,7 @@ describe('a chunk that fails', () => {
     expect([(await next)?.entryId, (await last)?.entryId]).toEqual([9, 10]);
   });
 
-  it('by the send timeout fails the whole, and receipts that come too late are not those of the next attempt', async () => {
+  it('that times out fails its message, and late receipts are not matched to the retry', async () => {
     const sends: Send[] = [];
     const clock = new SocketClock();
     const script: Script = { SEND: (send) => void sends.push(send) };
@@ -292,20 +295,20 @@ describe('a chunk that fails', () => {
   });
 });
 
-describe('options', () => {
+describe('chunking options', () => {
   it.each([
     [{ chunking: true }, /"chunking" needs "batching: false"/],
     [{ chunking: true, batching: {} }, /"chunking" needs "batching: false"/],
     [{ batching: false, maxChunkBytes: 5_000 }, /"maxChunkBytes" needs "chunking: true"/],
     [{ batching: false, chunking: true, maxChunkBytes: 1_023 }, /"maxChunkBytes" must be at least 1024/],
     [{ batching: false, chunking: 'yes' }, /"chunking" must be/],
-  ])('%j is refused', async (options, reason) => {
+  ])('%j are rejected', async (options, reason) => {
     const { client } = await start();
 
     await expect(client.publisher(TOPIC, options as WirePublisherOptions)).rejects.toThrow(reason);
   });
 
-  it('chunking is refused on a topic that is not persistent', async () => {
+  it('are rejected on a non-persistent topic', async () => {
     const { client } = await start();
 
     await expect(client.publisher('non-persistent://public/default/t', CHUNKING)).rejects.toThrow(

@@ -22,27 +22,30 @@ async function start() {
 
 const KINDS: readonly WirePublisherOptions[] = [{}, { batching: false }, { batching: false, chunking: true }];
 
-describe('a message that is none', () => {
-  it.each(KINDS)('is refused by name, and what comes after it is published: %j', async (options) => {
-    const { server, client } = await start();
-    const publisher = await client.publisher(TOPIC, options);
+describe('an invalid publish call', () => {
+  it.each(KINDS)(
+    'is rejected with the reason and does not block later messages, with the options %j',
+    async (options) => {
+      const { server, client } = await start();
+      const publisher = await client.publisher(TOPIC, options);
 
-    for (const [wrong, rule] of WRONG_MESSAGES) {
-      const refused = publisher.publish(wrong as EncodedMessage, 1);
-      await expect(refused).rejects.toMatchObject({
-        code: 'CONFIGURATION_INVALID',
-        message: expect.stringMatching(rule) as string,
+      for (const [wrong, rule] of WRONG_MESSAGES) {
+        const refused = publisher.publish(wrong as EncodedMessage, 1);
+        await expect(refused).rejects.toMatchObject({
+          code: 'CONFIGURATION_INVALID',
+          message: expect.stringMatching(rule) as string,
+        });
+      }
+      const another = await client.publisher(TOPIC, options);
+      await expect(publisher.publish(NONE)).resolves.toMatchObject({ ledgerId: 7 });
+      await expect(another.publish({ payload: Buffer.from('x'), properties: {} })).resolves.toMatchObject({
+        ledgerId: 7,
       });
-    }
-    const another = await client.publisher(TOPIC, options);
-    await expect(publisher.publish(NONE)).resolves.toMatchObject({ ledgerId: 7 });
-    await expect(another.publish({ payload: Buffer.from('x'), properties: {} })).resolves.toMatchObject({
-      ledgerId: 7,
-    });
-    expect(server.received.filter(({ name }) => name === 'SEND')).toHaveLength(2);
-  });
+      expect(server.received.filter(({ name }) => name === 'SEND')).toHaveLength(2);
+    },
+  );
 
-  it('has no part in a transaction that it is published in', async () => {
+  it('with an invalid transaction is rejected and does not block later messages', async () => {
     const { client } = await start();
     const publisher = await client.publisher(TOPIC);
 

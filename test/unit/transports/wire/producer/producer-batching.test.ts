@@ -52,8 +52,8 @@ function batcher(options: Partial<ResolvedBatching> = {}) {
   return { batches: new Batcher(all, clock, send), sent, clock };
 }
 
-describe('a batch leaves', () => {
-  it('at the end of the turn without a delay', async () => {
+describe('a batch is sent', () => {
+  it('at the end of the event loop turn when there is no delay', async () => {
     const { batches, sent, clock } = batcher();
     for (const id of [0, 1, 2]) void batches.add(pending(id));
     expect(sent).toEqual([]);
@@ -63,7 +63,7 @@ describe('a batch leaves', () => {
     expect(sent).toEqual([[0, 1, 2]]);
   });
 
-  it('after the delay of its own first message, whatever left before', async () => {
+  it('maxDelayMs after its own first message', async () => {
     const { batches, sent, clock } = batcher({ maxMessages: 2, maxDelayMs: 10 });
     void batches.add(pending(0));
     void batches.add(pending(1));
@@ -77,7 +77,7 @@ describe('a batch leaves', () => {
     expect(sent).toEqual([[0, 1], [2]]);
   });
 
-  it('when it holds as many messages as it may', () => {
+  it('when it reaches maxMessages', () => {
     const { batches, sent } = batcher({ maxMessages: 2 });
 
     for (const id of [0, 1, 2, 3, 4]) void batches.add(pending(id));
@@ -88,7 +88,7 @@ describe('a batch leaves', () => {
     ]);
   });
 
-  it('before a message that would make it too large', () => {
+  it('before a message that would exceed maxBytes', () => {
     const payload = Buffer.alloc(400);
     const { batches, sent } = batcher({ maxBytes: 1_000 });
 
@@ -98,8 +98,8 @@ describe('a batch leaves', () => {
   });
 });
 
-describe('a message leaves alone, after what was gathered before it', () => {
-  it('when it is delayed: a delay counts for the whole entry', () => {
+describe('a message is sent unbatched, after the current batch,', () => {
+  it('if it is delayed', () => {
     const { batches, sent } = batcher();
     void batches.add(pending(0));
 
@@ -108,7 +108,7 @@ describe('a message leaves alone, after what was gathered before it', () => {
     expect(sent).toEqual([[0], [1]]);
   });
 
-  it('when its id may be a repetition: fresh ids in one batch with it would be dropped as well (G-01)', () => {
+  it('if its sequence id may be a duplicate (G-01)', () => {
     const { batches, sent } = batcher();
     batches.startAfter(10);
 
@@ -118,7 +118,7 @@ describe('a message leaves alone, after what was gathered before it', () => {
     expect(sent).toEqual([[11, 12], [11], [10], [13]]);
   });
 
-  it('when it is larger than a batch may be', () => {
+  it('if it exceeds the batch size limit', () => {
     const { batches, sent } = batcher({ maxBytes: 1_000 });
 
     void batches.add(pending(0, { payload: Buffer.alloc(1_001) }));
@@ -127,8 +127,8 @@ describe('a message leaves alone, after what was gathered before it', () => {
   });
 });
 
-describe('batches by key', () => {
-  it('leave in the order of their highest ids, which is how they are counted by brokers that deduplicate (G-02)', () => {
+describe('key-based batches', () => {
+  it('are sent in order of their highest sequence ids, as deduplication requires (G-02)', () => {
     const { batches, sent } = batcher({ byKey: true });
     for (const [id, key] of ['A', 'B', 'B', 'A', 'C'].entries()) void batches.add(pending(id, { key }));
 
@@ -137,7 +137,7 @@ describe('batches by key', () => {
     expect(sent).toEqual([[1, 2], [0, 3], [4]]);
   });
 
-  it('tell keys from ordering keys, and text from bytes', () => {
+  it('distinguish keys from ordering keys, and strings from bytes', () => {
     const { batches, sent } = batcher({ byKey: true });
     const k = Buffer.from('k');
     const keys: Partial<EncodedMessage>[] = [{ key: 'k' }, { key: k }, { orderingKey: k }, {}, { key: '' }];
@@ -148,7 +148,7 @@ describe('batches by key', () => {
     expect(sent).toHaveLength(keys.length);
   });
 
-  it('lose nothing at a broker that drops entries not above its highest id, whatever the keys', () => {
+  it('lose no messages on a deduplicating broker, for any keys', () => {
     fc.assert(
       fc.property(fc.array(fc.constantFrom('a', 'b', 'c', undefined), { maxLength: 40 }), fc.nat(12), (keys, max) => {
         let highest = -1;
@@ -171,21 +171,21 @@ describe('batches by key', () => {
   });
 });
 
-describe('an entry', () => {
+describe('an encoded entry', () => {
   const origin = { producerId: 1, producerName: 'p', publishTimeMs: 5 };
   const entryOf = (frame: Buffer) => {
     const { command, payload } = decodeFrame(frame.subarray(4));
     return { send: command?.body, ...(decodeEntry(payload) as Entry) };
   };
 
-  it('of a batch names its lowest and its highest id', () => {
+  it('of a batch has its lowest and highest sequence ids', () => {
     const { send, metadata } = entryOf(encodeBatch(batchOf([pending(3), pending(7)]), false, origin));
 
     expect(send).toMatchObject({ sequenceId: 3, highestSequenceId: 7, numMessages: 2 });
     expect(metadata).toMatchObject({ sequenceId: 3, highestSequenceId: 7, numMessagesInBatch: 2 });
   });
 
-  it('of a batch by key names its highest id alone, and its key (G-02)', () => {
+  it('of a key-based batch has only its highest sequence id, and its key (G-02)', () => {
     const messages = [pending(3, { key: 'k' }), pending(7, { key: 'k' })];
     const { send, metadata } = entryOf(encodeBatch(batchOf(messages), true, origin));
 
@@ -195,7 +195,7 @@ describe('an entry', () => {
     expect(metadata).not.toHaveProperty('highestSequenceId');
   });
 
-  it('of a batch keeps what each message has', () => {
+  it("of a batch keeps each message's metadata", () => {
     const messages = [
       pending(0, { payload: null, key: Buffer.from([1, 2]) }),
       pending(1, { orderingKey: Buffer.from('o'), eventTimeMs: 9, properties: { length: '1', a: 'ü' } }),
@@ -217,7 +217,7 @@ describe('an entry', () => {
     ]);
   });
 
-  it('of a batch is as its messages were when they were added, whatever becomes of their bytes', () => {
+  it('of a batch is unaffected by later changes to the payload buffers', () => {
     const payload = Buffer.from('one');
     const batch = batchOf([pending(0, { payload }), pending(1, { payload })]);
     payload.write('two');
@@ -228,7 +228,7 @@ describe('an entry', () => {
     expect(decodeBatch(stored, 2).map(({ start, end }) => stored.toString('utf8', start, end))).toEqual(['one', 'one']);
   });
 
-  it('of a batch that is too large becomes two, with all that each message had', () => {
+  it("of an oversized batch is split in two, keeping each message's fields", () => {
     const messages: Partial<EncodedMessage>[] = [
       { payload: Buffer.from('a'), key: 'k' },
       { payload: null, key: Buffer.from([1]) },
@@ -247,7 +247,7 @@ describe('an entry', () => {
     );
   });
 
-  it('of a batch is without a message that cannot be written, which fails alone', () => {
+  it('of a batch omits a message that cannot be encoded, which fails alone', () => {
     const { batches, sent } = batcher();
     void batches.add(pending(0));
 
@@ -272,7 +272,7 @@ describe('an entry', () => {
     expect(decodeBatch(whole, 2).map(({ start, end }) => whole.subarray(start, end))).toEqual([payload, payload]);
   });
 
-  it('is left as it is where compression does not make it smaller', async () => {
+  it('stays uncompressed if compression does not make it smaller', async () => {
     const compression = { number: COMPRESSION_NUMBERS.zlib, codec: await loadCodec(COMPRESSION_NUMBERS.zlib) };
     const { metadata, payload } = entryOf(encodeSingle(plain, 0, { ...origin, compression }));
 
@@ -281,7 +281,7 @@ describe('an entry', () => {
   });
 });
 
-describe('the partition of a message', () => {
+describe('partition routing', () => {
   const partitions = [0, 1, 2, 3].map((index) => ({ index, batchesSent: 0 }));
   const routing = (options: Partial<ConstructorParameters<typeof MessageRouting>[1]> = {}, random = 0) =>
     new MessageRouting(partitions, { routing: 'round-robin', keyHash: 'java', ...options }, () => random);
@@ -291,11 +291,11 @@ describe('the partition of a message', () => {
     ['java', 'abc', 96354 % 4],
     ['murmur3', 'key-1', 414258592 % 4],
     ['murmur3', '日本', 1155135810 % 4],
-  ] as const)('%s: goes by the hash of its key %s', (keyHash, key, partition) => {
+  ] as const)('with %s routes by the hash of the key %s', (keyHash, key, partition) => {
     expect(routing({ keyHash }).partitionFor({ ...plain, key }).index).toBe(partition);
   });
 
-  it('without a key changes with each batch, not with each message', () => {
+  it('rotates messages without a key per batch, not per message', () => {
     const own = routing();
     const went: number[] = [];
     for (let i = 0; i < 8; i++) {
@@ -307,7 +307,7 @@ describe('the partition of a message', () => {
     expect(went).toEqual([0, 0, 1, 1, 2, 2, 3, 3]);
   });
 
-  it('without a key stays where chance put it, where one is asked for', () => {
+  it('in single mode sends messages without a key to one random partition', () => {
     const own = routing({ routing: 'single' }, 0.6);
 
     const went = [0, 1, 2].map(() => own.partitionFor(plain).index);
@@ -315,7 +315,7 @@ describe('the partition of a message', () => {
     expect(went).toEqual([2, 2, 2]);
   });
 
-  it('is what an own rule says, and an own rule that names none is told', () => {
+  it('uses a custom function, and rejects a partition out of range', () => {
     expect(routing({ routing: (_, count) => count - 1 }).partitionFor(plain).index).toBe(3);
     expect(() => routing({ routing: () => 4 }).partitionFor(plain)).toThrow(
       'routing must return a partition from 0 to 3, got 4',
@@ -323,7 +323,7 @@ describe('the partition of a message', () => {
   });
 });
 
-describe('room', () => {
+describe('publish capacity', () => {
   /** Nothing gets its receipt. */
   const receipt = new Promise<MessageId>(() => undefined);
   const roomFor = (messages: number, bytes: PendingBytes, admit: (message: PendingMessage) => void) =>
@@ -332,7 +332,7 @@ describe('room', () => {
       return receipt;
     });
 
-  it('is shared by all publishers of a client, in bytes', () => {
+  it('in bytes is shared by all publishers of a client', () => {
     const shared = new PendingBytes(100);
     const admitted: number[] = [];
     const admit = ({ sequenceId }: PendingMessage) => void admitted.push(sequenceId);
@@ -347,7 +347,7 @@ describe('room', () => {
     expect(admitted).toEqual([1, 2]);
   });
 
-  it('is there for a message that is larger than all of it, once nothing else is', () => {
+  it('admits a message above the byte limit when nothing else is pending', () => {
     const admitted: number[] = [];
     const room = roomFor(10, new PendingBytes(100), ({ sequenceId }) => void admitted.push(sequenceId));
 
@@ -356,7 +356,7 @@ describe('room', () => {
     expect(admitted).toEqual([1]);
   });
 
-  it('is given to any number of messages that fail at once', () => {
+  it('admits 20,000 waiting messages that fail synchronously', () => {
     let failing = 0;
     const room: PublishCapacity = roomFor(1, new PendingBytes(100), (message) => {
       if (message.sequenceId !== 0) failing += 1;
@@ -369,7 +369,7 @@ describe('room', () => {
     expect(failing).toBe(19_999);
   });
 
-  it('is given in the order of asking, also to a small message behind a large one', () => {
+  it('admits messages in order, even a small one behind a large one', () => {
     const admitted: number[] = [];
     const room = roomFor(10, new PendingBytes(100), ({ sequenceId }) => void admitted.push(sequenceId));
     const first = { ...pending(1), bytes: 60 };

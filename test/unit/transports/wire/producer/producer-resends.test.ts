@@ -31,7 +31,7 @@ function failingWith(error: number, text = 'scripted'): Script['SEND'] {
 it.each([
   ['a storage error', failingWith(PERSISTENCE_ERROR)],
   ['no answer', () => undefined],
-])('fails a message that got %s and was overtaken', async (_, firstSend) => {
+])('a publish fails if it got %s and a later sequence id was stored first', async (_, firstSend) => {
   const { client } = await start(deduplicating(firstSend));
   const publisher = await client.publisher(TOPIC, { batching: false });
 
@@ -40,7 +40,7 @@ it.each([
   expect(results).toMatchObject([{ reason: { code: 'BROKER_ERROR' } }, { status: 'fulfilled' }]);
 });
 
-it('fails a retry that reuses an overtaken sequence id', async () => {
+it('a retry fails if a later sequence id has been stored meanwhile', async () => {
   const { client } = await start(deduplicating(failingWith(QUOTA_EXCEPTION)));
   const publisher = await client.publisher(TOPIC);
   await expect(publisher.publish(message('a'), 0)).rejects.toMatchObject({ retriable: true });
@@ -49,7 +49,7 @@ it('fails a retry that reuses an overtaken sequence id', async () => {
   await expect(publisher.publish(message('a'), 0)).rejects.toThrow('publish it with a new sequence id');
 });
 
-it('fails the half of a split batch that another key overtook', async () => {
+it("the half of a split batch fails if another key's higher sequence id was stored first", async () => {
   const { client } = await start(deduplicating());
   const publisher = await client.publisher(TOPIC, { batching: { byKey: true, maxBytes: 1_000_000 } });
 
@@ -60,7 +60,7 @@ it('fails the half of a split batch that another key overtook', async () => {
   expect(results.map(({ status }) => status)).toEqual(['rejected', 'fulfilled', 'fulfilled']);
 });
 
-it('does not resend a transactional message, and the transaction cannot commit', async () => {
+it('a transactional message is not resent, and its transaction cannot commit', async () => {
   const { client, server } = await start(deduplicating((_, peer) => peer.cut()));
   const publisher = await client.publisher(TOPIC);
   const transaction = await client.newTransaction();
@@ -77,22 +77,25 @@ it.each([
   ['Transaction [(1,3)] has been ended', NOT_ALLOWED, 'BROKER_ERROR', `topics unload ${TOPIC}`],
   ['Transaction [(0,7)] has been ended', NOT_ALLOWED, 'TRANSACTION_ENDED', 'has been ended'],
   ['not enough bookies', PERSISTENCE_ERROR, 'CONNECTION_LOST', 'not enough bookies'],
-])('explains the answer "%s" to a transactional message', async (answer, error, code, text) => {
-  const { client } = await start(deduplicating(failingWith(error, answer)));
-  const publisher = await client.publisher(TOPIC);
-  const transaction = await client.newTransaction();
+])(
+  'the broker error "%s" on a transactional publish gets a code and an explanation',
+  async (answer, error, code, text) => {
+    const { client } = await start(deduplicating(failingWith(error, answer)));
+    const publisher = await client.publisher(TOPIC);
+    const transaction = await client.newTransaction();
 
-  const publishing = publisher.publish(message('a'), undefined, { transaction });
+    const publishing = publisher.publish(message('a'), undefined, { transaction });
 
-  await expect(publishing).rejects.toThrow(text);
-  await expect(publishing).rejects.toMatchObject({ code, retriable: code !== 'TRANSACTION_ENDED' });
-});
+    await expect(publishing).rejects.toThrow(text);
+    await expect(publishing).rejects.toMatchObject({ code, retriable: code !== 'TRANSACTION_ENDED' });
+  },
+);
 
 it.each([
   ['AUTHENTICATION_FAILED', 3],
   ['NOT_ALLOWED', 4],
   ['TOPIC_NOT_FOUND', 11],
-])('registers again on the next publish after %s', async (code, error) => {
+])('a producer registers again on the next publish after %s', async (code, error) => {
   let registrations = 0;
   const { client } = await start({
     ...deduplicating((_, peer) => peer.cut()),

@@ -23,8 +23,8 @@ function stored(peer: Peer, { producerId, sequenceId }: { producerId: number; se
 
 const count = (server: WireServer, name: string) => server.received.filter((command) => command.name === name).length;
 
-describe('receipts', () => {
-  it('what has no receipt is sent again in order, unchanged, on the next connection', async () => {
+describe('publish receipts', () => {
+  it('unconfirmed messages are resent unchanged and in order after a reconnect', async () => {
     const sends: number[] = [];
     let connections = 0;
     const { server, client } = await start({
@@ -49,7 +49,7 @@ describe('receipts', () => {
     expect(again).toMatchObject({ producerName: 'scripted-1', userProvidedProducerName: false, epoch: 1 });
   });
 
-  it('a batch is sent again as the batch it was', async () => {
+  it('an unconfirmed batch is resent unchanged', async () => {
     let connections = 0;
     const { server, client } = await start({
       CONNECT: (_, peer) => {
@@ -66,7 +66,7 @@ describe('receipts', () => {
     expect(receipts).toMatchObject([0, 1, 2].map((batchIndex) => ({ entryId: 5, batchIndex, batchSize: 3 })));
   });
 
-  it('a receipt for a message that is not the oldest brings everything again, on the same connection', async () => {
+  it('an out-of-order receipt makes the producer register again on the same connection and resend', async () => {
     let first = true;
     const { client, server } = await start({
       SEND: (send, peer) => {
@@ -83,7 +83,7 @@ describe('receipts', () => {
     expect(count(server, 'PRODUCER')).toBe(2);
   });
 
-  it('a receipt for an old sequence id completes nothing', async () => {
+  it('a receipt for an old sequence id resolves no publish', async () => {
     const { client } = await start({
       SEND: ({ producerId, sequenceId }, peer) => {
         peer.send('SEND_RECEIPT', { producerId, sequenceId: 2, messageId: { ledgerId: 1, entryId: 1 } });
@@ -95,7 +95,7 @@ describe('receipts', () => {
     await expect(publisher.publish(hello, 5)).resolves.toMatchObject({ ledgerId: 9 });
   });
 
-  it('nothing is sent between the close by the broker and the next registration', async () => {
+  it('nothing is sent between CLOSE_PRODUCER and the next registration', async () => {
     const { client, server } = await start();
     const publisher = await client.publisher(TOPIC);
     const { producerId } = await server.command('PRODUCER');
@@ -109,7 +109,7 @@ describe('receipts', () => {
     expect(names.lastIndexOf('PRODUCER')).toBeLessThan(names.indexOf('SEND'));
   });
 
-  it('a message that the broker had before has no place', async () => {
+  it('a deduplicated message gets the id -1:-1', async () => {
     const { client } = await start({
       SEND: ({ producerId, sequenceId }, peer) =>
         peer.send('SEND_RECEIPT', { producerId, sequenceId, messageId: { ledgerId: -1, entryId: -1 } }),
@@ -120,8 +120,8 @@ describe('receipts', () => {
   });
 });
 
-describe('receipts of what the broker had before', () => {
-  it('overtake others and disturb nothing', async () => {
+describe('receipts for duplicates', () => {
+  it('may overtake other receipts without causing a resend', async () => {
     const { client, server } = await start({
       SEND: (send, peer) => {
         if (send.sequenceId === 5) return;
@@ -138,7 +138,7 @@ describe('receipts of what the broker had before', () => {
   });
 });
 
-describe('refusals', () => {
+describe('send errors', () => {
   /** Refuses the message with sequence id 1, the first time, and confirms what the other messages of the producer. */
   const refusing = (error: number): Script => {
     let refused = false;
@@ -152,7 +152,7 @@ describe('refusals', () => {
     };
   };
 
-  it('what is not allowed fails alone', async () => {
+  it('NotAllowed fails only its own message', async () => {
     const { client, server } = await start(refusing(22));
     const publisher = await client.publisher(TOPIC, UNBATCHED);
 
@@ -162,7 +162,7 @@ describe('refusals', () => {
     expect(count(server, 'PRODUCER')).toBe(1);
   });
 
-  it('what is not allowed fails alone, also while messages before it have no receipt', async () => {
+  it('NotAllowed fails only its own message while earlier ones are unconfirmed', async () => {
     const { client } = await start({
       SEND: ({ producerId, sequenceId }, peer) => {
         if (sequenceId === 0) return;
@@ -178,10 +178,10 @@ describe('refusals', () => {
   });
 
   it.each([
-    ['a checksum that the broker computes otherwise', 9],
-    ['a failure to store', 2],
-    ['an error that is not known', 99],
-  ])('%s: everything is sent again, and others on the connection notice nothing', async (_what, error) => {
+    ['a checksum error', 9],
+    ['a persistence error', 2],
+    ['an unknown error', 99],
+  ])('%s causes a resend without affecting other producers on the connection', async (_what, error) => {
     const { client, server } = await start(refusing(error));
     const publisher = await client.publisher(TOPIC, UNBATCHED);
     const neighbour = await client.publisher(`${TOPIC}-2`, UNBATCHED);
@@ -193,7 +193,7 @@ describe('refusals', () => {
     expect(count(server, 'PRODUCER')).toBe(3);
   });
 
-  it('a terminated topic fails what waits and all that is published later', async () => {
+  it('a terminated topic fails pending and later publishes', async () => {
     const { client } = await start(refusing(15));
     const publisher = await client.publisher(TOPIC, UNBATCHED);
 
@@ -203,7 +203,7 @@ describe('refusals', () => {
     await expect(publisher.publish(hello, 3)).rejects.toMatchObject({ code: 'TOPIC_TERMINATED', retriable: false });
   });
 
-  it('an exceeded quota fails what waits, and the publisher goes on', async () => {
+  it('an exceeded quota fails pending publishes, and later ones succeed', async () => {
     const { client } = await start(refusing(8));
     const publisher = await client.publisher(TOPIC, UNBATCHED);
 
@@ -213,12 +213,12 @@ describe('refusals', () => {
   });
 });
 
-describe('sizes', () => {
+describe('size limits', () => {
   it.each([
     ['payload', { payload: Buffer.alloc(100_001), properties: {} }],
     ['properties', { payload: Buffer.alloc(1), properties: { a: 'x'.repeat(100_000) } }],
     ['key', { payload: Buffer.alloc(1), properties: {}, key: 'x'.repeat(100_000) }],
-  ])('a message whose %s is above the limit of the broker is refused before it is sent', async (_what, large) => {
+  ])("a message whose %s exceeds the broker's limit is rejected before it is sent", async (_what, large) => {
     const { client, server } = await start();
     const publisher = await client.publisher(TOPIC);
 
@@ -228,7 +228,7 @@ describe('sizes', () => {
     expect(server.sections).toHaveLength(1);
   });
 
-  it('a batch above the limit of the broker becomes several', async () => {
+  it("a batch above the broker's limit is split", async () => {
     const { client, server } = await start();
     const publisher = await client.publisher(TOPIC, { batching: { maxBytes: 1_000_000 } });
     const message = { payload: Buffer.alloc(30_000), properties: {} };
@@ -239,8 +239,8 @@ describe('sizes', () => {
   });
 });
 
-describe('time', () => {
-  it('without a receipt in time, everything that waits fails in order and the publisher goes on', async () => {
+describe('producer timers', () => {
+  it('a send timeout fails all pending messages in order, and later publishes succeed', async () => {
     const clock = new SocketClock();
     let silent = true;
     const { client, server } = await start(
@@ -264,7 +264,7 @@ describe('time', () => {
     await expect(publisher.publish(hello, 2)).resolves.toMatchObject({ entryId: 2 });
   });
 
-  it('a receipt that comes too late does not disturb what is sent afterwards', async () => {
+  it('a receipt after the send timeout does not affect later messages', async () => {
     const clock = new SocketClock();
     const { client, server } = await start(
       {
@@ -287,7 +287,7 @@ describe('time', () => {
     expect(count(server, 'PRODUCER')).toBe(1);
   });
 
-  it('a message that waits alone for its batch leaves with the delay', async () => {
+  it('a single batched message is sent after maxDelayMs', async () => {
     const clock = new SocketClock();
     const { client, server } = await start({}, { clock });
     const publisher = await client.publisher(TOPIC, { batching: { maxDelayMs: 10 } });
@@ -301,8 +301,8 @@ describe('time', () => {
   });
 });
 
-describe('room', () => {
-  it('a message beyond the limit waits for a receipt of one before it', async () => {
+describe('maxPendingMessages', () => {
+  it('makes further messages wait for a receipt', async () => {
     const waiting: (() => void)[] = [];
     const { client, server } = await start({ SEND: (send, peer) => void waiting.push(() => stored(peer, send)) });
     const publisher = await client.publisher(TOPIC, { ...UNBATCHED, maxPendingMessages: 2 });
@@ -319,7 +319,7 @@ describe('room', () => {
     await expect(Promise.all(receipts)).resolves.toHaveLength(3);
   });
 
-  it('what waits for room fails when the publisher closes, what was sent is waited for', async () => {
+  it('fails waiting messages on close, while sent messages complete', async () => {
     let answer = (): void => undefined;
     const { client, server } = await start({ SEND: (send, peer) => void (answer = () => stored(peer, send)) });
     const publisher = await client.publisher(TOPIC, { ...UNBATCHED, maxPendingMessages: 1 });
@@ -334,8 +334,8 @@ describe('room', () => {
   });
 });
 
-describe('registration', () => {
-  it('a name of the own is asked for, and told to be so', async () => {
+describe('producer registration', () => {
+  it('sends a configured name and marks it as user-provided', async () => {
     const { client, server } = await start();
 
     await client.publisher(TOPIC, { producerName: 'mine' });
@@ -346,7 +346,7 @@ describe('registration', () => {
     });
   });
 
-  it('sequence ids go on where the broker says that the name ended', async () => {
+  it('resumes after the last sequence id that the broker reports', async () => {
     const { client } = await start({
       PRODUCER: ({ requestId }, peer) =>
         peer.send('PRODUCER_SUCCESS', { requestId, producerName: 'p', lastSequenceId: 41 }),
@@ -357,7 +357,7 @@ describe('registration', () => {
     expect(publisher.nextSequenceId()).toBe(42);
   });
 
-  it('options that are wrong are all told at once', async () => {
+  it('reports all invalid options together', async () => {
     const { client } = await start();
     const wrong = { compression: 'rar', maxPendingMessages: 0, batching: { maxDelay: 1 } };
 

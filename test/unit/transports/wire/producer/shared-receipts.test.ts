@@ -23,7 +23,7 @@ async function publisherOf(script: Script, options: WirePublisherOptions = {}) {
 }
 
 describe('the receipts of one entry', () => {
-  it('name the place of each message in the order of publishing', async () => {
+  it('give each message its batch index in publish order', async () => {
     const receipts = new PendingReceipts(0);
     const promises = [0, 1, 2].map(() => receipts.add(10, undefined));
 
@@ -34,7 +34,7 @@ describe('the receipts of one entry', () => {
     expect(receipts).toMatchObject({ count: 3, bytes: 30 });
   });
 
-  it('name no batch where the entry has one message', async () => {
+  it('have no batch index for a single message', async () => {
     const receipts = new PendingReceipts(0);
     const promise = receipts.add(10, undefined);
 
@@ -43,7 +43,7 @@ describe('the receipts of one entry', () => {
     await expect(promise).resolves.toEqual({ ...place, batchIndex: -1, batchSize: 0 });
   });
 
-  it('fail with one error', async () => {
+  it('all fail with the same error', async () => {
     const receipts = new PendingReceipts(0);
     const promises = [0, 1].map(() => receipts.add(10, undefined));
     const error = new TransportError('CALL_TIMED_OUT', 'too late', { retriable: true });
@@ -54,7 +54,7 @@ describe('the receipts of one entry', () => {
     expect(settled).toEqual([0, 1].map(() => ({ status: 'rejected', reason: error })));
   });
 
-  it('of a batch that had to be cut in two are those of the halves, whatever becomes of the other half', async () => {
+  it('settle independently for the halves of a split batch', async () => {
     const publisher = await publisherOf(
       {
         SEND: ({ producerId, sequenceId }, peer) => {
@@ -78,12 +78,12 @@ describe('the receipts of one entry', () => {
   });
 });
 
-describe('the memory of a frame', () => {
+describe('a frame buffer', () => {
   beforeEach(() => {
     for (let i = 0; i < MANY; i++) frameMemory(LARGE);
   });
 
-  it('is used again once it is free, and not before', () => {
+  it('is reused only after it is freed', () => {
     const first = frameMemory(LARGE);
     const second = frameMemory(LARGE);
     expect(second.buffer).not.toBe(first.buffer);
@@ -94,7 +94,7 @@ describe('the memory of a frame', () => {
     expect(frameMemory(LARGE).buffer).not.toBe(first.buffer);
   });
 
-  it('is as long as was asked for, also where it is too small or too large to be kept', () => {
+  it('has the requested length, even outside the pooled sizes', () => {
     for (const bytes of [10, LARGE, 10 * LARGE]) {
       const memory = frameMemory(bytes);
       freeFrameMemory(memory);
@@ -103,7 +103,7 @@ describe('the memory of a frame', () => {
     expect(frameMemory(10 * LARGE)).toHaveLength(10 * LARGE);
   });
 
-  it('is kept for some frames, not for any number', () => {
+  it('is pooled only up to a limit', () => {
     const frames = Array.from({ length: MANY }, () => frameMemory(LARGE));
     for (const frame of frames) freeFrameMemory(frame);
     const buffers = new Set(frames.map(({ buffer }) => buffer));
@@ -123,7 +123,7 @@ describe('the memory of a frame', () => {
     return { mark, message: { payload, properties: {} } };
   }
 
-  it('is free with the receipt of its entry', async () => {
+  it("is freed when its entry's receipt arrives", async () => {
     const publisher = await publisherOf({}, { batching: false });
     const { mark, message } = marked();
 
@@ -132,7 +132,7 @@ describe('the memory of a frame', () => {
     expect(frameMemory(LARGE).includes(mark)).toBe(true);
   });
 
-  it('is not free where it was sent twice: the socket that was given up may still read it', async () => {
+  it('is not freed after a resend, because the old socket may still read it', async () => {
     let sends = 0;
     const publisher = await publisherOf(
       {
@@ -152,7 +152,7 @@ describe('the memory of a frame', () => {
     expect(frameMemory(LARGE).includes(mark)).toBe(false);
   });
 
-  it('is not free where its sequence id was given up and published again: the receipt may be for the frame before', async () => {
+  it('is not freed if its sequence id was reused after a failure', async () => {
     let sends = 0;
     const publisher = await publisherOf(
       {

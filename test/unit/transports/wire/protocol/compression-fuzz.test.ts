@@ -32,7 +32,7 @@ function sample(below: Below, size: number): Buffer {
   return bytes;
 }
 
-describe.each(Object.entries(CODECS))('%s', (_name, number) => {
+describe.each(Object.entries(CODECS))('%s compression', (_name, number) => {
   it('round-trips random data', async () => {
     const codec = await loadCodec(number);
     for (let seed = 0; seed < 400; seed++) {
@@ -63,7 +63,7 @@ describe.each(Object.entries(CODECS))('%s', (_name, number) => {
     }
   }, 120_000);
 
-  it('never makes up the missing part of a truncated block', async () => {
+  it('rejects a truncated block', async () => {
     const codec = await loadCodec(number);
     const plain = sample(randomOf(1), 2_000);
     const block = codec.compress(plain);
@@ -101,7 +101,7 @@ it.each([
   ['esm', 'worker.mjs'],
   ['cjs', 'worker.cjs'],
 ] as const)(
-  'every codec works in a single-file %s bundle',
+  'every compression codec works in a single-file %s bundle',
   async (format, file) => {
     const folder = await mkdtemp(join(tmpdir(), 'pulsework-bundle-'));
     onTestFinished(() => rm(folder, { recursive: true }));

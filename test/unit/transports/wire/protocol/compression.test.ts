@@ -6,8 +6,8 @@ import { COMPRESSION_NUMBERS } from '../../../../../src/transports/wire/protocol
 const { none: _none, ...codecs } = COMPRESSION_NUMBERS;
 const text = Buffer.from('pulsar '.repeat(1_000) + 'end');
 
-describe.each(Object.entries(codecs))('%s', (_name, number) => {
-  it('gives back what it took', async () => {
+describe.each(Object.entries(codecs))('%s compression', (_name, number) => {
+  it('round-trips a payload and shrinks it', async () => {
     const codec = await loadCodec(number);
     const compressed = codec.compress(text);
 
@@ -15,55 +15,55 @@ describe.each(Object.entries(codecs))('%s', (_name, number) => {
     expect(decompress(codec, compressed, text.length).equals(text)).toBe(true);
   });
 
-  it('takes an empty payload', async () => {
+  it('round-trips an empty payload', async () => {
     const codec = await loadCodec(number);
 
     expect(decompress(codec, codec.compress(Buffer.alloc(0)), 0)).toHaveLength(0);
   });
 
-  it.each([10, 1_000_000])('refuses a payload that claims %i bytes', async (claimed) => {
+  it.each([10, 1_000_000])('rejects a wrong declared size of %i bytes', async (claimed) => {
     const codec = await loadCodec(number);
     const compressed = codec.compress(text);
 
     expect(() => decompress(codec, compressed, claimed)).toThrow(/decompress/);
   });
 
-  it('refuses bytes that it never wrote', async () => {
+  it('rejects invalid compressed data', async () => {
     const codec = await loadCodec(number);
 
     expect(() => decompress(codec, Buffer.from('ff00ff00ff00ff00', 'hex'), 100)).toThrow(/decompress/);
   });
 });
 
-it('LZ4 is a raw block, without a frame or a size before it', async () => {
+it('LZ4 writes a raw block without a frame or size prefix', async () => {
   const codec = await loadCodec(COMPRESSION_NUMBERS.lz4);
 
   expect(Buffer.from(codec.compress(Buffer.from('abc'))).toString('hex')).toBe('30616263');
 });
 
-it('Snappy is a raw block with its length first', async () => {
+it('Snappy writes a raw block with a length prefix', async () => {
   const codec = await loadCodec(COMPRESSION_NUMBERS.snappy);
 
   expect(Buffer.from(codec.compress(Buffer.from('abc'))).toString('hex')).toBe('0308616263');
 });
 
-describe('the size that a zstd frame claims', () => {
+describe("a zstd frame's content size", () => {
   const frame = (descriptor: number, rest: string) =>
     Buffer.concat([Buffer.from('28b52ffd', 'hex'), Buffer.from([descriptor]), Buffer.from(rest, 'hex')]);
 
   it.each([
-    ['one byte', frame(0x20, '07'), 7n],
-    ['two bytes, which begin at 256', frame(0x40, '000100'), 257n],
-    ['four bytes', frame(0x80, '0000000080'), 2_147_483_648n],
-    ['eight bytes', frame(0xc0, '00ffffffffffffff7f'), 9_223_372_036_854_775_807n],
-    ['four bytes behind a dictionary id of four', frame(0xa3, '0102030409000000'), 9n],
-    ['no byte', frame(0x00, '00ffff'), undefined],
-    ['bytes that are cut off', frame(0xc0, '00ff'), undefined],
-  ])('%s', (_what, bytes, size) => {
+    ['a one-byte size', frame(0x20, '07'), 7n],
+    ['a two-byte size, which is offset by 256', frame(0x40, '000100'), 257n],
+    ['a four-byte size', frame(0x80, '0000000080'), 2_147_483_648n],
+    ['an eight-byte size', frame(0xc0, '00ffffffffffffff7f'), 9_223_372_036_854_775_807n],
+    ['a four-byte size after a dictionary id', frame(0xa3, '0102030409000000'), 9n],
+    ['no size', frame(0x00, '00ffff'), undefined],
+    ['a truncated size', frame(0xc0, '00ff'), undefined],
+  ])('is parsed from a header with %s', (_what, bytes, size) => {
     expect(zstdContentSize(bytes)).toBe(size);
   });
 
-  it('makes no room beyond what the producer wrote', async () => {
+  it('is rejected if it exceeds the size in the message metadata', async () => {
     const codec = await loadCodec(COMPRESSION_NUMBERS.zstd);
     const bomb = frame(0x80, '0000000070010000');
 
@@ -71,6 +71,6 @@ describe('the size that a zstd frame claims', () => {
   });
 });
 
-it('an unknown number is refused by name', async () => {
+it('an unknown compression type is rejected with its number', async () => {
   await expect(loadCodec(9)).rejects.toThrow('unknown compression type 9');
 });

@@ -19,17 +19,17 @@ const send = { producerId: 1, sequenceId: 3 };
 const received = (frame: Buffer) => decodeFrame(frame.subarray(4));
 
 describe('frames', () => {
-  it('a ping is the eleven bytes that brokers expect, empty body included', () => {
+  it('a ping is encoded as brokers expect, with an empty body', () => {
     expect(encodeCommand('PING', {}).toString('hex')).toBe('000000090000000508129201' + '00');
   });
 
-  it('CRC-32C gives the value of RFC 3720 for its test vectors', () => {
+  it('CRC-32C matches the test vectors of RFC 3720', () => {
     expect(crc32c(Buffer.alloc(32)).toString(16)).toBe('8a9136aa');
     expect(crc32c(Buffer.alloc(32, 0xff)).toString(16)).toBe('62a8ab43');
     expect(crc32c(Buffer.from('123456789')).toString(16)).toBe('e3069283');
   });
 
-  it('CRC-32C is the same by any number of bytes at a time, wherever they begin', () => {
+  it('CRC-32C matches a bit-by-bit implementation for any length and offset', () => {
     const bitByBit = (bytes: Uint8Array): number => {
       let crc = -1;
       for (const byte of bytes) {
@@ -49,14 +49,14 @@ describe('frames', () => {
     for (let start = 0; start < 20; start++) expect(crc32c(many, start)).toBe(bitByBit(many.subarray(start)));
   });
 
-  it('an entry comes back as it was sent', () => {
+  it('an entry round-trips through encoding and decoding', () => {
     const { command, payload } = received(encodeSend(send, metadata, Buffer.from('hello')));
 
     expect(command).toEqual({ name: 'SEND', body: send });
     expect(decodeEntry(payload)).toEqual({ metadata, payload: Buffer.from('hello') });
   });
 
-  it('an entry with one changed bit behind the checksum is refused with the name of the fault', () => {
+  it('an entry with a flipped bit is reported as a checksum mismatch', () => {
     const frame = encodeSend(send, metadata, Buffer.from('hello'));
     const last = frame.length - 1;
     frame[last] = (frame[last] ?? 0) ^ 1;
@@ -67,27 +67,27 @@ describe('frames', () => {
     });
   });
 
-  it('an entry without a checksum is taken', () => {
+  it('an entry without a checksum is accepted', () => {
     const { payload } = received(encodeSend(send, metadata, Buffer.from('hello')));
 
     expect(decodeEntry(payload.subarray(6))).toMatchObject({ payload: Buffer.from('hello') });
   });
 
-  it("the broker's metadata before the checksum is passed over", () => {
+  it('broker entry metadata before the checksum is skipped', () => {
     const { payload } = received(encodeSend(send, metadata, Buffer.from('hello')));
     const before = Buffer.from('0e02000000020801', 'hex');
 
     expect(decodeEntry(Buffer.concat([before, payload]))).toMatchObject({ payload: Buffer.from('hello') });
   });
 
-  it('2^64-1 is read as -1 and written as the same', () => {
+  it('2^64-1 round-trips as -1', () => {
     const frame = encodeCommand('CLOSE_CONSUMER', { consumerId: 1, requestId: -1 });
 
     expect(frame.toString('hex')).toContain('10ffffffffffffffffff01');
     expect(received(frame).command?.body).toEqual({ consumerId: 1, requestId: -1 });
   });
 
-  it('a number above 2^53-1 is refused by the name of its field', () => {
+  it('a number above 2^53-1 is rejected with its field name', () => {
     const frame = encodeCommand('FLOW', { consumerId: 2 ** 60, messagePermits: 1 });
 
     expect(() => received(frame)).toThrow('FLOW.consumerId: the number exceeds 2^53-1');
@@ -99,7 +99,7 @@ describe('frames', () => {
     expect(() => received(frame)).toThrow('FLOW has no messagePermits');
   });
 
-  it('an unknown command is no error', () => {
+  it('an unknown command is ignored', () => {
     const frame = encodeCommand('PING', {});
     frame[9] = 127;
 
@@ -132,7 +132,7 @@ describe('frame reader', () => {
     );
   });
 
-  it.each([0, 3, 10_001, 0xffffffff])('a frame that claims %i bytes is refused before memory is taken', (size) => {
+  it.each([0, 3, 10_001, 0xffffffff])('rejects a frame size of %i bytes before allocating memory', (size) => {
     const head = Buffer.alloc(4);
     head.writeUInt32BE(size);
     const reader = new FrameReader(10_000, () => undefined);
@@ -141,7 +141,7 @@ describe('frame reader', () => {
   });
 });
 
-describe('hostile bytes', () => {
+describe('malformed input', () => {
   /** Runs `decode`; anything but a result or a WireFormatError is a crash. */
   function survives(decode: () => unknown): void {
     try {
@@ -151,14 +151,14 @@ describe('hostile bytes', () => {
     }
   }
 
-  it('random frames are read or refused by name', () => {
+  it('random frames decode or fail with a wire format error', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => survives(() => decodeFrame(Buffer.from(bytes)))),
       { seed: 1 },
     );
   });
 
-  it('frames with changed bytes are read or refused by name', () => {
+  it('mutated frames decode or fail with a wire format error', () => {
     const frame = encodeSend(send, { ...metadata, properties: [{ key: '__proto__', value: 'x' }] }, Buffer.from('abc'));
     const change = fc.tuple(fc.nat(frame.length - 1), fc.nat(255));
     fc.assert(
@@ -171,7 +171,7 @@ describe('hostile bytes', () => {
     );
   });
 
-  it('random batches are read or refused by name', () => {
+  it('random batches decode or fail with a wire format error', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), fc.integer(), (bytes, count) =>
         survives(() => decodeBatch(Buffer.from(bytes), count)),
@@ -180,7 +180,7 @@ describe('hostile bytes', () => {
     );
   });
 
-  it('a batch that claims two thousand million messages makes no list', () => {
+  it('a batch that claims two billion messages is rejected before allocating', () => {
     expect(() => decodeBatch(Buffer.alloc(100), 2 ** 31 - 1)).toThrow(
       'a batch of 2147483647 messages cannot fit in 100 bytes',
     );
@@ -188,7 +188,7 @@ describe('hostile bytes', () => {
 });
 
 describe('batches', () => {
-  it('messages come back with their places, keys and payloads', () => {
+  it('round-trip with their indexes, keys and payloads', () => {
     const batch = new BatchWriter();
     batch.add({ payloadSize: 2, partitionKey: 'ключ', sequenceId: 1 }, Buffer.from('ab'));
     batch.add({ payloadSize: 0, nullValue: true }, Buffer.alloc(0));
@@ -199,7 +199,7 @@ describe('batches', () => {
     ]);
   });
 
-  it('a compacted batch keeps the places that the metadata names', () => {
+  it('keep their original indexes after compaction', () => {
     const batch = new BatchWriter();
     batch.add({ payloadSize: 1 }, Buffer.from('c'));
 

@@ -70,7 +70,7 @@ describe('a stream of frames', () => {
     );
   });
 
-  it('that is cut off gives its whole frames and waits for the rest', () => {
+  it('that is truncated yields its complete frames and waits for the rest', () => {
     fc.assert(
       fc.property(frames, sizes, fc.nat(), (stream, split, cut) => {
         const whole = readStream(stream, [stream.length]);
@@ -82,7 +82,7 @@ describe('a stream of frames', () => {
     );
   });
 
-  it('with any bytes changed is read or refused, with a word on what was wrong', () => {
+  it('with mutated bytes decodes or fails with a specific error', () => {
     const change = fc.tuple(fc.nat(), fc.nat(255));
     fc.assert(
       fc.property(frames, sizes, fc.array(change, { minLength: 1, maxLength: 6 }), (stream, split, changes) => {
@@ -96,7 +96,7 @@ describe('a stream of frames', () => {
     );
   });
 
-  it('of noise is refused or waits, and never takes more memory than one frame', () => {
+  it('of random bytes uses bounded memory', () => {
     fc.assert(
       fc.property(fc.uint8Array({ minLength: 4, maxLength: 300 }), sizes, (bytes, split) => {
         const before = process.memoryUsage().arrayBuffers;
@@ -114,10 +114,10 @@ describe('a stream of frames', () => {
       /a command of 255 bytes does not fit in a frame of 8/,
     ],
     ['a length beyond the end', '0000000d00000009080b5a20087f10ff7f', /length of 32 exceeds the remaining 5 bytes/],
-    ['a number without an end', '0000000f0000000b' + '08ffffffffffffffffffff', /varint longer than 10 bytes/],
-    ['no command number', '0000000800000004' + '12000000', /a command: the command type must be the first field/],
+    ['an unterminated varint', '0000000f0000000b' + '08ffffffffffffffffffff', /varint longer than 10 bytes/],
+    ['no command type', '0000000800000004' + '12000000', /a command: the command type must be the first field/],
     ['an absurd size', 'ffffffff', /a frame of 4294967295 bytes is outside the allowed range of 4 to 10000/],
-  ])('with %s is refused by name', (_, hex, reason) => {
+  ])('with %s is rejected with the reason', (_, hex, reason) => {
     expect(refusal(() => readStream(Buffer.from(hex, 'hex'), [3]))?.message).toMatch(reason);
   });
 });
@@ -137,7 +137,7 @@ describe('an entry', () => {
       ),
     );
 
-  it('of noise behind a right checksum is decoded, or unreadable with a reason', () => {
+  it('of random bytes with a valid checksum decodes or is reported as unreadable', () => {
     const metadata = fc.record(
       {
         numMessagesInBatch: fc.oneof(fc.integer({ min: -1, max: 20 }), fc.integer()),
@@ -158,7 +158,7 @@ describe('an entry', () => {
     );
   });
 
-  it('cut off anywhere, or with bytes changed, is corrupt or as it was', () => {
+  it('that is truncated or mutated is reported as corrupt', () => {
     const good = batchSection(['a', 'bb', 'ccc']);
     const change = fc.record({ cut: fc.nat(good.length), at: fc.nat(good.length - 1), value: fc.nat(255) });
     fc.assert(
@@ -174,16 +174,21 @@ describe('an entry', () => {
     );
   });
 
-  it.each(Object.entries(CODECS))('of noise compressed with %s never takes the process down', (_, compression) => {
-    fc.assert(
-      fc.property(fc.uint8Array({ maxLength: 200 }), fc.nat(100_000), (payload, uncompressedSize) => {
-        expect(['messages', 'unreadable']).toContain(decode(entryOf(payload, { compression, uncompressedSize })).kind);
-      }),
-      { seed: 1, numRuns: 300 },
-    );
-  });
+  it.each(Object.entries(CODECS))(
+    'of random bytes marked as %s decodes or is reported as unreadable',
+    (_, compression) => {
+      fc.assert(
+        fc.property(fc.uint8Array({ maxLength: 200 }), fc.nat(100_000), (payload, uncompressedSize) => {
+          expect(['messages', 'unreadable']).toContain(
+            decode(entryOf(payload, { compression, uncompressedSize })).kind,
+          );
+        }),
+        { seed: 1, numRuns: 300 },
+      );
+    },
+  );
 
-  it('of snappy with a literal of a negative length is refused, not read without end', () => {
+  it('with a negative Snappy literal length is rejected instead of looping', () => {
     // Five bytes of result; a literal whose length of four bytes leads back to its own tag.
     const circle = Buffer.from([5, 0xfc, 0xfa, 0xff, 0xff, 0xff, 0, 0, 0, 0]);
 
@@ -193,7 +198,7 @@ describe('an entry', () => {
     });
   });
 
-  it('that inflates to more than its producer wrote is refused', () => {
+  it('that decompresses beyond its declared size is rejected', () => {
     const bomb = deflateSync(Buffer.alloc(50_000_000));
 
     expect(decode(entryOf(bomb, { compression: CODECS.zlib, uncompressedSize: 1_000 }))).toMatchObject({
@@ -202,7 +207,7 @@ describe('an entry', () => {
     });
   });
 
-  it('of zstd that claims a terabyte takes no memory', () => {
+  it('whose zstd frame claims a terabyte is rejected without allocating it', () => {
     const claim = Buffer.alloc(30);
     claim.writeUInt32LE(0xfd2fb528, 0);
     claim[4] = 0xe0; // One segment, its size in eight bytes.
@@ -213,7 +218,7 @@ describe('an entry', () => {
     expect(process.memoryUsage().rss - before).toBeLessThan(50_000_000);
   });
 
-  it('that claims two thousand million messages is refused, and charged as the broker charges it', () => {
+  it('that claims two billion messages is rejected, and uses as many permits as the broker counted', () => {
     expect(decode(entryOf(Buffer.alloc(10), { numMessagesInBatch: 2 ** 31 - 1 }))).toMatchObject({
       kind: 'unreadable',
       charged: 2 ** 31 - 1,
@@ -223,7 +228,7 @@ describe('an entry', () => {
 });
 
 describe('a client', () => {
-  it('goes on with its other messages after any entry that is noise', async () => {
+  it('keeps delivering messages after entries of random bytes', async () => {
     const { deliver, subscription } = await startSubscription({ prefetch: 100 });
     const noise = fc.sample(fc.uint8Array({ minLength: 1, maxLength: 100 }), { numRuns: 50, seed: 7 });
     noise.forEach((bytes, index) => deliver(index, Buffer.from(bytes)));
@@ -232,7 +237,7 @@ describe('a client', () => {
     expect(await receiveTexts(subscription, 1)).toEqual(['still here']);
   });
 
-  it('goes on over new connections after any frame that is noise, whatever way it is split', async () => {
+  it('reconnects and keeps delivering after frames of random bytes', async () => {
     const { server, deliver, subscription } = await startSubscription();
     const noise = fc.sample(fc.uint8Array({ minLength: 8, maxLength: 60 }), { numRuns: 20, seed: 11 });
     for (const [round, bytes] of noise.entries()) {
