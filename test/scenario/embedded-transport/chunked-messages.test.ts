@@ -70,8 +70,8 @@ const large = (bytes: number): Uint8Array => Uint8Array.from({ length: bytes }, 
 const textOf = (message: ReceivedMessage | undefined): string | undefined =>
   message === undefined ? undefined : new TextDecoder().decode(message.payload ?? undefined);
 
-describe('a publisher that cuts', () => {
-  it('cuts what is larger than the broker takes, with key and properties on each chunk', async () => {
+describe('a chunking publisher', () => {
+  it("splits a message above the broker's size limit, with the key and properties on each chunk", async () => {
     const world = new World({ maxMessageBytes: 1_000 });
     const { take } = await world.subscribe();
     const publisher = await world.publisher();
@@ -85,7 +85,7 @@ describe('a publisher that cuts', () => {
     expect(world.stats()?.backlog).toBe(3);
   });
 
-  it('leaves alone what fits, and what has no payload', async () => {
+  it('does not chunk a message that fits or has a null payload', async () => {
     const world = new World({ maxMessageBytes: 1_000 });
     const publisher = await world.publisher();
 
@@ -93,7 +93,7 @@ describe('a publisher that cuts', () => {
     expect(await publisher.publish({ payload: null, properties: {} }, 1)).not.toHaveProperty('firstChunk');
   });
 
-  it('stores what it was given at the call', async () => {
+  it('copies the payload when publish is called', async () => {
     const world = new World({ maxMessageBytes: 1_000 });
     const { take } = await world.subscribe();
     const publisher = await world.publisher();
@@ -105,7 +105,7 @@ describe('a publisher that cuts', () => {
     expect((await take())?.payload).toEqual(large(2_500));
   });
 
-  it('refuses what leaves no room for the payload, or would be too many chunks', async () => {
+  it('rejects a message whose metadata fills a chunk, or that needs too many chunks', async () => {
     const world = new World({ maxMessageBytes: 1_100 });
     const publisher = await world.publisher({ maxChunkBytes: 1_024 });
     const properties = { text: 'x'.repeat(600) };
@@ -119,7 +119,7 @@ describe('a publisher that cuts', () => {
     expect(world.broker.stats(TOPIC).entries).toBe(0);
   });
 
-  it('keeps the chunks of a message on one partition, in one piece', async () => {
+  it('sends all chunks of a message to one partition', async () => {
     const world = new World();
     world.broker.createPartitionedTopic(TOPIC, 3);
     const { take } = await world.subscribe();
@@ -135,7 +135,7 @@ describe('a publisher that cuts', () => {
     expect(taken.every((message) => message?.id.firstChunk?.partition === message?.id.partition)).toBe(true);
   });
 
-  it('fails the message when one chunk fails; published again it comes once, and goes with what was left of it', async () => {
+  it('fails the publish when one chunk fails; a retry is delivered once, and its ack removes the orphaned chunks', async () => {
     const world = new World();
     const { subscription, take } = await world.subscribe();
     const publisher = await world.publisher({ maxChunkBytes: 1_024 });
@@ -152,7 +152,7 @@ describe('a publisher that cuts', () => {
     expect(world.stats()?.backlog).toBe(0);
   });
 
-  it('gets -1:-1 where the broker has the message already, and what is stored of the repetition goes with it', async () => {
+  it('gets the id -1:-1 for a duplicate, whose stored chunks are acknowledged with the original', async () => {
     const world = new World({ deduplication: true });
     const { subscription, take } = await world.subscribe();
     const publisher = await world.publisher({ maxChunkBytes: 1_024 });
@@ -175,19 +175,19 @@ describe('a publisher that cuts', () => {
     [{ chunking: false, maxChunkBytes: 5_000 }, /"maxChunkBytes" needs "chunking: true"/],
     [{ maxChunkBytes: 1_023 }, /"maxChunkBytes" must be at least 1024/],
     [{ chunking: 'yes' as unknown as boolean }, /"chunking" must be/],
-  ])('is refused with %j', async (options, reason) => {
+  ])('is rejected with the options %j', async (options, reason) => {
     await expect(new World().publisher(options)).rejects.toThrow(reason);
   });
 
-  it('is refused on a topic that is not persistent', async () => {
+  it('is rejected on a non-persistent topic', async () => {
     const publisher = new World().publisher({}, 'non-persistent://public/default/t');
 
     await expect(publisher).rejects.toThrow(/"chunking" needs a persistent topic/);
   });
 });
 
-describe('a subscription that joins', () => {
-  it('tells chunks of several messages apart, and grants anew for all but the last ones', async () => {
+describe('a subscription that reassembles chunks', () => {
+  it('separates interleaved chunked messages, and returns the permits of all but the last chunks', async () => {
     const world = new World();
     const { take } = await world.subscribe({ prefetch: 1 });
     const [p, q] = [world.producer('p'), world.producer('q')];
@@ -199,7 +199,7 @@ describe('a subscription that joins', () => {
     expect([textOf(await take()), textOf(await take())]).toEqual(['a0a1a2', 'a0a1a2']);
   });
 
-  it('does so with a prefetch of 0 while somebody waits', async () => {
+  it('reassembles a message with a prefetch of 0 while a receive is pending', async () => {
     const world = new World();
     const { take } = await world.subscribe({ prefetch: 0 });
     await world.producer()('a', 0, 1, 2);
@@ -208,7 +208,7 @@ describe('a subscription that joins', () => {
     expect(textOf(await take())).toBe('a0a1a2');
   });
 
-  it('gives up the oldest of more than ten incomplete ones, unacknowledged and told, and joins it after all', async () => {
+  it('drops the oldest of more than ten incomplete messages with a warning and no ack, and reassembles it later', async () => {
     const world = new World();
     const { subscription, take } = await world.subscribe();
     const send = world.producer();
@@ -224,7 +224,7 @@ describe('a subscription that joins', () => {
   });
 
   it.each(['exclusive', 'failover'] as const)(
-    'joins it after all on %s, where everything comes again',
+    'reassembles an expired message once when its other chunks arrive on %s',
     async (type) => {
       const world = new World();
       const { take } = await world.subscribe({ type });
@@ -243,7 +243,7 @@ describe('a subscription that joins', () => {
     },
   );
 
-  it('gives up what waits for a chunk for a minute, not before', async () => {
+  it('drops an incomplete message after exactly one minute without a chunk', async () => {
     const world = new World();
     await world.subscribe();
     const send = world.producer();
@@ -258,7 +258,7 @@ describe('a subscription that joins', () => {
     expect(world.stats()?.backlog).toBe(2);
   });
 
-  it('does not give up what the broker may not send', async () => {
+  it('does not expire an incomplete message while paused', async () => {
     const world = new World();
     const { subscription, take } = await world.subscribe({ prefetch: 1 });
     subscription.pause();
@@ -271,7 +271,7 @@ describe('a subscription that joins', () => {
     expect(textOf(await take())).toBe('a0a1a2');
   });
 
-  it('does not keep the chunks of a message above 64 MiB', async () => {
+  it('does not buffer the chunks of a message above 64 MiB', async () => {
     const world = new World();
     const { take } = await world.subscribe();
     const producer = world.broker.producer({ topic: TOPIC });
@@ -283,7 +283,7 @@ describe('a subscription that joins', () => {
     expect(world.lines).toEqual([expect.stringMatching(/67108865 bytes, but "maxChunkedMessageBytes" is 67108864/)]);
   });
 
-  it('waits for nothing any more after close', async () => {
+  it('cancels its expiry timer on close', async () => {
     const world = new World();
     const { subscription } = await world.subscribe();
     await world.producer()('a', 0);
@@ -293,7 +293,7 @@ describe('a subscription that joins', () => {
     expect(world.clock.pendingTimers).toEqual([]);
   });
 
-  it('joins nothing from before an unload with what comes after it', async () => {
+  it('does not mix chunks from before and after a topic unload', async () => {
     const world = new World();
     const { take } = await world.subscribe();
     const send = world.producer();
@@ -306,7 +306,7 @@ describe('a subscription that joins', () => {
     expect(world.stats()?.unacked).toBe(3);
   });
 
-  it('settles all entries by the text form of an id too', async () => {
+  it('acknowledges all chunks when the id lacks firstChunk', async () => {
     const world = new World();
     const { subscription, take } = await world.subscribe();
     await world.producer()('a', 0, 1, 2);
@@ -317,7 +317,7 @@ describe('a subscription that joins', () => {
     expect(world.stats()?.backlog).toBe(0);
   });
 
-  it('acknowledges again what lost its receipt, as a whole', async () => {
+  it('acknowledges all chunks again after a lost ack receipt', async () => {
     const world = new World();
     const { subscription, take } = await world.subscribe();
     await world.producer()('a', 0, 1, 2);
@@ -333,7 +333,7 @@ describe('a subscription that joins', () => {
     expect(await take()).toBeUndefined();
   });
 
-  it('hands on once what is delivered twice', async () => {
+  it('delivers a message once when its chunks arrive twice', async () => {
     const world = new World();
     const { subscription, take } = await world.subscribe();
     world.broker.inject({ duplicate: { times: 3 } });
@@ -346,7 +346,7 @@ describe('a subscription that joins', () => {
     expect([world.stats()?.backlog, world.lines]).toEqual([0, []]);
   });
 
-  it('comes whole to the consumer that becomes active on Failover', async () => {
+  it('delivers the whole message to the Failover consumer that becomes active', async () => {
     const world = new World();
     const consumers = [
       await world.subscribe({ type: 'failover', consumerName: 'a' }),
@@ -363,7 +363,7 @@ describe('a subscription that joins', () => {
     expect(textOf(await consumers[1 - active]?.take())).toBe('a0a1a2');
   });
 
-  it('has no part in the order of a key that failed (K-43): what failed of it comes when it is asked for', async () => {
+  it('excludes chunked messages from ordered nacks, and redelivers them on request (K-43)', async () => {
     const world = new World();
     const { subscription, take } = await world.subscribe({ type: 'key-shared', orderedNegativeAck: 'best-effort' });
     const publisher = await world.publisher({ maxChunkBytes: 1_024 });
@@ -380,7 +380,7 @@ describe('a subscription that joins', () => {
   });
 });
 
-it('is one message to the test kit', async () => {
+it('reports a chunked message as one message in the test kit', async () => {
   const scans = topic<{ readonly id: string }>('scans');
   const reading = defineHandler({ name: 'reading', source: scans, subscription: 's', handle: () => success() });
   await using kit = await testRuntime([reading]);

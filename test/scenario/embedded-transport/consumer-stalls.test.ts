@@ -65,7 +65,7 @@ async function deadLetters(transport: EmbeddedTransport, count: number): Promise
 }
 
 it.each(['maxUnackedPerConsumer', 'maxUnackedPerSubscription'])(
-  '%s is reported within 10 s and clears',
+  'reaching %s is reported as a stall within 10 s, and the stall clears after recovery',
   async (limit) => {
     const clock = new FakeClock();
     let works = false;

@@ -13,7 +13,7 @@ it.each([
   [{ delayedDeliveryTickMs: 1_000 }, 2_300, 3_000],
   [STOCK_BROKER, 2_300, 1_300],
   [STOCK_BROKER, 900, 0],
-])('with %j a delay of %i ms ends after %i ms', async (options, delayMs, expectedMs) => {
+])('with the broker options %j a delay of %i ms ends after %i ms', async (options, delayMs, expectedMs) => {
   const clock = new FakeClock();
   const broker = new EmbeddedBroker({ clock, ...options });
   const subscription = await embedded({ broker }).subscribe({
@@ -64,7 +64,7 @@ it.each([
   await world.end();
 });
 
-it('rejects invalid values', () => {
+it('the broker rejects invalid batchIndexAck and delayedDeliveryTickMs values', () => {
   const options = { clock: new FakeClock(), batchIndexAck: 'no' as never, delayedDeliveryTickMs: -1 };
   expect(() => new EmbeddedBroker(options)).toThrow(/batchIndexAck.*delayedDeliveryTickMs/s);
 });

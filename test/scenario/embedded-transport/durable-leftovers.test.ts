@@ -83,8 +83,8 @@ async function halfDone({ transport }: Life) {
   return transaction;
 }
 
-describe('a transaction that was open when its process died', () => {
-  it('is aborted by the next broker before anything else: nothing waits for its time', async () => {
+describe('a transaction that was open when the broker crashed', () => {
+  it('is aborted when the next broker opens, without waiting for its timeout', async () => {
     await halfDone(first());
     const after = next();
     const orders = await after.transport.subscribe({ ...SPEC, initialPosition: 'earliest' });
@@ -97,23 +97,26 @@ describe('a transaction that was open when its process died', () => {
     expect(after.failures).toEqual([]);
   });
 
-  it.each(['exclusive', 'failover'] as const)('what it acknowledged comes in its place on %s, once', async (type) => {
-    const before = first();
-    const spec = { ...SPEC, type, initialPosition: 'earliest' } as const;
-    const orders = await before.transport.subscribe(spec);
-    const toOrders = await before.transport.publisher('orders');
-    for (const [at, one] of ['a', 'b', 'c'].entries()) await toOrders.publish(message(one), at);
-    await clock.advanceBy(1_000);
-    const [a] = await receive(orders, 3);
-    const transaction = await before.transport.newTransaction({ timeoutMs: hours(5) });
-    await orders.acknowledge([a!.id], { transaction });
-    const again = await next().transport.subscribe(spec);
-    await clock.advanceBy(1_000);
-    expect((await receive(again, 3)).map(text)).toEqual(['a', 'b', 'c']);
-    expect(await again.receive(AbortSignal.timeout(50))).toBeUndefined();
-  });
+  it.each(['exclusive', 'failover'] as const)(
+    'has its acknowledged messages redelivered once and in order on %s',
+    async (type) => {
+      const before = first();
+      const spec = { ...SPEC, type, initialPosition: 'earliest' } as const;
+      const orders = await before.transport.subscribe(spec);
+      const toOrders = await before.transport.publisher('orders');
+      for (const [at, one] of ['a', 'b', 'c'].entries()) await toOrders.publish(message(one), at);
+      await clock.advanceBy(1_000);
+      const [a] = await receive(orders, 3);
+      const transaction = await before.transport.newTransaction({ timeoutMs: hours(5) });
+      await orders.acknowledge([a!.id], { transaction });
+      const again = await next().transport.subscribe(spec);
+      await clock.advanceBy(1_000);
+      expect((await receive(again, 3)).map(text)).toEqual(['a', 'b', 'c']);
+      expect(await again.receive(AbortSignal.timeout(50))).toBeUndefined();
+    },
+  );
 
-  it('cannot be committed any more by whoever still knows its id', async () => {
+  it('cannot be committed by id after the restart', async () => {
     const { id } = await halfDone(first());
     const after = next();
     await after.broker.open();
@@ -121,7 +124,7 @@ describe('a transaction that was open when its process died', () => {
     await expect(committing).rejects.toMatchObject({ code: 'TRANSACTION_ENDED', state: 'ABORTED' });
   });
 
-  it('is left to its time where the disk takes nothing: the topics open all the same, and it is reported', async () => {
+  it('is left to time out if the disk is full, while the topics open and the failure is reported', async () => {
     await halfDone(first());
     let isFull = true;
     const after = next((metadata) => {
@@ -138,7 +141,7 @@ describe('a transaction that was open when its process died', () => {
     expect((await receive(orders, 1)).map(text)).toEqual(['order']);
   });
 
-  it('stays open where its store may be of several brokers', async () => {
+  it('stays open if several brokers may share its metadata store', async () => {
     const before = first();
     const { id } = await halfDone(before);
     const other = new EmbeddedBroker({ clock, transactions: { store: before.store.metadata } });
@@ -147,8 +150,8 @@ describe('a transaction that was open when its process died', () => {
   });
 });
 
-describe('a topic whose removal its process did not survive', () => {
-  it('leaves no records once the next broker has opened', async () => {
+describe('a topic deletion interrupted by a crash', () => {
+  it('leaves no transaction records once the next broker has opened', async () => {
     const before = first();
     await halfDone(before);
     await before.transport.close();
@@ -164,7 +167,7 @@ describe('a topic whose removal its process did not survive', () => {
     expect(await after.left()).toEqual({ topics: [], subscriptions: [], open: 0 });
   });
 
-  it('takes nothing from the topics that are there', async () => {
+  it('does not affect the remaining topics', async () => {
     const transaction = await halfDone(first());
     await transaction.commit();
     const after = next();

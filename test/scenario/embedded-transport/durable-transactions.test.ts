@@ -29,7 +29,7 @@ async function invoicesNow(): Promise<readonly string[]> {
   return (await receive(invoices, unacked)).map(text);
 }
 
-it.each(['closed', 'killed'] as const)('what was committed is there after the process was %s', async (how) => {
+it.each(['closed', 'killed'] as const)('a committed transaction survives after the process was %s', async (how) => {
   const transaction = await underWay();
   await transaction.commit();
 
@@ -41,7 +41,7 @@ it.each(['closed', 'killed'] as const)('what was committed is there after the pr
   await vi.waitFor(() => expect(here.transport.broker.stats('orders').subscriptions.get('s')?.backlog).toBe(0), 60_000);
 });
 
-it('what was open when the process was killed is neither seen nor acknowledged', async () => {
+it('a transaction that was open at a kill neither publishes nor acknowledges anything', async () => {
   await underWay();
 
   await here.restart('killed');

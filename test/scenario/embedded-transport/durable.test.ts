@@ -25,8 +25,8 @@ const facts = ({ connection, ...rest }: ReceivedMessage): unknown => ({
   isOverAConnection: connection > 0,
 });
 
-describe.each(['closed', 'killed'] as const)('after the process was %s', (how) => {
-  it('a message comes with all that it had, and with its id', async () => {
+describe.each(['closed', 'killed'] as const)('after the process of a durable broker was %s', (how) => {
+  it('a message keeps its id, payload and metadata', async () => {
     const here = world();
     const publisher = await here.transport.publisher('orders', { initialSubscription: 's', producerName: 'shop' });
     const key = new Uint8Array([1, 2]);
@@ -48,7 +48,7 @@ describe.each(['closed', 'killed'] as const)('after the process was %s', (how) =
     expect(new Set(expected.map((one) => JSON.stringify(one))).size).toBe(6);
   });
 
-  it('what was acknowledged stays so: entries in any order, and single messages of a batch', async () => {
+  it('out-of-order and batch index acknowledgements are preserved', async () => {
     const here = world();
     const subscription = await here.subscribe();
     await here.publish('a', 'b', 'c', 'd');
@@ -65,7 +65,7 @@ describe.each(['closed', 'killed'] as const)('after the process was %s', (how) =
     expect(await here.backlog()).toEqual(['b', 'd', 'p', 'r']);
   });
 
-  it('a delayed message still comes at its time, and not before', async () => {
+  it('a delayed message is delivered at its time, and not before', async () => {
     const here = world();
     const publisher = await here.transport.publisher('orders', { initialSubscription: 's' });
     const deliverAtMs = here.clock.now() + minutes(5);
@@ -83,7 +83,7 @@ describe.each(['closed', 'killed'] as const)('after the process was %s', (how) =
     expect(received && text(received)).toBe('later');
   });
 
-  it('chunks that were stored before are joined with those that come after', async () => {
+  it('chunks stored before the restart are reassembled with later chunks', async () => {
     const here = world();
     await here.subscribe();
     const chunk = { uuid: 'shop-7', count: 2, totalBytes: 6 };
@@ -98,7 +98,7 @@ describe.each(['closed', 'killed'] as const)('after the process was %s', (how) =
     expect((await receive(subscription, 1)).map(text)).toEqual(['abcdef']);
   });
 
-  it('no id and no producer name is given again, also when the clock was set back', async () => {
+  it('message ids and producer names are not reused, even if the clock was set back', async () => {
     const here = world();
     await here.subscribe();
     const [before] = await here.publish('a');
@@ -113,7 +113,7 @@ describe.each(['closed', 'killed'] as const)('after the process was %s', (how) =
     expect(here.transport.broker.newProducerName()).not.toBe(name);
   });
 
-  it('a subscription that was made is there: it gets what is published before anybody connects', async () => {
+  it('a subscription still exists and receives messages published before a consumer connects', async () => {
     const here = world();
     await here.subscribe({ initialPosition: 'latest' });
 
@@ -123,7 +123,7 @@ describe.each(['closed', 'killed'] as const)('after the process was %s', (how) =
     expect(await here.backlog()).toEqual(['meanwhile']);
   });
 
-  it('a subscription starts where it was sought to', async () => {
+  it('a subscription resumes at the position of its last seek', async () => {
     const here = world();
     const subscription = await here.subscribe({ type: 'exclusive' });
     const ids = await here.publish('a', 'b', 'c');
@@ -136,8 +136,8 @@ describe.each(['closed', 'killed'] as const)('after the process was %s', (how) =
   });
 });
 
-describe('when the disk gives an error', () => {
-  it('that call and each after it fails, also when the disk works again; what had its receipt is there in the next process', async () => {
+describe('after a disk error', () => {
+  it('every call fails until a restart, and confirmed writes survive', async () => {
     const here = world();
     const subscription = await here.subscribe();
     await here.publish('a', 'b');
@@ -158,7 +158,7 @@ describe('when the disk gives an error', () => {
 });
 
 describe('when the disk is full', () => {
-  it('a publish fails as one that may be repeated, nobody sees its message, and what came after it fails too', async () => {
+  it('a publish and those queued behind it fail with a retriable error and are not delivered', async () => {
     const here = world({ deduplication: true });
     const subscription = await here.subscribe();
     const publisher = await here.transport.publisher('orders', { producerName: 'shop' });
@@ -183,7 +183,7 @@ describe('when the disk is full', () => {
     expect(await here.backlog()).toEqual(['a', 'b', 'c', 'd']);
   });
 
-  it('an acknowledgement that could not be stored is stored when it is made again', async () => {
+  it('a failed acknowledgement is stored when it is retried', async () => {
     const here = world();
     const subscription = await here.subscribe();
     await here.publish('a', 'b');
@@ -206,7 +206,7 @@ describe('when the disk is full', () => {
     expect(await here.backlog()).toEqual(['b']);
   });
 
-  it('what gives no promise is stored with the next thing that can be', async () => {
+  it('a new subscription is stored with the next successful write', async () => {
     const here = world();
     await here.publish('a');
     here.isFull = true;
@@ -220,7 +220,7 @@ describe('when the disk is full', () => {
     expect(await here.backlog()).toEqual(['a', 'b']);
   });
 
-  it('SQLite itself says so, what was confirmed is there, and there is room once others have left', async () => {
+  it('a real SQLite full error loses no confirmed message, and acknowledgements free space', async () => {
     const here = world({ maxLedgerEntries: 10 });
     const subscription = await here.subscribe();
     here.database?.pragma('max_page_count = 100');
@@ -243,8 +243,8 @@ describe('when the disk is full', () => {
   });
 });
 
-describe('the file', () => {
-  it('stays as large as what is not acknowledged, however much went through it', async () => {
+describe("the broker's database file", () => {
+  it('does not grow while messages are acknowledged', async () => {
     const here = world({ maxLedgerEntries: 50 });
     const subscription = await here.subscribe();
     const sizes: number[] = [];
@@ -260,7 +260,7 @@ describe('the file', () => {
     expect(here.bytes).toBeLessThan(600_000);
   });
 
-  it('gives back what a backlog took, once that is gone', async () => {
+  it('shrinks after a backlog is consumed', async () => {
     const here = world({ maxLedgerEntries: 100 });
     const subscription = await here.subscribe();
     for (let round = 0; round < 20; round++)
@@ -283,7 +283,7 @@ describe('the file', () => {
     expect(here.bytes).toBeLessThan(full / 2);
   });
 
-  it('lets go of what has expired', async () => {
+  it('drops expired messages', async () => {
     const here = world({ messageTtlMs: seconds(10), maxLedgerEntries: 10 });
     await here.subscribe();
     await here.publish(...Array.from({ length: 100 }, (_, n) => String(n)));

@@ -7,7 +7,7 @@ import { NEVER, TOPIC, TestTransport, drain, next, nextOrNone, text } from './tr
 const LINES = 'persistent://public/default/lines';
 
 describe('receive', () => {
-  it('gives messages in order, whole', async () => {
+  it('returns messages in order with all their fields', async () => {
     const test = new TestTransport();
     const subscription = await test.subscribe();
     const key = new Uint8Array([1, 2]);
@@ -32,7 +32,7 @@ describe('receive', () => {
     expect(text(await received)).toBe('1');
   });
 
-  it('keeps a null payload apart from an empty one', async () => {
+  it('distinguishes a null payload from an empty one', async () => {
     const test = new TestTransport();
     const subscription = await test.subscribe();
     await test.publish([''], { payload: null });
@@ -40,7 +40,7 @@ describe('receive', () => {
     expect((await drain(subscription)).map(({ payload }) => payload)).toEqual([null, new Uint8Array()]);
   });
 
-  it('ends with undefined when its signal aborts, and the next call gets the message', async () => {
+  it('resolves to undefined when its signal aborts, and the next call gets the message', async () => {
     const test = new TestTransport();
     const subscription = await test.subscribe();
     const abort = new AbortController();
@@ -51,7 +51,7 @@ describe('receive', () => {
     expect(text(await next(subscription))).toBe('1');
   });
 
-  it('refuses a second call while one waits', async () => {
+  it('rejects a second concurrent call', async () => {
     const subscription = await new TestTransport().subscribe();
     const first = subscription.receive(NEVER);
     await expect(subscription.receive(NEVER)).rejects.toMatchObject({ code: 'ILLEGAL_STATE' });
@@ -59,7 +59,7 @@ describe('receive', () => {
     await first;
   });
 
-  it('gives bytes of its own each time', async () => {
+  it('returns a fresh copy of the payload for each delivery', async () => {
     const test = new TestTransport();
     const subscription = await test.subscribe();
     await test.publish(['abc']);
@@ -69,7 +69,7 @@ describe('receive', () => {
     expect(text(await next(subscription))).toBe('abc*');
   });
 
-  it('gives the messages of a producer batch one by one', async () => {
+  it('returns the messages of a producer batch one by one', async () => {
     const test = new TestTransport();
     const subscription = await test.subscribe();
     const batch = ['a', 'b'].map((letter) => ({ payload: new TextEncoder().encode(letter), properties: {} }));
@@ -83,7 +83,7 @@ describe('receive', () => {
 });
 
 describe('prefetch and permits', () => {
-  it('lets no more than `prefetch` messages lie in the client', async () => {
+  it('the client buffers at most `prefetch` messages', async () => {
     const test = new TestTransport();
     const subscription = await test.subscribe({ prefetch: 4 });
     await test.publish(['1', '2', '3', '4', '5', '6', '7', '8']);
@@ -95,7 +95,7 @@ describe('prefetch and permits', () => {
     expect((await drain(subscription)).length).toBe(5);
   });
 
-  it('asks for nothing before receive is called when it is 0', async () => {
+  it('a prefetch of 0 requests nothing until receive is called', async () => {
     const test = new TestTransport();
     const subscription = await test.subscribe({ prefetch: 0 });
     await test.publish(['1', '2']);
@@ -105,7 +105,7 @@ describe('prefetch and permits', () => {
     expect((await drain(subscription)).map(text)).toEqual(['2']);
   });
 
-  it('gets past a batch when it is 0', async () => {
+  it('a prefetch of 0 keeps receiving after a producer batch', async () => {
     const test = new TestTransport();
     const subscription = await test.subscribe({ prefetch: 0 });
     const batch = ['a', 'b', 'c'].map((letter) => ({ payload: new TextEncoder().encode(letter), properties: {} }));
@@ -114,7 +114,7 @@ describe('prefetch and permits', () => {
     expect((await drain(subscription)).map(text)).toEqual(['a', 'b', 'c', 'd']);
   });
 
-  it('divides it among topics, at least one each', async () => {
+  it('the prefetch is divided among the topics', async () => {
     const test = new TestTransport();
     const subscription = await test.subscribe({ topics: [TOPIC, LINES], prefetch: 4 });
     await test.publish(['1', '2', '3', '4']);
@@ -123,7 +123,7 @@ describe('prefetch and permits', () => {
     expect((await drain(subscription)).length).toBe(8);
   });
 
-  it('leaves work to an idle process', async () => {
+  it('a small prefetch leaves messages for an idle consumer', async () => {
     const test = new TestTransport();
     await test.subscribe({ prefetch: 1, consumerName: 'slow' });
     const idle = await test.subscribe({ prefetch: 1, consumerName: 'idle' });
@@ -131,7 +131,7 @@ describe('prefetch and permits', () => {
     expect((await drain(idle)).length).toBe(2);
   });
 
-  it('stops granting while paused: what was granted still arrives', async () => {
+  it('pause stops new permits, but messages already requested arrive', async () => {
     const test = new TestTransport();
     const subscription = await test.subscribe({ prefetch: 2 });
     subscription.pause();
@@ -141,7 +141,7 @@ describe('prefetch and permits', () => {
     expect((await drain(subscription)).map(text)).toEqual(['3']);
   });
 
-  it('grants a waiting receive its message on resume when prefetch is 0', async () => {
+  it('resume serves a pending receive when the prefetch is 0', async () => {
     const test = new TestTransport();
     const subscription = await test.subscribe({ prefetch: 0 });
     subscription.pause();
@@ -155,7 +155,7 @@ describe('prefetch and permits', () => {
 });
 
 describe('acknowledge', () => {
-  it('takes the message out of the backlog', async () => {
+  it('removes the message from the backlog', async () => {
     const test = new TestTransport();
     const subscription = await test.subscribe();
     await test.publish(['1', '2']);
@@ -163,7 +163,7 @@ describe('acknowledge', () => {
     expect(test.stats().backlog).toBe(1);
   });
 
-  it('G-04: fails for a list with one foreign topic before anything is acknowledged', async () => {
+  it('G-04: acknowledges nothing if one id in the list belongs to another topic', async () => {
     const test = new TestTransport();
     const subscription = await test.subscribe();
     await test.publish(['1']);
@@ -173,7 +173,7 @@ describe('acknowledge', () => {
     expect(test.stats().backlog).toBe(1);
   });
 
-  it('takes an id without a topic where there is only one', async () => {
+  it('accepts an id without a topic on a single-topic subscription', async () => {
     const test = new TestTransport();
     const subscription = await test.subscribe();
     await test.publish(['1']);
@@ -181,7 +181,7 @@ describe('acknowledge', () => {
     expect(test.stats().backlog).toBe(0);
   });
 
-  it('refuses an id with a number that is none', async () => {
+  it('rejects an id that contains NaN', async () => {
     const test = new TestTransport();
     const subscription = await test.subscribe();
     await test.publish(['1']);
@@ -189,7 +189,7 @@ describe('acknowledge', () => {
     await expect(acknowledged).rejects.toMatchObject({ code: 'MESSAGE_ID_INVALID' });
   });
 
-  it('is cumulative on Exclusive only', async () => {
+  it('can be cumulative on Exclusive but not on Shared', async () => {
     const test = new TestTransport();
     const exclusive = await test.subscribe({ type: 'exclusive' });
     await test.publish(['1', '2', '3']);
@@ -203,7 +203,7 @@ describe('acknowledge', () => {
 });
 
 describe('redeliver', () => {
-  it('brings a message back, counted', async () => {
+  it('redelivers a message with a higher redelivery count', async () => {
     const test = new TestTransport();
     const subscription = await test.subscribe();
     await test.publish(['1', '2']);
@@ -212,7 +212,7 @@ describe('redeliver', () => {
     expect((await drain(subscription)).map(text)).toEqual(['1*']);
   });
 
-  it('N-31, G-12: on Exclusive drops what lies in the client and sends everything again, with its permits', async () => {
+  it('N-31, G-12: on Exclusive clears the receiver queue, returns its permits and redelivers everything', async () => {
     const test = new TestTransport();
     const subscription = await test.subscribe({ type: 'exclusive', prefetch: 3 });
     await test.publish(['1', '2', '3', '4', '5']);
@@ -221,7 +221,7 @@ describe('redeliver', () => {
     expect((await drain(subscription)).map(text)).toEqual(['1', '2', '3', '4', '5']);
   });
 
-  it('N-33: drops batch siblings that lie in the client, since the entry comes again whole', async () => {
+  it('N-33: drops queued messages of the same batch, because the whole entry is redelivered', async () => {
     const test = new TestTransport();
     const subscription = await test.subscribe();
     const batch = ['a', 'b'].map((letter) => ({ payload: new TextEncoder().encode(letter), properties: {} }));
@@ -231,7 +231,7 @@ describe('redeliver', () => {
     expect((await drain(subscription)).map(text)).toEqual(['a*', 'b*']);
   });
 
-  it('of nothing does nothing, on Exclusive too', async () => {
+  it('does nothing for an empty list, even on Exclusive', async () => {
     const test = new TestTransport();
     const subscription = await test.subscribe({ type: 'exclusive' });
     await test.publish(['1']);
@@ -242,7 +242,7 @@ describe('redeliver', () => {
 });
 
 describe('subscribe', () => {
-  it('to a partitioned topic reads all partitions', async () => {
+  it('reads all partitions of a partitioned topic', async () => {
     const test = new TestTransport();
     test.broker.createPartitionedTopic('p', 3);
     const subscription = await test.subscribe({ topics: ['p'] });
@@ -251,7 +251,7 @@ describe('subscribe', () => {
     expect(received.map(({ id }) => id.partition).toSorted()).toEqual([0, 0, 1, 2]);
   });
 
-  it('to several topics takes all or none', async () => {
+  it('leaves no consumer behind if one of several topics fails', async () => {
     const test = new TestTransport();
     await test.subscribe({ topics: [LINES], type: 'exclusive' });
     await expect(test.subscribe({ topics: [TOPIC, LINES], type: 'exclusive' })).rejects.toMatchObject({
@@ -261,36 +261,36 @@ describe('subscribe', () => {
     expect(test.stats().consumers).toEqual([]);
   });
 
-  it('names every wrong field at once', async () => {
+  it('reports all invalid fields together', async () => {
     const wrong = { topics: [], subscription: '', type: 'queue' as never, prefetch: -1 };
     const subscribed = new TestTransport().subscribe(wrong);
     await expect(subscribed).rejects.toThrow(/topics[^]*subscription[^]*type[^]*prefetch/);
   });
 
-  it('names a field that there is not', async () => {
+  it('reports an unknown field with a suggestion', async () => {
     const subscribed = new TestTransport().subscribe({ prefech: 5 } as object);
     await expect(subscribed).rejects.toThrow('unknown option "prefech", did you mean "prefetch"?');
   });
 });
 
 describe('embedded()', () => {
-  it('refuses an unknown option', () => {
+  it('rejects an unknown option', () => {
     expect(() => embedded({ brokers: 1 } as never)).toThrow(ConfigurationError);
   });
 
-  it('refuses a clock that is not the one of its broker', () => {
+  it("rejects a clock that differs from its broker's clock", () => {
     const broker = new EmbeddedBroker({ clock: new FakeClock() });
     expect(() => embedded({ broker, clock: new FakeClock() })).toThrow('omit "clock"');
   });
 
-  it('has a broker of its own on the system clock', async () => {
+  it('creates its own broker by default', async () => {
     const transport = embedded();
     const publisher = await transport.publisher('t');
     const { topic } = await publisher.publish({ payload: null, properties: {} }, publisher.nextSequenceId());
     expect([topic, transport.broker.topics()]).toEqual(['persistent://public/default/t', [topic]]);
   });
 
-  it('says what it can do', () => {
+  it('declares its capabilities', () => {
     expect([...embedded().capabilities].toSorted()).toEqual([
       'ack-receipts',
       'cumulative-ack',

@@ -12,7 +12,7 @@ const SHARED = {
 } as const;
 const message = { payload: new Uint8Array(1), properties: {} };
 
-it('one of another broker is refused by publish and acknowledge, and takes nothing into one of the same id', async () => {
+it('publish and acknowledge reject a transaction from another broker, even if a local one has the same id', async () => {
   const [one, two] = [embedded(), embedded()];
   const [foreign, own] = [await one.newTransaction(), await two.newTransaction()];
   expect(foreign.id).toEqual(own.id);
@@ -33,7 +33,7 @@ it('one of another broker is refused by publish and acknowledge, and takes nothi
   await Promise.all([one.close(), two.close()]);
 });
 
-it('transports of one broker take those of each other', async () => {
+it("transports on the same broker accept each other's transactions", async () => {
   const one = embedded();
   const two = embedded({ broker: one.broker });
   const transaction = await one.newTransaction();
@@ -46,7 +46,7 @@ it('transports of one broker take those of each other', async () => {
   await one.close();
 });
 
-it('runtime.transaction says what is wrong with its arguments', async () => {
+it('runtime.transaction rejects invalid arguments', async () => {
   const runtime = await Runtime.start({ transport: embedded(), handlers: [] });
 
   await expect(runtime.transaction(undefined as never)).rejects.toThrow('"work" is missing');

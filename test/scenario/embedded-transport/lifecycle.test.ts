@@ -7,14 +7,14 @@ import { NEVER, TOPIC, TestTransport, drain, next, text } from './transport-kit.
 const LINES = 'persistent://public/default/lines';
 
 describe('state and seek', () => {
-  it('reports connected at once', async () => {
+  it('a new subscription reports connected immediately', async () => {
     const subscription = await new TestTransport().subscribe();
     const states: SubscriptionState[] = [];
     subscription.onState((state) => states.push(state));
     expect(states).toEqual([{ topic: 'persistent://public/default/orders', connection: 1, state: 'connected' }]);
   });
 
-  it('reports who is active on Failover', async () => {
+  it('Failover consumers report whether they are active or on standby', async () => {
     const test = new TestTransport();
     test.broker.createPartitionedTopic('p', 1);
     const states: string[] = [];
@@ -29,7 +29,7 @@ describe('state and seek', () => {
     expect(states).toEqual(['b connected', 'b active', 'a connected', 'b standby', 'a active']);
   });
 
-  it('S-28: a seek reconnects with a new generation and starts over there', async () => {
+  it('S-28: a seek reconnects with a new connection number and restarts at the target', async () => {
     const test = new TestTransport();
     const subscription = await test.subscribe({ prefetch: 2 });
     const states: string[] = [];
@@ -46,7 +46,7 @@ describe('state and seek', () => {
     ]);
   });
 
-  it("S-28: another process's seek disconnects this one too, which connects again", async () => {
+  it('S-28: a seek by another consumer makes this consumer reconnect', async () => {
     const test = new TestTransport();
     const here = await test.subscribe({ consumerName: 'here' });
     const there = await test.subscribe({ consumerName: 'there' });
@@ -57,7 +57,7 @@ describe('state and seek', () => {
     expect(states).toEqual(['connected 1', 'lost 1', 'connected 2']);
   });
 
-  it('G-03: seeks the topic that the id names', async () => {
+  it("G-03: a seek to an id affects only that id's topic", async () => {
     const test = new TestTransport();
     const subscription = await test.subscribe({ topics: [TOPIC, LINES] });
     await test.publish(['1']);
@@ -68,14 +68,14 @@ describe('state and seek', () => {
     expect((await drain(subscription)).map(text)).toEqual(['a']);
   });
 
-  it.each([undefined, null, 'now', new Date(Number.NaN), {}])('refuses to seek to %s', async (to) => {
+  it.each([undefined, null, 'now', new Date(Number.NaN), {}])('a seek to %s is rejected', async (to) => {
     const subscription = await new TestTransport().subscribe();
     await expect(subscription.seek(to as never)).rejects.toMatchObject({ code: 'MESSAGE_ID_INVALID' });
   });
 });
 
 describe('close', () => {
-  it('gives unsettled messages back, uncounted, and never unsubscribes', async () => {
+  it('returns unacknowledged messages without raising their redelivery count, and keeps the subscription', async () => {
     const test = new TestTransport();
     const subscription = await test.subscribe();
     await test.publish(['1', '2']);
@@ -84,7 +84,7 @@ describe('close', () => {
     expect((await drain(await test.subscribe())).map(text)).toEqual(['1', '2']);
   });
 
-  it('ends a waiting receive and every later one with undefined', async () => {
+  it('resolves pending and later receives to undefined', async () => {
     const subscription = await new TestTransport().subscribe();
     const waiting = subscription.receive(NEVER);
     await subscription.close();
@@ -92,7 +92,7 @@ describe('close', () => {
     expect([await waiting, await subscription.receive(NEVER)]).toEqual([undefined, undefined]);
   });
 
-  it('refuses what comes later, each call by name of the code', async () => {
+  it('makes later calls fail with ALREADY_CLOSED', async () => {
     const test = new TestTransport();
     const subscription = await test.subscribe();
     await test.publish(['1']);
@@ -111,7 +111,7 @@ describe('close', () => {
     expect(codes).toEqual(calls.map(() => 'ALREADY_CLOSED'));
   });
 
-  it('of the transport closes its subscriptions and publishers', async () => {
+  it('on the transport also closes its subscriptions and publishers', async () => {
     const test = new TestTransport();
     await test.subscribe();
     const publisher = await test.transport.publisher('orders');

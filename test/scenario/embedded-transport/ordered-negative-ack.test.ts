@@ -27,8 +27,8 @@ function idsOf(messages: readonly ReceivedMessage[], ...texts: string[]): Messag
   return messages.filter((message) => texts.includes(text(message))).map(({ id }) => id);
 }
 
-describe('K-27: what is returned over the transport', () => {
-  it('comes again in its place, whether it was handed on or lay in the queue, and its permit is free at once', async () => {
+describe('K-27: ordered nacks on the embedded transport', () => {
+  it('returned messages, queued or received, are redelivered in order and free their permits immediately', async () => {
     const test = new TestTransport();
     const subscription = await subscribed(test, { prefetch: 4 });
     await published(test, 'A1', 'A2', 'A3', 'A4', 'B1', 'B2', 'B3', 'B4');
@@ -43,7 +43,7 @@ describe('K-27: what is returned over the transport', () => {
     expect(await received(subscription)).toBe('A2 A3 A4');
   });
 
-  it('and with the switch off: what failed is not taken up, and the state says so', async () => {
+  it('a nack holds back nothing when keySharedNegativeAckOrdering is off', async () => {
     const test = new TestTransport({ keySharedNegativeAckOrdering: false });
     const subscription = await subscribed(test);
     await published(test, 'A1', 'A2');
@@ -54,27 +54,27 @@ describe('K-27: what is returned over the transport', () => {
   });
 });
 
-describe('K-40: who takes part', () => {
+describe('K-40: ordered nack negotiation', () => {
   const statesOf = (subscription: EmbeddedSubscription): SubscriptionState[] => {
     const states: SubscriptionState[] = [];
     subscription.onState((state) => states.push(state));
     return states;
   };
 
-  it('the capability is there unless the switch is off', () => {
+  it('the transport has the capability unless keySharedNegativeAckOrdering is off', () => {
     const has = (on: boolean): boolean =>
       new TestTransport({ keySharedNegativeAckOrdering: on }).transport.capabilities.has('ordered-negative-ack');
     expect([has(true), has(false)]).toEqual([true, false]);
   });
 
   it.each<[string, Partial<SubscriptionSpec>, boolean, boolean | undefined]>([
-    ['best-effort on Key_Shared', {}, true, true],
-    ['required on Key_Shared', { orderedNegativeAck: 'required' }, true, true],
+    ['with best-effort on Key_Shared', {}, true, true],
+    ['with required on Key_Shared', { orderedNegativeAck: 'required' }, true, true],
     ['disabled', { orderedNegativeAck: 'disabled' }, true, undefined],
-    ['nothing said', { orderedNegativeAck: undefined }, true, undefined],
+    ['without the option', { orderedNegativeAck: undefined }, true, undefined],
     ['on Shared', { type: 'shared' }, true, undefined],
-    ['with the switch off', {}, false, undefined],
-  ])('%s', async (_what, spec, on, kept) => {
+    ['with keySharedNegativeAckOrdering off', {}, false, undefined],
+  ])('the subscription state matches the actual ordering %s', async (_what, spec, on, kept) => {
     const test = new TestTransport({ keySharedNegativeAckOrdering: on });
     const subscription = await subscribed(test, spec);
     expect(statesOf(subscription).map(({ orderedNegativeAck }) => orderedNegativeAck)).toEqual([kept]);
@@ -84,7 +84,7 @@ describe('K-40: who takes part', () => {
     expect(await received(subscription)).toBe(kept === true ? '' : 'A2');
   });
 
-  it('after a reconnect the state says it again', async () => {
+  it('the state reports ordered nacks again after a reconnect', async () => {
     const test = new TestTransport();
     const states = statesOf(await subscribed(test));
     test.broker.unload(TOPIC);
@@ -97,8 +97,8 @@ describe('K-40: who takes part', () => {
   });
 });
 
-describe('K-50: a subscription that requires it', () => {
-  it('does not open where the broker does not have it, and nothing was made', async () => {
+describe('K-50: a subscription that requires ordered nacks', () => {
+  it('fails to open on a broker without them, and creates no topic', async () => {
     const test = new TestTransport({ keySharedNegativeAckOrdering: false });
     await expect(subscribed(test, { orderedNegativeAck: 'required' })).rejects.toMatchObject({
       code: 'NOT_SUPPORTED',
@@ -107,14 +107,14 @@ describe('K-50: a subscription that requires it', () => {
     expect(test.broker.topics()).toEqual([]);
   });
 
-  it('is for key-shared', async () => {
+  it('is rejected unless it is Key_Shared', async () => {
     const opening = subscribed(new TestTransport(), { type: 'shared', orderedNegativeAck: 'required' });
     await expect(opening).rejects.toThrow('"orderedNegativeAck" can be "required" only on a "key-shared" subscription');
   });
 });
 
-describe('the call has no answer', () => {
-  it('over a connection that is gone nothing is asked, and all comes again', async () => {
+describe('negativeAcknowledgeOrdered', () => {
+  it('has no effect after the connection is lost, and all messages are redelivered', async () => {
     const test = new TestTransport();
     const subscription = await subscribed(test);
     await published(test, 'A1', 'A2');
@@ -124,7 +124,7 @@ describe('the call has no answer', () => {
     expect([await received(subscription), test.stats().retryingHashes]).toEqual(['A1 A2', 0]);
   });
 
-  it('on several topics each broker side gets its own; what came from another topic is ignored', async () => {
+  it('sends each id to its own partition, and ignores ids from other topics', async () => {
     const test = new TestTransport();
     test.broker.createPartitionedTopic(TOPIC, 2);
     const subscription = await subscribed(test);
@@ -141,7 +141,7 @@ describe('the call has no answer', () => {
     expect((await received(subscription)).split(' ').toSorted()).toEqual(['A2', 'B2']);
   });
 
-  it('it fails only when the subscription is closed, or for what is no id', async () => {
+  it('throws for invalid ids or a closed subscription', async () => {
     const subscription = await subscribed(new TestTransport());
     expect(() => subscription.negativeAcknowledgeOrdered(5 as never, [])).toThrow('message ids must be an array');
     expect(() => subscription.negativeAcknowledgeOrdered([], [5 as never])).toThrow('message id must be an object');

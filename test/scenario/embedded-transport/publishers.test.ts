@@ -12,7 +12,7 @@ const publish = (publisher: EmbeddedPublisher, sequenceId = publisher.nextSequen
   publisher.publish({ payload: null, properties: {} }, sequenceId);
 
 describe('a publisher of the embedded transport', () => {
-  it('S-45: has a name of its own, or the one asked for, which nobody else may have', async () => {
+  it('S-45: has a unique generated name, or a requested name that no other producer may use', async () => {
     const test = new TestTransport();
     const [one, other] = [await open(test), await open(test)];
     expect(one.producerName).not.toBe(other.producerName);
@@ -22,7 +22,7 @@ describe('a publisher of the embedded transport', () => {
     expect((await open(test, { producerName: 'n' })).producerName).toBe('n');
   });
 
-  it('S-44: goes on behind its last sequence id where the broker deduplicates', async () => {
+  it('S-44: resumes after its last sequence id when the broker deduplicates', async () => {
     const test = new TestTransport({ deduplication: true });
     test.broker.createPartitionedTopic('orders', 2);
     const first = await open(test, { producerName: 'n' });
@@ -32,7 +32,7 @@ describe('a publisher of the embedded transport', () => {
     expect(second.nextSequenceId()).toBe(3);
   });
 
-  it('S-44: gets a receipt that names no message for a repetition', async () => {
+  it('S-44: gets the id -1:-1 for a duplicate', async () => {
     const test = new TestTransport({ deduplication: true });
     const publisher = await open(test);
     const id = publisher.nextSequenceId();
@@ -42,14 +42,14 @@ describe('a publisher of the embedded transport', () => {
     ]);
   });
 
-  it('is checked: all that is wrong with it at once', async () => {
+  it('reports all invalid options together', async () => {
     const test = new TestTransport();
     const wrong = { producerName: '', accessMode: 'alone', acessMode: 'shared' } as never;
     await expect(open(test, wrong)).rejects.toThrow(ConfigurationError);
     await expect(open(test, wrong)).rejects.toThrow(/acessMode.*"accessMode"[^]*producerName[^]*accessMode/);
   });
 
-  it.each([1, 2])('refuses what is no message, with %s partitions', async (partitions) => {
+  it.each([1, 2])('rejects an invalid message on a topic with %s partitions', async (partitions) => {
     const test = new TestTransport();
     test.broker.createPartitionedTopic('orders', partitions);
     const publisher = await open(test);
@@ -59,7 +59,7 @@ describe('a publisher of the embedded transport', () => {
     }
   });
 
-  it('stores a message as it was at the call, also when it waits for its producer to come again', async () => {
+  it('copies the payload when publish is called, even while reconnecting', async () => {
     const test = new TestTransport();
     const publisher = await open(test);
     test.broker.deleteTopic(TOPIC, { force: true });
@@ -72,7 +72,7 @@ describe('a publisher of the embedded transport', () => {
     expect(Buffer.from(received?.payload ?? []).toString()).toBe('before');
   });
 
-  it('goes on after an unload and a restart', async () => {
+  it('keeps publishing after a topic unload and a broker restart', async () => {
     const test = new TestTransport();
     const publisher = await open(test);
     test.broker.unload(TOPIC);
@@ -82,7 +82,7 @@ describe('a publisher of the embedded transport', () => {
     expect(test.broker.stats(TOPIC).messagesIn).toBe(2);
   });
 
-  it('keeps the order of its calls over a deletion of the topic', async () => {
+  it('preserves publish order across a topic deletion', async () => {
     const test = new TestTransport();
     const publisher = await open(test);
     test.broker.deleteTopic(TOPIC, { force: true });
@@ -91,8 +91,8 @@ describe('a publisher of the embedded transport', () => {
   });
 });
 
-describe('G-14: access modes of a publisher', () => {
-  it('refuse and fence as the wire client is refused and fenced', async () => {
+describe('G-14: producer access modes', () => {
+  it('producers are rejected and fenced with the same errors as on the wire client', async () => {
     const test = new TestTransport();
     const shared = await open(test);
     await expect(open(test, { accessMode: 'exclusive' })).rejects.toMatchObject(fenced);
@@ -107,7 +107,7 @@ describe('G-14: access modes of a publisher', () => {
     await expect(publish(exclusive)).rejects.toMatchObject(fenced);
   });
 
-  it('wait for all partitions, one after the other', async () => {
+  it('wait-for-exclusive waits until it has every partition', async () => {
     const test = new TestTransport();
     test.broker.createPartitionedTopic('orders', 2);
     const first = await open(test, { accessMode: 'wait-for-exclusive' });
@@ -124,7 +124,7 @@ describe('G-14: access modes of a publisher', () => {
     expect(test.broker.stats(TOPIC).producers).toHaveLength(2);
   });
 
-  it('end their wait when the transport is closed', async () => {
+  it('a waiting producer fails when the transport closes', async () => {
     const test = new TestTransport();
     await open(test);
     const waiting = open(test, { accessMode: 'wait-for-exclusive' });
@@ -132,7 +132,7 @@ describe('G-14: access modes of a publisher', () => {
     await Promise.all([expect(waiting).rejects.toMatchObject({ code: 'ALREADY_CLOSED' }), test.transport.close()]);
   });
 
-  it('keep their place when the topic is deleted', async () => {
+  it('exclusive and waiting producers keep their roles when the topic is deleted', async () => {
     const test = new TestTransport();
     const first = await open(test, { accessMode: 'exclusive' });
     const waiting = open(test, { accessMode: 'wait-for-exclusive' });
@@ -144,7 +144,7 @@ describe('G-14: access modes of a publisher', () => {
     await publish(await waiting);
   });
 
-  it('hold for partitions that come later: who has them is waited for', async () => {
+  it('an exclusive producer waits for a new partition that another producer holds', async () => {
     const test = new TestTransport();
     test.broker.createPartitionedTopic('orders', 1);
     const publisher = await open(test, { accessMode: 'exclusive' });
@@ -159,7 +159,7 @@ describe('G-14: access modes of a publisher', () => {
     expect(test.broker.stats(TOPIC).producers).toEqual([]);
   });
 
-  it('hold for partitions that come while those before are waited for', async () => {
+  it('a waiting producer also acquires partitions added while it waits', async () => {
     const test = new TestTransport();
     test.broker.createPartitionedTopic('orders', 1);
     const publisher = await open(test, { accessMode: 'wait-for-exclusive' });
@@ -175,7 +175,7 @@ describe('G-14: access modes of a publisher', () => {
     expect(test.broker.stats(TOPIC)).toMatchObject({ producers: [], waitingProducers: 0 });
   });
 
-  it('take nothing more once the transport was closed while they opened', async () => {
+  it('no producer remains if the transport closes while a publisher opens', async () => {
     const test = new TestTransport();
     test.broker.createPartitionedTopic('orders', 3);
     const opening = open(test, { accessMode: 'exclusive' });

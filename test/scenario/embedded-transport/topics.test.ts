@@ -25,8 +25,8 @@ function states(subscription: EmbeddedSubscription): string[] {
   return told;
 }
 
-describe('S-43: partitions that are added', () => {
-  it('are read within 60 s of the clock, from their first message', async () => {
+describe('S-43: added partitions', () => {
+  it('are consumed within 60 s, from their first message', async () => {
     const test = new Topics();
     test.broker.createPartitionedTopic('orders', 1);
     const subscription = await test.open({ initialPosition: 'latest' });
@@ -41,7 +41,7 @@ describe('S-43: partitions that are added', () => {
     expect(told).toEqual(['orders-partition-0 1 connected', 'orders-partition-1 1 connected']);
   });
 
-  it('leave what is read of the others alone', async () => {
+  it('do not disturb unacknowledged messages on existing partitions', async () => {
     const test = new Topics();
     test.broker.createPartitionedTopic('orders', 1);
     const subscription = await test.open();
@@ -53,7 +53,7 @@ describe('S-43: partitions that are added', () => {
     expect([test.stats().backlog, subscription.topics().length]).toEqual([0, 3]);
   });
 
-  it('cost no timer while there are none, and none after the end', async () => {
+  it('start a timer only when they appear, and close cancels it', async () => {
     const test = new Topics();
     test.broker.createPartitionedTopic('orders', 1);
     const subscription = await test.open();
@@ -65,7 +65,7 @@ describe('S-43: partitions that are added', () => {
     expect(test.clock.pendingTimers).toEqual([]);
   });
 
-  it('are published to within 60 s, keys and messages without', async () => {
+  it('receive keyed and unkeyed messages within 60 s', async () => {
     const test = new Topics();
     test.broker.createPartitionedTopic('orders', 1);
     const publisher = await test.transport.publisher('orders');
@@ -81,8 +81,8 @@ describe('S-43: partitions that are added', () => {
   });
 });
 
-describe('a topic that is deleted by force', () => {
-  it('is made again by its subscriptions and publishers, which lose nothing that comes later', async () => {
+describe('a force-deleted topic', () => {
+  it('is recreated by its subscriptions and publishers, and later messages are delivered', async () => {
     const test = new Topics();
     const subscription = await test.open();
     await test.publish(['1']);
@@ -95,7 +95,7 @@ describe('a topic that is deleted by force', () => {
     expect(await texts(subscription)).toEqual(['2']);
   });
 
-  it('leaves a subscription by pattern, and is not made again by it', async () => {
+  it('is dropped from a pattern subscription, which does not recreate it', async () => {
     const test = new Topics();
     await test.broker.publish('orders', { payload: new TextEncoder().encode('1'), properties: {} });
     const subscription = await test.open({ topics: [], pattern: /public\/default\/or.*/ });
@@ -107,8 +107,8 @@ describe('a topic that is deleted by force', () => {
   });
 });
 
-describe('G-13: the end of a topic', () => {
-  it('is reached when all topics were terminated and everything is acknowledged', async () => {
+describe('G-13: topic termination', () => {
+  it('a subscription reaches the end when all its topics are terminated and fully acknowledged', async () => {
     const test = new Topics();
     const subscription = await test.open({ topics: [TOPIC, name('lines')] });
     await test.publish(['1']);
@@ -123,7 +123,7 @@ describe('G-13: the end of a topic', () => {
     expect(subscription.hasReachedEnd()).toBe(false);
   });
 
-  it('fails what is published afterwards, for good', async () => {
+  it('later publishes fail permanently with TOPIC_TERMINATED', async () => {
     const test = new Topics();
     await test.publish(['1']);
     test.broker.terminate('orders');
@@ -133,10 +133,10 @@ describe('G-13: the end of a topic', () => {
   });
 });
 
-describe('S-42: a subscription by pattern', () => {
+describe('S-42: a pattern subscription', () => {
   const byPattern = { topics: [], pattern: /public\/default\/orders-.*/ } as const;
 
-  it('reads all topics of one namespace that match, partitions too', async () => {
+  it('reads all matching topics and partitions of one namespace', async () => {
     const test = new Topics();
     test.broker.createPartitionedTopic('orders-b', 2);
     for (const topic of ['orders-a', 'orders-b-partition-1', 'lines', 'other/ns/orders-c'])
@@ -146,7 +146,7 @@ describe('S-42: a subscription by pattern', () => {
     expect(subscription.topics()).toEqual(['orders-b-partition-0', 'orders-b-partition-1', 'orders-a'].map(name));
   });
 
-  it('leaves out retry and dead letter topics', async () => {
+  it('excludes retry and dead letter topics', async () => {
     const test = new Topics();
     for (const topic of ['orders-a', 'orders-a-s-DLQ', 'orders-a-s-RETRY', 'orders-a-t-DLQ'])
       await test.publish(['x'], {}, topic);
@@ -154,7 +154,7 @@ describe('S-42: a subscription by pattern', () => {
     expect(subscription.topics()).toEqual([name('orders-a')]);
   });
 
-  it('takes topics that come later, and new partitions, at once', async () => {
+  it('picks up new topics and partitions immediately', async () => {
     const test = new Topics();
     const subscription = await test.open(byPattern);
     expect(await texts(subscription)).toEqual([]);
@@ -166,7 +166,7 @@ describe('S-42: a subscription by pattern', () => {
     expect(await texts(subscription)).toEqual(['late']);
   });
 
-  it('acknowledges and asks back at the topic of each message', async () => {
+  it("sends acknowledgements and redelivery requests to each message's own topic", async () => {
     const test = new Topics();
     const subscription = await test.open(byPattern);
     const topics = ['orders-a', 'orders-b'];
@@ -180,7 +180,7 @@ describe('S-42: a subscription by pattern', () => {
     expect([test.stats('orders-a').backlog, test.stats('orders-b').backlog]).toEqual([0, 1]);
   });
 
-  it('is checked', async () => {
+  it('rejects an invalid pattern, or a pattern combined with topics', async () => {
     const test = new Topics();
     await expect(test.open({ topics: [], pattern: /a\/b/ })).rejects.toThrow(ConfigurationError);
     await expect(test.open({ pattern: /orders/ })).rejects.toThrow(
@@ -189,8 +189,8 @@ describe('S-42: a subscription by pattern', () => {
   });
 });
 
-describe('the topics of one subscription', () => {
-  it('are connected one by one: an unload of one leaves what came of the others', async () => {
+describe("a subscription's connections", () => {
+  it('are per topic, so unloading one topic does not affect the others', async () => {
     const test = new Topics();
     const subscription = await test.open({ topics: [TOPIC, name('lines')] });
     await test.publish(['1']);
@@ -206,7 +206,7 @@ describe('the topics of one subscription', () => {
     expect([test.stats().backlog, test.stats('lines').backlog]).toEqual([0, 0]);
   });
 
-  it('connect again after a restart of the broker, with nothing lost', async () => {
+  it('reconnect after a broker restart without losing messages', async () => {
     const test = new Topics();
     const subscription = await test.open({ topics: [TOPIC, name('lines')] });
     await test.publish(['1']);
@@ -218,7 +218,7 @@ describe('the topics of one subscription', () => {
     expect(await texts(subscription)).toEqual(['1', '2', '3']);
   });
 
-  it('are tried again every second where somebody else came first', async () => {
+  it('are retried every second while another consumer holds the Exclusive subscription', async () => {
     const test = new Topics();
     const subscription = await test.open({ type: 'exclusive' });
     const told = states(subscription);

@@ -6,7 +6,7 @@ const SEEDS = [20_261_130, 20_261_131, 20_261_132];
 const LIMIT_MS = 120_000;
 
 it(
-  'random programs over kills: each transaction is there as a whole or not at all, and nothing is left of any',
+  'transactions in random programs are atomic across kills and leave no records',
   async () => {
     const totals = { kills: 0, committed: 0, aborted: 0, cut: 0 };
     for (const seed of SEEDS) expect(await runTransactionKills(seed, totals), `seed ${seed}`).toEqual([]);

@@ -65,7 +65,7 @@ async function passes(here: DurableWorld, ms = 1_000): Promise<void> {
 }
 
 describe('after the process was killed', () => {
-  it('what was committed counts, all of it', async () => {
+  it('a committed transaction takes full effect', async () => {
     const here = world();
     const transaction = await halfDone(here, 'other');
     await transaction.commit();
@@ -73,7 +73,7 @@ describe('after the process was killed', () => {
     expect(await shown(here)).toEqual(['other', 'invoice', 'behind']);
   });
 
-  it('what was open is aborted before anybody uses the next broker, and nothing of it counts, whoever ends it', async () => {
+  it('an open transaction is aborted at startup and can no longer be committed', async () => {
     const here = world();
     const { id } = await halfDone(here, 'other');
     await here.restart('killed');
@@ -84,7 +84,7 @@ describe('after the process was killed', () => {
     expect((await shown(here)).toSorted()).toEqual(['behind', 'order', 'other']);
   });
 
-  it('long after it, the headers gone, what was aborted is still none and what was committed is still there', async () => {
+  it('aborted messages stay hidden and committed ones visible after their transaction records expire', async () => {
     const here = world();
     const aborted = await halfDone(here);
     await aborted.abort();
@@ -101,7 +101,7 @@ describe('after the process was killed', () => {
   });
 });
 
-it('a transport that closes aborts what is open first', async () => {
+it('closing the transport aborts its open transactions', async () => {
   const here = world();
   await halfDone(here);
   await here.restart('closed');

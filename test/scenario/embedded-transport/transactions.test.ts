@@ -27,8 +27,8 @@ async function texts(...given: Parameters<typeof drain>): Promise<string> {
   return (await drain(...given)).map((one) => text(one)).join(' ');
 }
 
-describe('a commit that was decided but seemed to fail', () => {
-  it('cannot be aborted any more: the abort says so, and the messages are shown (T-30)', async () => {
+describe('a commit that succeeded but reported an error', () => {
+  it('makes a later abort fail, and its messages are delivered (T-30)', async () => {
     const store = memoryMetadataStore();
     const append = store.append.bind(store);
     const { test, transport, begin } = world({ transactions: { store } });
@@ -49,7 +49,7 @@ describe('a commit that was decided but seemed to fail', () => {
 });
 
 describe('messages in a transaction', () => {
-  it('are shown once it is committed, with those of others behind them in their places (T-07)', async () => {
+  it("are delivered on commit, in order with other producers' messages (T-07)", async () => {
     const { test, transport, begin } = world();
     const subscription = await test.subscribe();
     const publisher = await transport.publisher(TOPIC);
@@ -63,7 +63,7 @@ describe('messages in a transaction', () => {
     expect(await texts(subscription)).toBe('a between b');
   });
 
-  it('are never shown after an abort, and count as acknowledged', async () => {
+  it('are never delivered after an abort, and leave the backlog', async () => {
     const { test, transport, begin } = world();
     const subscription = await test.subscribe();
     const publisher = await transport.publisher(TOPIC);
@@ -78,7 +78,7 @@ describe('messages in a transaction', () => {
 });
 
 describe.each<SubscriptionType>(['shared', 'key-shared'])('on %s', (type) => {
-  it('what is acknowledged comes no more once it is committed, and again, counted, after an abort (T-17)', async () => {
+  it('a transactional ack is final after a commit, and an abort redelivers the message with a higher count (T-17)', async () => {
     const { test, begin } = world();
     const subscription = await test.subscribe({ type });
     await test.publish(['a', 'b']);
@@ -112,7 +112,7 @@ describe.each<SubscriptionType>(['exclusive', 'failover'])('on %s', (type) => {
 });
 
 describe('a transaction', () => {
-  it('cannot be had where the broker has none, and the transport does not say that it can', async () => {
+  it('cannot begin on a broker without transactions, whose transport lacks the capability', async () => {
     const { transport } = world({ transactions: undefined });
     expect(transport.capabilities.has('transactions')).toBe(false);
     await expect(transport.newTransaction()).rejects.toMatchObject({
@@ -121,13 +121,13 @@ describe('a transaction', () => {
     });
   });
 
-  it('is refused with options that are none', async () => {
+  it('rejects invalid options', async () => {
     const { begin } = world();
     await expect(begin({ timeoutMs: 0 })).rejects.toMatchObject({ code: 'CONFIGURATION_INVALID' });
     await expect(begin({ timeout: 5 } as TransactionOptions)).rejects.toThrow(/timeoutMs/);
   });
 
-  it('must be one that a transport made', async () => {
+  it('is rejected unless a transport created it', async () => {
     const { test, transport } = world();
     const subscription = await test.subscribe();
     await test.publish(['a']);
@@ -138,7 +138,7 @@ describe('a transaction', () => {
     await expect(subscription.acknowledge([a.id], invented)).rejects.toMatchObject({ code: 'CONFIGURATION_INVALID' });
   });
 
-  it('whose commit could not be recorded is committed when it is asked for again', async () => {
+  it('commits on a retry after the store failed to record the commit', async () => {
     let fails = false;
     const store = memoryMetadataStore();
     const put = store.put.bind(store);
@@ -156,7 +156,7 @@ describe('a transaction', () => {
     expect(await texts(subscription)).toBe('a');
   });
 
-  it('ends with its time also when its client is gone: at the next sweep of the broker (T-37)', async () => {
+  it("times out at the broker's next sweep even if its client is gone (T-37)", async () => {
     const { test } = world();
     const subscription = await test.subscribe();
     const id = await test.broker.transactions!.begin({ timeoutMs: 5_000 });
@@ -169,7 +169,7 @@ describe('a transaction', () => {
     expect(await texts(subscription)).toBe('behind');
   });
 
-  it('leaves no record of a subscription that is deleted meanwhile, and the next one of the name begins anew', async () => {
+  it('leaves no records for a deleted subscription, and does not affect a new one with the same name', async () => {
     const store = memoryMetadataStore();
     const { test, begin } = world({ transactions: { store } });
     const before = await test.subscribe();
@@ -188,10 +188,10 @@ describe('a transaction', () => {
   });
 });
 
-describe('a segment', () => {
+describe('a segment topic', () => {
   const SEGMENT = 'segment://shop/eu/orders/0000-7fff-3';
 
-  it('is a topic as any other, with one name however it is written (T-48)', async () => {
+  it('supports transactions, and its name is normalised (T-48)', async () => {
     const { test, transport, begin } = world();
     const subscription = await test.subscribe({ topics: ['segment://shop/eu/orders/0-7FFF-3'] });
     await test.publish(['a'], {}, SEGMENT);
@@ -206,7 +206,7 @@ describe('a segment', () => {
     expect(test.stats(SEGMENT).backlog).toBe(1);
   });
 
-  it('is refused in Pulsar’s words where its name is none, and cannot be partitioned (T-48)', async () => {
+  it("rejects an invalid name with Pulsar's error text, and cannot be partitioned (T-48)", async () => {
     const { test, transport } = world();
     await expect(transport.publisher('segment://shop/eu/orders')).rejects.toThrow(
       "Invalid segment topic name: local name must contain '<parent-topic>/<hashStart>-<hashEnd>-<segmentId>'",
