@@ -3,14 +3,16 @@ import { embedded } from 'pulsework/embedded';
 import { expect, it } from 'vitest';
 import { DEFAULT_BROKER_OPTIONS } from '../../src/broker/base/broker-options.js';
 import { DEFAULT_COORDINATOR_OPTIONS } from '../../src/broker/transactions/coordinator-options.js';
+import { defaultsOf } from '../../src/core/base/option-table.js';
 import { DEFAULT_BACKOFF } from '../../src/core/outcome/backoff.js';
-import { DEFAULT_BATCH_LIMITS } from '../../src/core/handler/batch-handler.js';
-import { DEFAULT_DELIVERY_PAUSE } from '../../src/core/handler/delivery-pause.js';
+import { BATCH_OPTIONS } from '../../src/core/handler/batch-handler.js';
+import { DELIVERY_PAUSE_OPTIONS } from '../../src/core/handler/delivery-pause.js';
 import { DEFAULT_TRANSACTIONAL } from '../../src/core/handler/transactional-options.js';
 import { deadLetterTopicName, defineHandler, retryTopicName, success, type HandlerOptions } from '../../src/index.js';
 import { DEFAULT_NEGATIVE_ACK_TRACKER } from '../../src/redelivery/negative-ack-options.js';
-import { DEFAULT_HANDLER_OPTIONS, planHandler, type HandlerPlan } from '../../src/runtime/plan/handler-plan.js';
-import { DEFAULT_RUNTIME_OPTIONS, resolveRuntimeOptions } from '../../src/runtime/plan/runtime-options.js';
+import { HANDLER_OPTIONS } from '../../src/runtime/plan/handler-options.js';
+import { planHandler, type HandlerPlan } from '../../src/runtime/plan/handler-plan.js';
+import { RUNTIME_OPTIONS, resolveRuntimeOptions } from '../../src/runtime/plan/runtime-options.js';
 import { DEFAULT_PULSAR_OPTIONS } from '../../src/transports/pulsar/pulsar-options.js';
 import { DEFAULT_BATCHING, DEFAULT_WIRE_PUBLISHER } from '../../src/transports/wire/producer/publisher-options.js';
 import { DEFAULT_WIRE_SUBSCRIPTION } from '../../src/transports/wire/consumer/wire-consumer-options.js';
@@ -57,9 +59,11 @@ function planOf(options: HandlerOptions = {}): HandlerPlan {
 }
 
 const plan = planOf();
-const { namespace, telemetry, attemptStore, outbox } = resolveRuntimeOptions({ transport: embedded(), handlers: [] });
+// The reference describes these two defaults in words.
+const { topics, plugins, ...runtimeDefaults } = defaultsOf(RUNTIME_OPTIONS);
+const { telemetry, attemptStore, outbox } = resolveRuntimeOptions({ transport: embedded(), handlers: [] });
 const handlerDefaults = {
-  ...DEFAULT_HANDLER_OPTIONS,
+  ...defaultsOf(HANDLER_OPTIONS),
   type: plan.spec.type,
   initialPosition: plan.spec.initialPosition,
   concurrency: plan.concurrency,
@@ -78,10 +82,10 @@ it.each<[string, string, object]>([
   ['options', 'Handler options', handlerDefaults],
   ['options', 'redelivery', { maxDeliveries: plan.policy.maxDeliveries }],
   ['options', 'exponentialBackoff', DEFAULT_BACKOFF],
-  ['options', 'batch', DEFAULT_BATCH_LIMITS],
-  ['options', 'deliveryPause', DEFAULT_DELIVERY_PAUSE],
+  ['options', 'batch', defaultsOf(BATCH_OPTIONS)],
+  ['options', 'deliveryPause', defaultsOf(DELIVERY_PAUSE_OPTIONS)],
   ['options', 'transactional', DEFAULT_TRANSACTIONAL],
-  ['options', 'Runtime.start', { ...DEFAULT_RUNTIME_OPTIONS, namespace, telemetry, attemptStore, outbox }],
+  ['options', 'Runtime.start', { ...runtimeDefaults, telemetry, attemptStore, outbox }],
   ['transports', 'wire', DEFAULT_WIRE_OPTIONS],
   ['transports', 'pulsar', DEFAULT_PULSAR_OPTIONS],
   ['transports', 'Broker options', DEFAULT_BROKER_OPTIONS],

@@ -1,6 +1,6 @@
 // A batch handler receives many deliveries in one call. Each has its own attempt count and is settled separately.
 import type { Delivery } from './delivery.js';
-import type { OptionChecker } from '../base/options.js';
+import { option, type OptionTable, type WithDefaults } from '../base/option-table.js';
 import type { Outcome } from '../outcome/outcome.js';
 
 /** A batch starts as soon as any of these limits is reached. */
@@ -21,14 +21,13 @@ export interface BatchOptions {
   readonly maxBytes?: number | undefined;
 }
 
-/** Batch options with defaults applied. */
-export interface BatchLimits {
-  readonly maxMessages: number;
-  readonly maxWaitMs: number;
-  readonly maxBytes: number;
-}
+export const BATCH_OPTIONS = {
+  maxMessages: option.positiveInteger({ default: 100 }),
+  maxWaitMs: option.durationMs({ default: 100 }),
+  maxBytes: option.positiveInteger({ default: 10 * 1024 * 1024 }),
+} satisfies OptionTable<BatchOptions>;
 
-export const DEFAULT_BATCH_LIMITS: BatchLimits = { maxMessages: 100, maxWaitMs: 100, maxBytes: 10 * 1024 * 1024 };
+export type BatchLimits = WithDefaults<BatchOptions, typeof BATCH_OPTIONS>;
 
 /** One outcome for the whole batch, or an array with one outcome per delivery, in order. */
 export type BatchOutcome = Outcome | readonly Outcome[];
@@ -39,19 +38,3 @@ export type BatchOutcome = Outcome | readonly Outcome[];
  * batch that throws is split in halves, which run again until each failing delivery is alone.
  */
 export type BatchHandlerFunction<P> = (deliveries: readonly Delivery<P>[]) => BatchOutcome | Promise<BatchOutcome>;
-
-export function resolveBatchOptions({ maxMessages, maxWaitMs, maxBytes }: BatchOptions): BatchLimits {
-  return {
-    maxMessages: maxMessages ?? DEFAULT_BATCH_LIMITS.maxMessages,
-    maxWaitMs: maxWaitMs ?? DEFAULT_BATCH_LIMITS.maxWaitMs,
-    maxBytes: maxBytes ?? DEFAULT_BATCH_LIMITS.maxBytes,
-  };
-}
-
-export function checkBatchOptions(batch: unknown, check: OptionChecker): void {
-  if (batch === undefined || !check.object('batch', batch, '{} (all defaults)')) return;
-  check.unknownOptions(batch, Object.keys(DEFAULT_BATCH_LIMITS), 'batch.');
-  check.positiveInteger('batch.maxMessages', batch['maxMessages']);
-  check.durationMs('batch.maxWaitMs', batch['maxWaitMs']);
-  check.positiveInteger('batch.maxBytes', batch['maxBytes']);
-}

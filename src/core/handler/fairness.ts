@@ -1,7 +1,6 @@
 // Options that limit one key's or tenant's use of a handler.
 import type { Delivery } from './delivery.js';
-import { describeValue } from '../base/errors.js';
-import type { OptionChecker } from '../base/options.js';
+import { between, option, type OptionTable } from '../base/option-table.js';
 
 /** The fields available before decoding. For a retry letter, they describe the original message. */
 export type FairnessMessage = Pick<Delivery, 'topic' | 'key' | 'orderingKey' | 'properties'>;
@@ -24,21 +23,17 @@ export interface FairnessOptions {
   readonly ratePerSecond?: number | undefined;
 }
 
-export const FAIRNESS_OPTION_NAMES = [
-  'by',
-  'maxConcurrent',
-  'ratePerSecond',
-] as const satisfies readonly (keyof FairnessOptions)[];
+export const FAIRNESS_OPTIONS = {
+  by: option.function({ hint: '({ properties }) => properties.tenant' }),
+  maxConcurrent: option.positiveInteger(),
+  ratePerSecond: option.satisfying('a finite number above 0', between(Number.MIN_VALUE, Number.MAX_VALUE)),
+} satisfies OptionTable<FairnessOptions>;
 
-export function checkFairness(options: unknown, check: OptionChecker): void {
-  if (options === undefined || !check.object('fairness', options, '{ maxConcurrent: 4 }')) return;
-  const { by, maxConcurrent, ratePerSecond } = options;
-  check.unknownOptions(options, FAIRNESS_OPTION_NAMES, 'fairness.');
-  check.function('fairness.by', by, '({ properties }) => properties.tenant');
-  check.positiveInteger('fairness.maxConcurrent', maxConcurrent);
-  const isRate = typeof ratePerSecond === 'number' && ratePerSecond > 0 && ratePerSecond < Infinity;
-  if (ratePerSecond !== undefined && !isRate)
-    check.problem(`"fairness.ratePerSecond" must be a finite number above 0, got ${describeValue(ratePerSecond)}`);
-  if (maxConcurrent === undefined && ratePerSecond === undefined)
-    check.problem('"fairness" has no limit; set "maxConcurrent", "ratePerSecond" or both');
-}
+export const fairnessOption = option.nested(
+  FAIRNESS_OPTIONS,
+  '{ maxConcurrent: 4 }',
+  (check, options: FairnessOptions) => {
+    if (options.maxConcurrent === undefined && options.ratePerSecond === undefined)
+      check.problem('"fairness" has no limit; set "maxConcurrent", "ratePerSecond" or both');
+  },
+);

@@ -180,11 +180,11 @@ export interface HandlerOptions {
   /**
    * Requests redelivery after a run has taken this many milliseconds, so that another consumer can take over. The run
    * continues, but each timeout counts towards `maxDeliveries`.
-   * Must be at least 1,000 (A-01) and above `timeoutMs`. Requires Shared or Key_Shared without `ordering`.
+   * Must be at least 1,000 and above `timeoutMs`. Requires Shared or Key_Shared without `ordering`.
    * @default none
    */
   readonly ackTimeoutMs?: number | undefined;
-  /** Extra time added to `ackTimeoutMs`, based on the broker's redelivery count (A-06). @default nothing */
+  /** Extra time added to `ackTimeoutMs`, based on the broker's redelivery count. @default nothing */
   readonly ackTimeoutBackoff?: Backoff | undefined;
   /**
    * Where a message waits until its `deliverAt`: at the broker (`broker`), in this process (`client`), or at the broker
@@ -227,44 +227,6 @@ export interface HandlerPlugin {
   readonly after?: readonly string[] | undefined;
   aroundHandler?(delivery: Delivery, next: () => Outcome | Promise<Outcome>): Outcome | Promise<Outcome>;
 }
-
-export const HANDLER_OPTION_NAMES = [
-  'type',
-  'initialPosition',
-  'concurrency',
-  'maxPendingSettlements',
-  'maxPendingSettlementBytes',
-  'ordering',
-  'prefetch',
-  'consumer',
-  'redelivery',
-  'timeoutMs',
-  'abandonAfterMs',
-  'onError',
-  'outage',
-  'idempotent',
-  'effects',
-  'transactional',
-  'publishes',
-  'deadLetter',
-  'onDeadLetter',
-  'orderedNegativeAck',
-  'deadLetterTopic',
-  'deadLetterSubscription',
-  'onDeadLetterRefused',
-  'retryTopic',
-  'ackTimeoutMs',
-  'ackTimeoutBackoff',
-  'delayedDelivery',
-  'maxHeld',
-  'maxHeldBytes',
-  'maxPayloadBytes',
-  'maxLaneMessages',
-  'fairness',
-  'deliveryPause',
-  'redact',
-  'plugins',
-] as const satisfies readonly (keyof HandlerOptions)[];
 
 /** Handles one delivery. It must return an outcome. */
 export type HandlerFunction<P> = (delivery: Delivery<P>) => Outcome | Promise<Outcome>;

@@ -1,6 +1,14 @@
 // The `transactional` handler option, which publishes and acknowledges in one transaction.
 import { describeValue } from '../base/errors.js';
-import { seconds, type OptionChecker } from '../base/options.js';
+import {
+  checkOptions,
+  defaultsOf,
+  option,
+  withDefaults,
+  type OptionTable,
+  type WithDefaults,
+} from '../base/option-table.js';
+import { seconds } from '../base/options.js';
 
 export interface TransactionalOptions {
   /**
@@ -11,25 +19,25 @@ export interface TransactionalOptions {
   readonly timeoutMs?: number | undefined;
 }
 
-/** Transaction options with defaults applied. */
-export interface TransactionalPlan {
-  readonly timeoutMs: number;
-}
+export const TRANSACTIONAL_OPTIONS = {
+  timeoutMs: option.durationMs({ minMs: 1, default: seconds(10) }),
+} satisfies OptionTable<TransactionalOptions>;
 
-export const DEFAULT_TRANSACTIONAL: TransactionalPlan = { timeoutMs: seconds(10) };
+export const DEFAULT_TRANSACTIONAL = defaultsOf(TRANSACTIONAL_OPTIONS);
+export type TransactionalPlan = WithDefaults<TransactionalOptions, typeof TRANSACTIONAL_OPTIONS>;
 
 /** Returns undefined if transactions are disabled. */
-export function resolveTransactional(
-  option: boolean | TransactionalOptions | undefined,
-): TransactionalPlan | undefined {
-  if (option === undefined || option === false) return undefined;
-  return { timeoutMs: (option === true ? undefined : option.timeoutMs) ?? DEFAULT_TRANSACTIONAL.timeoutMs };
+export function resolveTransactional(value: boolean | TransactionalOptions): TransactionalPlan | undefined {
+  if (typeof value === 'object') return withDefaults(TRANSACTIONAL_OPTIONS, value);
+  return value ? DEFAULT_TRANSACTIONAL : undefined;
 }
 
-export function checkTransactional(option: unknown, check: OptionChecker): void {
-  if (option === undefined || typeof option === 'boolean') return;
-  if (typeof option !== 'object' || option === null || Array.isArray(option))
-    return check.problem(`"transactional" must be true, false or { timeoutMs }, got ${describeValue(option)}`);
-  check.unknownOptions(option, Object.keys(DEFAULT_TRANSACTIONAL), 'transactional.');
-  check.durationMs('transactional.timeoutMs', (option as TransactionalOptions).timeoutMs, { minMs: 1 });
-}
+export const transactionalOption = option.custom(
+  (check, name, value) => {
+    if (typeof value === 'object' && value !== null && !Array.isArray(value))
+      checkOptions(TRANSACTIONAL_OPTIONS, value, check, `${name}.`);
+    else if (typeof value !== 'boolean')
+      check.problem(`"${name}" must be true, false or { timeoutMs }, got ${describeValue(value)}`);
+  },
+  { default: false },
+);

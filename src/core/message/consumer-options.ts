@@ -1,5 +1,5 @@
 // Pulsar consumer settings of a handler, and their validation.
-import { describeValue } from '../base/errors.js';
+import { checkValues, option, optionNames, type OptionTable } from '../base/option-table.js';
 import type { OptionChecker } from '../base/options.js';
 
 export interface ConsumerOptions {
@@ -17,16 +17,24 @@ export interface ConsumerOptions {
   readonly stickyRanges?: readonly { readonly start: number; readonly end: number }[] | undefined;
 }
 
-export const CONSUMER_OPTION_NAMES: readonly (keyof ConsumerOptions)[] = [
-  'consumerName',
-  'priorityLevel',
-  'subscriptionProperties',
-  'readCompacted',
-  'replicateSubscriptionState',
-  'stickyRanges',
-];
-
 const MAX_KEY_HASH = 65_535;
+
+export const CONSUMER_OPTIONS = {
+  consumerName: option.nonEmptyString(),
+  priorityLevel: option.satisfying('a non-negative 32-bit integer', (value) => isIntegerIn(value, 0, 2 ** 31 - 1)),
+  subscriptionProperties: option.custom((check, name, value) => {
+    if (check.object(name, value) && Object.values(value).some((each) => typeof each !== 'string'))
+      check.problem(`the values of "${name}" must be strings`);
+  }),
+  readCompacted: option.boolean(),
+  replicateSubscriptionState: option.boolean(),
+  stickyRanges: option.custom((check, name, value) => {
+    const rule = `a non-empty array of { start, end } from 0 to ${MAX_KEY_HASH} that do not overlap`;
+    if (!areDisjointRanges(value)) check.problem(`"${name}" must be ${rule}`);
+  }),
+} satisfies OptionTable<ConsumerOptions>;
+
+export const CONSUMER_OPTION_NAMES = optionNames(CONSUMER_OPTIONS);
 
 /** Validates the known fields. @param type the subscription type. */
 export function checkConsumerFields(
@@ -35,25 +43,11 @@ export function checkConsumerFields(
   check: OptionChecker,
   prefix = '',
 ): void {
-  const { priorityLevel, subscriptionProperties: properties, readCompacted, stickyRanges } = options;
-  check.nonEmptyString(`${prefix}consumerName`, options.consumerName);
-  if (priorityLevel !== undefined && !isIntegerIn(priorityLevel, 0, 2 ** 31 - 1))
-    check.problem(
-      `"${prefix}priorityLevel" must be a non-negative 32-bit integer, got ${describeValue(priorityLevel)}`,
-    );
-  const hasProperties = properties !== undefined && check.object(`${prefix}subscriptionProperties`, properties);
-  if (hasProperties && Object.values(properties).some((value) => typeof value !== 'string'))
-    check.problem(`the values of "${prefix}subscriptionProperties" must be strings`);
-  check.boolean(`${prefix}replicateSubscriptionState`, options.replicateSubscriptionState);
-  check.boolean(`${prefix}readCompacted`, readCompacted);
-  if (readCompacted === true && type !== 'exclusive' && type !== 'failover')
+  if (options.readCompacted === true && type !== 'exclusive' && type !== 'failover')
     check.problem(`"${prefix}readCompacted" requires the type "exclusive" or "failover"`);
-  if (stickyRanges === undefined) return;
-  if (type !== 'key-shared') check.problem(`"${prefix}stickyRanges" requires the type "key-shared"`);
-  if (!areDisjointRanges(stickyRanges))
-    check.problem(
-      `"${prefix}stickyRanges" must be a non-empty array of { start, end } from 0 to ${MAX_KEY_HASH} that do not overlap`,
-    );
+  if (options.stickyRanges !== undefined && type !== 'key-shared')
+    check.problem(`"${prefix}stickyRanges" requires the type "key-shared"`);
+  checkValues(CONSUMER_OPTIONS, options, check, prefix);
 }
 
 function areDisjointRanges(ranges: unknown): boolean {

@@ -1,5 +1,12 @@
 // Producer settings of a topic. They are plain data, so that a stored message can keep them until it is published.
-import { describeValue } from '../base/errors.js';
+import {
+  checkValues,
+  option,
+  optionNames,
+  withDefaults,
+  type OptionTable,
+  type WithDefaults,
+} from '../base/option-table.js';
 import type { OptionChecker } from '../base/options.js';
 import { ACCESS_MODES, type AccessMode } from './access-mode.js';
 
@@ -39,74 +46,63 @@ export interface ProducerOptions {
   readonly encryptWith?: readonly string[] | undefined;
 }
 
-export const PRODUCER_OPTION_NAMES: readonly (keyof ProducerOptions)[] = [
-  'producerName',
-  'compression',
-  'batching',
-  'chunking',
-  'sendTimeoutMs',
-  'accessMode',
-  'replicationClusters',
-  'keyHash',
-  'encryptWith',
-];
+export const BATCHING_OPTIONS = {
+  maxMessages: option.positiveInteger({ default: 1_000 }),
+  maxBytes: option.positiveInteger({ default: 128 * 1024 }),
+  maxDelayMs: option.durationMs({ default: 0 }),
+  byKey: option.boolean({ default: true }),
+} satisfies OptionTable<ProducerBatching>;
 
-/** Validates the `producer` option of a topic. */
-export function checkProducerOptions(producer: unknown, check: OptionChecker): void {
-  if (producer === undefined || !check.object('producer', producer, "{ compression: 'lz4' }")) return;
-  check.unknownOptions(producer, PRODUCER_OPTION_NAMES, 'producer.');
-  check.boolean('producer.chunking', producer['chunking']);
-  checkProducerFields(producer, check, 'producer.');
-  if (producer['chunking'] === true && (producer['batching'] ?? false) !== false)
-    check.problem('"producer.chunking" cannot be combined with "producer.batching"; remove one of them');
-}
+const names = option.satisfying(
+  'an array of names',
+  (value) => Array.isArray(value) && value.every((each) => typeof each === 'string' && each !== ''),
+);
+
+export const PRODUCER_OPTIONS = {
+  producerName: option.nonEmptyString(),
+  compression: option.oneOf(['none', 'lz4', 'zlib', 'zstd', 'snappy']),
+  batching: option.custom((check, name, value) => {
+    if (typeof value !== 'boolean') checkBatching(name, value, check);
+  }),
+  chunking: option.boolean(),
+  sendTimeoutMs: option.durationMs({ minMs: 1 }),
+  accessMode: option.oneOf(ACCESS_MODES),
+  replicationClusters: names,
+  keyHash: option.oneOf(['java', 'murmur3', 'boost']),
+  encryptWith: option.custom((check, name, value) => {
+    names.check(check, name, value);
+    if (Array.isArray(value) && value.length === 0) check.problem(`"${name}" must name at least one key`);
+  }),
+} satisfies OptionTable<ProducerOptions>;
+
+export const PRODUCER_OPTION_NAMES = optionNames(PRODUCER_OPTIONS);
+
+export const producerOption = option.nested(
+  PRODUCER_OPTIONS,
+  "{ compression: 'lz4' }",
+  (check, options: ProducerOptions) => {
+    if (options.chunking === true && (options.batching ?? false) !== false)
+      check.problem('"producer.chunking" cannot be combined with "producer.batching"; remove one of them');
+  },
+);
 
 /** Validates the known fields except `chunking`, whose rules depend on the topic. */
-export function checkProducerFields(
-  options: { readonly [K in keyof ProducerOptions]?: unknown },
-  check: OptionChecker,
-  prefix = '',
-): void {
-  const { batching, encryptWith } = options;
-  check.nonEmptyString(`${prefix}producerName`, options.producerName);
-  check.oneOf(`${prefix}compression`, options.compression, ['none', 'lz4', 'zlib', 'zstd', 'snappy']);
-  check.durationMs(`${prefix}sendTimeoutMs`, options.sendTimeoutMs, { minMs: 1 });
-  check.oneOf(`${prefix}accessMode`, options.accessMode, ACCESS_MODES);
-  check.oneOf(`${prefix}keyHash`, options.keyHash, ['java', 'murmur3', 'boost']);
-  checkNames(`${prefix}replicationClusters`, options.replicationClusters, check);
-  checkNames(`${prefix}encryptWith`, encryptWith, check);
-  if (Array.isArray(encryptWith) && encryptWith.length === 0)
-    check.problem(`"${prefix}encryptWith" must name at least one key`);
-  if (typeof batching !== 'boolean') checkBatching(`${prefix}batching`, batching, check);
+export function checkProducerFields(options: object, check: OptionChecker): void {
+  checkValues(PRODUCER_OPTIONS, { ...options, chunking: undefined }, check);
 }
 
 export function checkBatching(name: string, batching: unknown, check: OptionChecker): void {
   if (batching === undefined || !check.object(name, batching)) return;
-  check.unknownOptions(batching, ['maxMessages', 'maxBytes', 'maxDelayMs', 'byKey']);
-  check.positiveInteger(`${name}.maxMessages`, batching['maxMessages']);
-  check.positiveInteger(`${name}.maxBytes`, batching['maxBytes']);
-  check.durationMs(`${name}.maxDelayMs`, batching['maxDelayMs']);
-  check.boolean(`${name}.byKey`, batching['byKey']);
+  check.unknownOptions(batching, optionNames(BATCHING_OPTIONS));
+  checkValues(BATCHING_OPTIONS, batching, check, `${name}.`);
 }
 
-function checkNames(name: string, names: unknown, check: OptionChecker): void {
-  if (names === undefined) return;
-  if (Array.isArray(names) && names.every((each) => typeof each === 'string' && each !== '')) return;
-  check.problem(`"${name}" must be an array of names, got ${describeValue(names)}`);
-}
-
-export type ResolvedBatching = { readonly [K in keyof ProducerBatching]-?: NonNullable<ProducerBatching[K]> };
+export type ResolvedBatching = WithDefaults<ProducerBatching, typeof BATCHING_OPTIONS>;
 
 /** Undefined if batching is off. */
 export function resolveBatching(batching: ProducerOptions['batching'] = false): ResolvedBatching | undefined {
-  if (batching === false) return undefined;
-  const {
-    maxMessages = 1_000,
-    maxBytes = 128 * 1024,
-    maxDelayMs = 0,
-    byKey = true,
-  } = batching === true ? {} : batching;
-  return { maxMessages, maxBytes, maxDelayMs, byKey };
+  const options: ProducerBatching = typeof batching === 'object' ? batching : {};
+  return batching === false ? undefined : withDefaults(BATCHING_OPTIONS, options);
 }
 
 /** The clusters to name in a message. Brokers reserve `__local__` for a message that is not replicated. */

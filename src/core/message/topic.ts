@@ -3,8 +3,9 @@ import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { jsonCodec, type Codec } from './codec.js';
 import { describeValue } from '../base/errors.js';
 import type { MessageOptions } from './message.js';
+import { checkOptions, option, withDefaults, type OptionTable } from '../base/option-table.js';
 import { OptionChecker } from '../base/options.js';
-import { checkProducerOptions, type ProducerOptions } from './producer-options.js';
+import { producerOption, type ProducerOptions } from './producer-options.js';
 
 /** A message to publish, created by `topic(...).message(payload, options)`. */
 export interface OutgoingMessage {
@@ -30,6 +31,14 @@ export interface TopicOptions<S extends StandardSchemaV1 = StandardSchemaV1> {
   /** Settings of the producers that publish to this topic. @default those of the transport */
   readonly producer?: ProducerOptions | undefined;
 }
+
+export const TOPIC_OPTIONS = {
+  payload: option.satisfying('a Standard Schema (zod, valibot, arktype, ...)', isSchema),
+  codec: option.methods(['encode', 'decode'], 'e.g. jsonCodec', { default: jsonCodec }),
+  encode: option.oneOf(['input', 'output']),
+  tombstones: option.boolean(),
+  producer: producerOption,
+} satisfies OptionTable<TopicOptions>;
 
 /** A declared topic. Publishers pass `In` and handlers receive `Out`; they differ if the schema transforms. */
 export interface Topic<In, Out = unknown> {
@@ -74,14 +83,12 @@ export function topic<S extends StandardSchemaV1>(
 ): Topic<StandardSchemaV1.InferInput<S>, StandardSchemaV1.InferOutput<S>>;
 export function topic(name: string, options: TopicOptions = {}): Topic<unknown> {
   checkTopicOptions(name, options);
+  const { payload: schema, ...settings } = withDefaults(TOPIC_OPTIONS, options);
   const made: Topic<unknown> = {
     kind: 'topic',
     name,
-    schema: options.payload,
-    codec: options.codec ?? jsonCodec,
-    encode: options.encode,
-    tombstones: options.tombstones,
-    producer: options.producer,
+    schema,
+    ...settings,
     message: (payload, messageOptions = {}) => ({ topic: made, payload, options: messageOptions }),
   };
   return made;
@@ -92,17 +99,7 @@ function checkTopicOptions(name: string, options: TopicOptions): void {
   const check = new OptionChecker(typeof (name as unknown) === 'string' ? `topic ${JSON.stringify(name)}` : 'topic');
   if (typeof (name as unknown) !== 'string') check.problem(`the name must be a string, got ${describeValue(name)}`);
   if (isSchema(options)) check.problem('pass the schema as an option: topic(name, { payload: schema })');
-  else if (check.object('options', options, '{ payload: schema }')) {
-    const { payload: schema, codec } = options as { payload?: unknown; codec?: unknown };
-    check.unknownOptions(options, ['payload', 'codec', 'encode', 'tombstones', 'producer']);
-    check.oneOf('encode', options['encode'], ['input', 'output']);
-    check.boolean('tombstones', options['tombstones']);
-    checkProducerOptions(options['producer'], check);
-    check.methods('codec', codec, ['encode', 'decode'], 'e.g. jsonCodec');
-    if (schema !== undefined && !isSchema(schema)) {
-      check.problem(`"payload" must be a Standard Schema (zod, valibot, arktype, ...), got ${describeValue(schema)}`);
-    }
-  }
+  else if (check.object('options', options, '{ payload: schema }')) checkOptions(TOPIC_OPTIONS, options, check);
   check.throwIfAny();
 }
 

@@ -1,49 +1,35 @@
 // Validates a handler definition. Problems are returned, so that those of all handlers can be reported together.
-import { checkBatchOptions } from '../../core/handler/batch-handler.js';
-import { checkDeliveryPause } from '../../core/handler/delivery-pause.js';
 import { describeValue, toError } from '../../core/base/errors.js';
-import { checkFairness } from '../../core/handler/fairness.js';
-import {
-  HANDLER_OPTION_NAMES,
-  type HandlerDefinition,
-  type HandlerOptions,
-} from '../../core/handler/handler-definition.js';
+import { checkValues, option, optionNames } from '../../core/base/option-table.js';
 import { OptionChecker } from '../../core/base/options.js';
-import { checkRedact } from '../../core/outcome/redaction.js';
-import { backoffHint, checkRedeliveryPolicy } from '../../core/outcome/redelivery-policy.js';
-import { DEAD_LETTER_CHOICES } from '../../core/outcome/settlement.js';
-import {
-  ORDERED_NEGATIVE_ACK_MODES,
-  SUBSCRIPTION_TYPES,
-  redeliversSingly,
-} from '../../core/message/subscription-spec.js';
+import { BATCH_OPTIONS } from '../../core/handler/batch-handler.js';
+import type { HandlerDefinition, HandlerOptions } from '../../core/handler/handler-definition.js';
+import { redeliversSingly } from '../../core/message/subscription-spec.js';
 import { isTopic } from '../../core/message/topic.js';
 import { qualifiedPattern, topicPattern } from '../../core/message/topic-pattern.js';
 import type { Transport } from '../../ports/transport.js';
-import { MIN_ACK_TIMEOUT_MS } from '../../redelivery/ack-timeout-tracker.js';
-import {
-  checkEffects,
-  checkErrorRules,
-  checkIdempotency,
-  checkOutageRules,
-  checkRefusalRule,
-} from './handler-rule-checks.js';
+import { Effects } from '../effects/effects.js';
+import { Idempotency } from '../effects/idempotent.js';
+import { isNonPersistent } from '../state/non-persistent-messages.js';
 import { checkClientOptions } from './client-option-checks.js';
+import { HANDLER_OPTIONS } from './handler-options.js';
 import { checkOrdering } from './ordering-checks.js';
-import { checkTransactions } from './transactional-checks.js';
 
 /** How a definition was made: by `defineHandler`, or by `@Subscribe` on a method. */
-export type HandlerPlace = 'function' | 'method';
+export type HandlerStyle = 'function' | 'method';
 
-export interface HandlerCheckFacts {
-  readonly place: HandlerPlace;
+export interface HandlerCheckContext {
+  readonly style: HandlerStyle;
   readonly fullName: (name: string) => string;
   readonly namespace: string;
   readonly transport: Pick<Transport, 'name' | 'capabilities'>;
 }
 
+const HANDLER_OPTION_NAMES = optionNames(HANDLER_OPTIONS);
+const batchOption = option.nested(BATCH_OPTIONS, '{} (all defaults)');
+
 /** The option names to suggest for a misspelling. */
-const NAMES: Readonly<Record<HandlerPlace, readonly string[]>> = {
+const NAMES: Readonly<Record<HandlerStyle, readonly string[]>> = {
   function: ['name', 'source', 'subscription', 'handle', 'batch', 'payload', 'codec', ...HANDLER_OPTION_NAMES],
   method: ['subscription', 'batch', 'payload', 'codec', ...HANDLER_OPTION_NAMES],
 };
@@ -53,25 +39,23 @@ const SOURCES = 'a topic(), an array of topics, a topic name or { pattern }';
 /** All problems of `definition`, as sentences that start with the handler's name. */
 export function handlerProblems(
   definition: HandlerDefinition,
-  { place, ...facts }: HandlerCheckFacts,
+  { style, ...context }: HandlerCheckContext,
 ): readonly string[] {
-  const { fullName } = facts;
+  const { fullName } = context;
   const check = new OptionChecker(subjectOf(definition.name));
-  checkRequired(definition, place, check);
+  checkRequired(definition, style, check);
   check.nonEmptyString('name', definition.name);
   check.function('handle', definition.handle);
-  if ((definition.source as unknown) !== undefined) checkSource(definition, facts, check);
-  checkBatchOptions(definition.batch, check);
+  if ((definition.source as unknown) !== undefined) checkSource(definition, context, check);
+  if (definition.batch !== undefined) batchOption.check(check, 'batch', definition.batch);
   if (check.object('options', definition.options)) {
-    checkOptions(definition.options, place, check);
+    checkOptions(definition.options, style, check);
     checkCombinations(definition.options, check);
-    checkOrdering(definition.options, facts.transport, check);
+    checkOrdering(definition.options, context.transport, check);
     checkTopicOptions(definition.options, fullName, check);
-    checkClientOptions(definition.options, facts.transport, check);
-    checkIdempotency(definition, check);
-    checkEffects(definition, check);
-    const { transactional, publishes } = definition.options;
-    checkTransactions(transactional, { source: definition.source, publishes }, facts.transport, check);
+    checkClientOptions(definition.options, context.transport, check);
+    checkDuplicateGuards(definition, check);
+    checkTransactions(definition, context.transport, check);
   }
   return check.problems;
 }
@@ -82,20 +66,20 @@ function subjectOf(name: unknown): string {
     : 'a handler without a name';
 }
 
-function checkRequired(definition: HandlerDefinition, place: HandlerPlace, check: OptionChecker): void {
+function checkRequired(definition: HandlerDefinition, style: HandlerStyle, check: OptionChecker): void {
   const own = { name: 'a non-empty string', handle: 'a function', subscription: "the subscription's name" };
-  check.required(definition, place === 'method' ? { source: SOURCES } : { source: SOURCES, ...own });
-  if (place === 'function') return check.nonEmptyString('subscription', definition.subscription);
+  check.required(definition, style === 'method' ? { source: SOURCES } : { source: SOURCES, ...own });
+  if (style === 'function') return check.nonEmptyString('subscription', definition.subscription);
   if (typeof definition.subscription !== 'string' || definition.subscription.trim() === '')
     check.problem('the subscription name is missing; set "subscription" in @Handler or @Subscribe');
 }
 
 function checkSource(
   definition: HandlerDefinition,
-  facts: Omit<HandlerCheckFacts, 'place'>,
+  context: Omit<HandlerCheckContext, 'style'>,
   check: OptionChecker,
 ): void {
-  const { fullName } = facts;
+  const { fullName } = context;
   const source: unknown = definition.source;
   const hasPayload = definition.payload !== undefined || definition.codec !== undefined;
   if (typeof source === 'string') return checkTopicName(source, fullName, check);
@@ -111,7 +95,7 @@ function checkSource(
     return;
   }
   const { pattern } = (typeof source === 'object' && source !== null ? source : {}) as { pattern?: unknown };
-  if (pattern instanceof RegExp) return checkPattern(pattern, definition, facts, check);
+  if (pattern instanceof RegExp) return checkPattern(pattern, definition, context, check);
   if (pattern !== undefined)
     return check.problem(`its pattern must be a RegExp such as /orders-.+/, got ${describeValue(pattern)}`);
   if (source instanceof RegExp)
@@ -119,11 +103,11 @@ function checkSource(
   check.problem(`its source must be ${SOURCES}, got ${describeValue(source)}`);
 }
 
-/** A pattern that matches its own retry or dead letter topic would loop forever (G-19). */
+/** A pattern that matches its own retry or dead letter topic would loop forever. */
 function checkPattern(
   pattern: RegExp,
   { options, subscription }: HandlerDefinition,
-  { fullName, namespace, transport }: Omit<HandlerCheckFacts, 'place'>,
+  { fullName, namespace, transport }: Omit<HandlerCheckContext, 'style'>,
   check: OptionChecker,
 ): void {
   if (!transport.capabilities.has('pattern-subscriptions'))
@@ -158,44 +142,13 @@ function checkTopicName(name: string, fullName: (name: string) => string, check:
   }
 }
 
-function checkOptions(options: HandlerOptions, place: HandlerPlace, check: OptionChecker): void {
+function checkOptions(options: HandlerOptions, style: HandlerStyle, check: OptionChecker): void {
   // The last three names get specific messages below.
-  check.unknownOptions(options, [...HANDLER_OPTION_NAMES, 'batch', 'maxDeliveries', 'backoff'], '', NAMES[place]);
+  check.unknownOptions(options, [...HANDLER_OPTION_NAMES, 'batch', 'maxDeliveries', 'backoff'], '', NAMES[style]);
   for (const name of ['maxDeliveries', 'backoff'].filter((own) => own in options))
     check.problem(`${JSON.stringify(name)} belongs to "redelivery"; write redelivery: { ${name} }`);
   if ('batch' in options) check.problem('"batch" is an option of a method; move it from @Handler to its @Subscribe');
-  check.oneOf('type', options.type, SUBSCRIPTION_TYPES);
-  check.oneOf('initialPosition', options.initialPosition, ['earliest', 'latest']);
-  check.positiveInteger('concurrency', options.concurrency);
-  check.oneOf('ordering', options.ordering, ['none', 'key', 'partition']);
-  const { maxPendingSettlements: window = 0 } = options;
-  if (!Number.isSafeInteger(window) || window < 0)
-    check.problem(`"maxPendingSettlements" must be 0 or a positive integer, got ${describeValue(window)}`);
-  check.positiveInteger('maxPendingSettlementBytes', options.maxPendingSettlementBytes);
-  check.positiveInteger('prefetch', options.prefetch);
-  checkRedeliveryPolicy(options.redelivery, check);
-  check.durationMs('timeoutMs', options.timeoutMs, { minMs: 1 });
-  check.durationMs('abandonAfterMs', options.abandonAfterMs);
-  check.positiveInteger('maxHeld', options.maxHeld);
-  check.positiveInteger('maxHeldBytes', options.maxHeldBytes);
-  check.positiveInteger('maxPayloadBytes', options.maxPayloadBytes);
-  check.positiveInteger('maxLaneMessages', options.maxLaneMessages);
-  check.nonEmptyString('deadLetterTopic', options.deadLetterTopic);
-  check.durationMs('ackTimeoutMs', options.ackTimeoutMs, { minMs: MIN_ACK_TIMEOUT_MS });
-  check.function('ackTimeoutBackoff', options.ackTimeoutBackoff, backoffHint(options.ackTimeoutBackoff));
-  check.oneOf('delayedDelivery', options.delayedDelivery, ['client', 'broker', 'auto']);
-  check.oneOf('deadLetter', options.deadLetter, DEAD_LETTER_CHOICES);
-  check.oneOf('onDeadLetter', options.onDeadLetter, ['continue', 'block-key']);
-  check.oneOf('orderedNegativeAck', options.orderedNegativeAck, ORDERED_NEGATIVE_ACK_MODES);
-  if (options.deadLetterSubscription !== false)
-    check.nonEmptyString('deadLetterSubscription', options.deadLetterSubscription);
-  checkRefusalRule(options.onDeadLetterRefused, check);
-  if (typeof options.retryTopic !== 'boolean') check.nonEmptyString('retryTopic', options.retryTopic);
-  checkFairness(options.fairness, check);
-  checkDeliveryPause(options.deliveryPause, check);
-  checkRedact(options.redact, check);
-  checkErrorRules(options.onError, check);
-  checkOutageRules(options.outage, check);
+  checkValues(HANDLER_OPTIONS, options, check);
 }
 
 /** Rejects incompatible options instead of silently weakening them. */
@@ -233,12 +186,48 @@ function checkTopicOptions(options: HandlerOptions, fullName: (name: string) => 
   const fallback = typeof rule === 'object' ? (rule as { fallbackTopic?: unknown } | null)?.fallbackTopic : undefined;
   for (const name of [options.deadLetterTopic, options.retryTopic, fallback])
     if (typeof name === 'string' && name.trim() !== '') checkTopicName(name, fullName, check);
-  const publishes: unknown = options.publishes;
-  if (publishes === undefined) return;
-  if (!Array.isArray(publishes))
-    return check.problem(`"publishes" must be an array of topics, got ${describeValue(publishes)}`);
-  for (const [at, topic] of (publishes as readonly unknown[]).entries()) {
-    if (isTopic(topic)) checkTopicName(topic.name, fullName, check);
-    else check.problem(`"publishes" must contain topics created with topic(), item ${at} is ${describeValue(topic)}`);
+  for (const topic of Array.isArray(options.publishes) ? options.publishes.filter(isTopic) : [])
+    checkTopicName(topic.name, fullName, check);
+}
+
+function checkDuplicateGuards({ options, source, batch }: HandlerDefinition, check: OptionChecker): void {
+  const { effects, idempotent, transactional = false } = options;
+  if (effects instanceof Effects) {
+    if (idempotent !== undefined) check.problem('"effects" already detects duplicates; remove "idempotent"');
+    if (transactional !== false)
+      check.problem('"effects" and "transactional" cannot be combined; publish through an outbox, or remove "effects"');
+    if (batch !== undefined) check.problem('"effects" uses one transaction per message; remove "batch"');
   }
+  // The `key` function is typed for specific topics and must not receive other payloads.
+  for (const [name, guard] of Object.entries({ idempotent, effects })) {
+    const topics = guard instanceof Idempotency || guard instanceof Effects ? guard.topics : undefined;
+    const others = topicNames(source, () => 'a pattern').filter((topic) => topics?.includes(topic) === false);
+    if (others.length > 0)
+      check.problem(
+        `"${name}" was created for ${topics?.join(', ')}, but the handler also consumes ${others.join(', ')}`,
+      );
+  }
+}
+
+function checkTransactions(
+  { source, options: { transactional = false, publishes } }: HandlerDefinition,
+  { name, capabilities }: HandlerCheckContext['transport'],
+  check: OptionChecker,
+): void {
+  if (transactional === false) return;
+  if (!capabilities.has('transactions'))
+    check.problem(
+      `"transactional" is not supported by the ${name} transport; use embedded() or wire(), or remove the option`,
+    );
+  for (const topic of topicNames([source, publishes], (pattern) => pattern.source))
+    if (isNonPersistent({ topic })) check.problem(`"transactional" requires persistent topics, got ${topic}`);
+}
+
+/** The names in an unvalidated source or list of topics. */
+function topicNames(source: unknown, patternName: (pattern: RegExp) => string): readonly string[] {
+  if (typeof source === 'string') return [source];
+  if (isTopic(source)) return [source.name];
+  if (Array.isArray(source)) return source.flatMap((each) => topicNames(each, patternName));
+  const pattern = (source as { pattern?: unknown } | null | undefined)?.pattern;
+  return pattern instanceof RegExp ? [patternName(pattern)] : [];
 }

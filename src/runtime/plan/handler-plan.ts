@@ -1,8 +1,8 @@
 // Resolves a validated handler definition into a plan with full topic names and defaults.
+import { withDefaults } from '../../core/base/option-table.js';
 import { withoutAbsent } from '../../core/base/options.js';
-import { resolveBatchOptions, type BatchHandlerFunction, type BatchLimits } from '../../core/handler/batch-handler.js';
+import { BATCH_OPTIONS, type BatchHandlerFunction, type BatchLimits } from '../../core/handler/batch-handler.js';
 import { resolveDeliveryPause, type DeliveryPausePolicy } from '../../core/handler/delivery-pause.js';
-import type { FairnessOptions } from '../../core/handler/fairness.js';
 import {
   patternOf,
   type HandlerDefinition,
@@ -12,29 +12,39 @@ import {
 } from '../../core/handler/handler-definition.js';
 import { resolveTransactional, type TransactionalPlan } from '../../core/handler/transactional-options.js';
 import { jsonCodec, type Codec } from '../../core/message/codec.js';
-import { redeliversSingly, type Ordering, type SubscriptionSpec } from '../../core/message/subscription-spec.js';
+import { redeliversSingly, type SubscriptionSpec } from '../../core/message/subscription-spec.js';
 import { deadLetterTopicName, fullTopicOrSegmentName, retryTopicName } from '../../core/message/topic-name.js';
 import { qualifiedPattern } from '../../core/message/topic-pattern.js';
 import { isTopic } from '../../core/message/topic.js';
-import type { Backoff } from '../../core/outcome/backoff.js';
-import type { ErrorRule } from '../../core/outcome/outcome.js';
-import type { Redact } from '../../core/outcome/redaction.js';
 import {
   resolveRedeliveryPolicy,
   type RedeliveryPolicy,
   type RedeliveryPolicyOptions,
 } from '../../core/outcome/redelivery-policy.js';
-import type { DeadLetterChoice } from '../../core/outcome/settlement.js';
 import type { Capability } from '../../ports/transport.js';
 import { delaysInClient } from '../base/delayed-delivery.js';
 import type { PayloadReader } from '../base/payload.js';
-import { Effects } from '../effects/effects.js';
-import { Idempotency } from '../effects/idempotent.js';
+import type { Effects } from '../effects/effects.js';
+import type { Idempotency } from '../effects/idempotent.js';
+import { HANDLER_OPTIONS, type ResolvedHandlerOptions } from './handler-options.js';
 
 /** `errors` is empty where the rule has none. */
 export type PlannedOutage = OutageRule & { readonly errors: NonNullable<OutageRule['errors']> };
 
-export interface HandlerPlan {
+/** The options that a plan holds in another form. It holds all others unchanged, with their defaults. */
+type ConvertedOption =
+  | ('type' | 'initialPosition' | 'prefetch' | 'consumer' | 'orderedNegativeAck')
+  | (
+      | 'redelivery'
+      | 'retryTopic'
+      | 'delayedDelivery'
+      | 'onDeadLetter'
+      | 'deadLetterTopic'
+      | 'transactional'
+      | 'publishes'
+    );
+
+export interface HandlerPlan extends Omit<ResolvedHandlerOptions, ConvertedOption> {
   readonly name: string;
   /** For a method, it is bound to the runtime's instance of the class. */
   readonly definition: HandlerDefinition;
@@ -45,26 +55,18 @@ export interface HandlerPlan {
   readonly topicTemplate: string | undefined;
   /** Reads payloads from topics that match the pattern. */
   readonly patternReader: PayloadReader | undefined;
-  readonly maxPayloadBytes: number | undefined;
   /** The codecs of the topics in `publishes`, by full name. */
   readonly outputCodecs: ReadonlyMap<string, Codec>;
   /** A BatchHandlerFunction where there is a `batch`. */
   readonly handle: HandlerFunction<never> | BatchHandlerFunction<never>;
-  /** Maximum number of concurrent runs, or of batches for a batch handler. */
-  readonly concurrency: number;
   /** Undefined unless this is a batch handler. */
   readonly batch: BatchLimits | undefined;
   /** Deliveries in the HandlerInvoker at a time, so that `concurrency` runs of full batches are possible. */
   readonly maxInFlight: number;
-  readonly maxPendingSettlements: number;
-  readonly maxPendingSettlementBytes: number;
-  readonly ordering: Ordering;
   /** Whether ordered nacks (PIP-493) are used to preserve key order after a failure. */
   readonly brokerMayKeepOrder: boolean;
   readonly policy: RedeliveryPolicy;
-  readonly timeoutMs: number | undefined;
   readonly abandonAfterMs: number;
-  readonly onError: readonly ErrorRule[];
   readonly outage: readonly PlannedOutage[];
   readonly idempotent: Idempotency | undefined;
   /** Mutually exclusive with `idempotent`. */
@@ -75,35 +77,24 @@ export interface HandlerPlan {
   readonly publishes: ReadonlySet<string> | undefined;
   /** The handlers that were planned together, including this one. */
   readonly peers?: readonly Pick<HandlerPlan, 'name' | 'spec' | 'publishes'>[];
-  readonly deadLetter: DeadLetterChoice;
   /** Whether a permanent failure blocks the key until an operator intervenes. */
   readonly keyBlocks: boolean;
   readonly deadLetterSubscription: string | undefined;
-  readonly onDeadLetterRefused: NonNullable<HandlerOptions['onDeadLetterRefused']>;
   /** Full name of the dead letter topic for messages of `topic`. */
   readonly deadLetterTopic: (topic: string) => string;
   /** Without a retry topic, long delays wait in this worker. */
   readonly retry: RetryPlan | undefined;
-  readonly ackTimeoutMs: number | undefined;
-  readonly ackTimeoutBackoff: Backoff | undefined;
   /** Whether the worker enforces `deliverAt` instead of the broker. */
   readonly delaysInClient: boolean;
-  readonly maxHeld: number;
-  readonly maxHeldBytes: number;
-  readonly maxLaneMessages: number;
   /** Replaces `maxLaneMessages` while the first message of the key waits for a retry, a delay or an operator. */
   readonly maxDelayedLaneMessages: number;
-  /** Per-key quotas, if any. */
-  readonly fairness: FairnessOptions | undefined;
   /** The circuit breaker policy, if any. */
   readonly deliveryPause: DeliveryPausePolicy | undefined;
-  readonly redact: Redact | undefined;
-  readonly plugins: HandlerOptions['plugins'];
 }
 
 /** A handler's retry topic and its subscription. */
 export interface RetryPlan {
-  /** Always Shared, so that the broker delays messages until they are due (D-20, Y-02). */
+  /** Always Shared, so that the broker delays messages until they are due. */
   readonly spec: SubscriptionSpec;
   /** Full name of the retry letter topic for messages of `topic`. */
   readonly topicFor: (topic: string) => string;
@@ -120,115 +111,60 @@ export interface PlanContext {
   readonly consumerName: (handler: string) => string;
 }
 
-export const DEFAULT_HANDLER_OPTIONS = {
-  type: 'shared',
-  initialPosition: 'earliest',
-  concurrency: 16,
-  maxPendingSettlements: 1_000,
-  maxPendingSettlementBytes: 16 * 1024 * 1024,
-  ordering: 'none',
-  onError: [],
-  outage: [],
-  deadLetter: 'publish',
-  onDeadLetter: 'continue',
-  orderedNegativeAck: 'best-effort',
-  onDeadLetterRefused: 'hold',
-  retryTopic: false,
-  delayedDelivery: 'auto',
-  maxHeld: 40_000,
-  maxHeldBytes: 64 * 1024 * 1024,
-  maxLaneMessages: 1_000,
-} as const satisfies HandlerOptions;
-
-type PlannedSpecOptions = Required<
-  Pick<
-    { [K in keyof HandlerOptions]: NonNullable<HandlerOptions[K]> },
-    'type' | 'initialPosition' | 'prefetch' | 'ordering' | 'orderedNegativeAck'
-  >
->;
-
 /** The definition must have passed `handlerProblems`. */
 export function planHandler(definition: HandlerDefinition, context: PlanContext): HandlerPlan {
   const { subscription, name } = definition;
   const { fullName } = context;
-  const options = {
-    ...DEFAULT_HANDLER_OPTIONS,
-    deadLetterSubscription: subscription,
-    ...withoutAbsent(definition.options),
-  };
-  const { type, deadLetterSubscription, timeoutMs, abandonAfterMs = timeoutMs ?? 0 } = options;
+  const options = withDefaults(HANDLER_OPTIONS, definition.options);
+  const { type, transactional, publishes, deadLetterSubscription = subscription } = options;
   const concurrency = redeliversSingly(type) ? options.concurrency : (definition.options.concurrency ?? 1);
-  const batch = definition.batch && resolveBatchOptions(definition.batch);
+  const batch = definition.batch && withDefaults(BATCH_OPTIONS, definition.batch);
   const maxInFlight = concurrency * (batch?.maxMessages ?? 1);
   const readers = readersOf(definition, fullName);
-  const pattern = patternOf(definition.source);
-  const prefetch = options.prefetch ?? maxInFlight;
-  const spec = specOf(definition, { ...options, prefetch }, [...readers.keys()], context);
+  const spec = subscriptionSpec(definition, options, { topics: [...readers.keys()], maxInFlight }, context);
   return {
+    ...options,
     name,
     definition,
     spec,
     readers,
     topicTemplate: spec.pattern?.source.replaceAll('\\/', '/'),
-    patternReader: pattern && payloadReader(definition),
+    patternReader: spec.pattern && payloadReader(definition),
     handle: definition.handle,
     concurrency,
     batch,
     maxInFlight,
-    maxPendingSettlements: options.maxPendingSettlements,
-    maxPendingSettlementBytes: options.maxPendingSettlementBytes,
-    ordering: options.ordering,
     brokerMayKeepOrder: brokerMayKeepOrder(spec, context.capabilities),
     policy: resolveRedeliveryPolicy(options.redelivery, resolveRedeliveryPolicy(context.redelivery)),
-    timeoutMs,
-    abandonAfterMs,
-    onError: options.onError,
-    outage: options.outage.map((rule: OutageRule) => ({ ...rule, errors: rule.errors ?? [] })),
-    ...guardsOf(options),
-    ...payloadRulesOf(options, fullName),
-    transactional: resolveTransactional(options.transactional),
-    publishes: options.publishes && new Set(options.publishes.map((topic) => fullName(topic.name))),
-    deadLetter: options.deadLetter,
+    abandonAfterMs: options.abandonAfterMs ?? options.timeoutMs ?? 0,
+    outage: options.outage.map((rule) => ({ ...rule, errors: rule.errors ?? [] })),
+    idempotent: options.idempotent as Idempotency | undefined,
+    effects: options.effects as Effects | undefined,
+    transactional: resolveTransactional(transactional),
+    ...outputsOf(publishes, fullName),
     keyBlocks: options.onDeadLetter === 'block-key',
     deadLetterSubscription: deadLetterSubscription === false ? undefined : deadLetterSubscription,
     onDeadLetterRefused: refusalRule(options.onDeadLetterRefused, fullName),
     deadLetterTopic: deadLetterNames(options, subscription, fullName),
     retry: retryPlan(options.retryTopic, spec, fullName),
-    ackTimeoutMs: options.ackTimeoutMs,
-    ackTimeoutBackoff: options.ackTimeoutBackoff,
     delaysInClient: delaysInClient(options.delayedDelivery, type, context.capabilities),
-    maxHeld: options.maxHeld,
-    maxHeldBytes: options.maxHeldBytes,
-    maxLaneMessages: options.maxLaneMessages,
     maxDelayedLaneMessages: definition.options.maxLaneMessages ?? Infinity,
-    ...sharingOf(options),
-    redact: options.redact,
-    plugins: options.plugins,
+    deliveryPause: options.deliveryPause && resolveDeliveryPause(options.deliveryPause),
   };
 }
 
-function sharingOf({ fairness, deliveryPause }: HandlerOptions): Pick<HandlerPlan, 'fairness' | 'deliveryPause'> {
-  return { fairness, deliveryPause: deliveryPause && resolveDeliveryPause(deliveryPause) };
-}
-
-function payloadRulesOf(
-  { maxPayloadBytes, publishes = [] }: HandlerOptions,
+function outputsOf(
+  publishes: HandlerOptions['publishes'],
   fullName: PlanContext['fullName'],
-): Pick<HandlerPlan, 'maxPayloadBytes' | 'outputCodecs'> {
-  return { maxPayloadBytes, outputCodecs: new Map(publishes.map(({ name, codec }) => [fullName(name), codec])) };
+): Pick<HandlerPlan, 'publishes' | 'outputCodecs'> {
+  const outputCodecs = new Map(publishes?.map(({ name, codec }) => [fullName(name), codec]));
+  return { publishes: publishes && new Set(outputCodecs.keys()), outputCodecs };
 }
 
-function guardsOf({ idempotent, effects }: HandlerOptions): Pick<HandlerPlan, 'idempotent' | 'effects'> {
-  return {
-    idempotent: idempotent instanceof Idempotency ? idempotent : undefined,
-    effects: effects instanceof Effects ? effects : undefined,
-  };
-}
-
-function specOf(
-  { name, source, subscription, options }: HandlerDefinition,
-  { type, initialPosition, prefetch, ordering, orderedNegativeAck }: PlannedSpecOptions,
-  topics: readonly string[],
+function subscriptionSpec(
+  { name, source, subscription }: HandlerDefinition,
+  { type, initialPosition, prefetch, consumer, ordering, orderedNegativeAck }: ResolvedHandlerOptions,
+  { topics, maxInFlight }: { readonly topics: readonly string[]; readonly maxInFlight: number },
   context: PlanContext,
 ): SubscriptionSpec {
   const pattern = patternOf(source);
@@ -238,10 +174,10 @@ function specOf(
     subscription,
     type,
     initialPosition,
-    prefetch,
-    ...(options.prefetch === undefined && { adaptivePrefetch: true }),
-    ...options.consumer,
-    consumerName: options.consumer?.consumerName ?? context.consumerName(name),
+    prefetch: prefetch ?? maxInFlight,
+    ...(prefetch === undefined && { adaptivePrefetch: true }),
+    ...consumer,
+    consumerName: consumer?.consumerName ?? context.consumerName(name),
     ...(type === 'key-shared' && ordering === 'key' && { orderedNegativeAck }),
   };
 }

@@ -1,6 +1,13 @@
 // Runtime options, their defaults and their validation.
 import type { HandlerClass, HandlerDefinition } from '../../core/handler/handler-definition.js';
-import { describeValue } from '../../core/base/errors.js';
+import {
+  checkOptions,
+  option,
+  optionNames,
+  withDefaults,
+  type OptionTable,
+  type WithDefaults,
+} from '../../core/base/option-table.js';
 import { OptionChecker, seconds } from '../../core/base/options.js';
 import { checkRedeliveryPolicy, type RedeliveryPolicyOptions } from '../../core/outcome/redelivery-policy.js';
 import { DEFAULT_NAMESPACE, namespaceProblem } from '../../core/message/topic-name.js';
@@ -71,32 +78,6 @@ export interface RuntimeOptions {
   readonly random?: (() => number) | undefined;
 }
 
-export interface ResolvedRuntimeOptions {
-  readonly transport: Transport;
-  readonly namespace: string;
-  readonly topics: (name: string) => string;
-  readonly redelivery: RedeliveryPolicyOptions | undefined;
-  readonly plugins: readonly Plugin[];
-  readonly logger: Logger;
-  readonly maxLogRepeats: number;
-  readonly telemetry: Telemetry | undefined;
-  readonly attemptStore: AttemptStore | undefined;
-  readonly outbox: Outbox | undefined;
-  readonly drainDeadlineMs: number;
-  readonly callTimeoutMs: number;
-  readonly duplicateWindowMs: number;
-  readonly currentDelivery: boolean;
-  readonly clock: Clock;
-  readonly environment: Environment;
-}
-
-export const DEFAULT_RUNTIME_OPTIONS = {
-  maxLogRepeats: 100,
-  drainDeadlineMs: seconds(30),
-  callTimeoutMs: seconds(30),
-  duplicateWindowMs: seconds(10),
-} as const;
-
 /** A telemetry object must have at least one of these methods. */
 const TELEMETRY_METHODS = [
   'onStart',
@@ -112,45 +93,66 @@ const TELEMETRY_METHODS = [
   'onClose',
 ] as const satisfies readonly (keyof Telemetry)[];
 
-export const RUNTIME_OPTION_NAMES = [
-  'transport',
-  'handlers',
-  'resolve',
-  'namespace',
-  'topics',
-  'redelivery',
-  'plugins',
-  'logger',
-  'maxLogRepeats',
-  'telemetry',
-  'attemptStore',
-  'outbox',
-  'drainDeadlineMs',
-  'callTimeoutMs',
-  'duplicateWindowMs',
-  'currentDelivery',
-  'clock',
-  'random',
-] as const satisfies readonly (keyof RuntimeOptions)[];
+export const resolveOption = option.custom((check, name, value) => {
+  if (typeof value !== 'function') check.methods(name, value, ['resolve'], 'or a function');
+});
 
-export function resolveRuntimeOptions(options: RuntimeOptions): ResolvedRuntimeOptions {
+export const RUNTIME_OPTIONS = {
+  transport: option.methods(['subscribe', 'publisher', 'close'], 'e.g. embedded()', {
+    required: 'a transport such as embedded()',
+  }),
+  handlers: option.satisfying('an array of handler classes and results of defineHandler()', Array.isArray, {
+    required: 'an array of handlers',
+  }),
+  namespace: option.custom(
+    (check, _, value) => {
+      const problem = namespaceProblem(value);
+      if (problem !== undefined) check.problem(problem);
+    },
+    { default: DEFAULT_NAMESPACE },
+  ),
+  topics: option.function({ default: (name: string) => name }),
+  redelivery: option.custom((check, _, value) => checkRedeliveryPolicy(value, check)),
+  plugins: option.satisfying('an array of plugins', Array.isArray, { default: [] }),
+  logger: option.methods(['debug', 'info', 'warn', 'error'], 'e.g. consoleLogger()'),
+  maxLogRepeats: option.custom(
+    (check, name, value) => {
+      if (value !== Infinity) check.positiveInteger(name, value);
+    },
+    { default: 100 },
+  ),
+  telemetry: option.custom((check, name, value) =>
+    check.anyMethod(name, value, TELEMETRY_METHODS, 'e.g. openTelemetry()'),
+  ),
+  attemptStore: option.methods(['open', 'find', 'begin', 'end', 'delete', 'close'], 'e.g. fileAttemptStore()'),
+  outbox: option.satisfying('an outbox such as postgresOutbox()', (value) => value instanceof Outbox),
+  resolve: resolveOption,
+  drainDeadlineMs: option.durationMs({ infinite: true, default: seconds(30) }),
+  callTimeoutMs: option.durationMs({ minMs: 1, default: seconds(30) }),
+  duplicateWindowMs: option.durationMs({ default: seconds(10) }),
+  currentDelivery: option.boolean({ default: false }),
+  clock: option.methods(CLOCK_METHODS, 'e.g. systemClock'),
+  random: option.function(),
+} satisfies OptionTable<RuntimeOptions>;
+
+export const RUNTIME_OPTION_NAMES = optionNames(RUNTIME_OPTIONS);
+
+export interface ResolvedRuntimeOptions extends Omit<
+  WithDefaults<RuntimeOptions, typeof RUNTIME_OPTIONS>,
+  'handlers' | 'resolve' | 'random'
+> {
+  readonly logger: Logger;
+  readonly clock: Clock;
+  readonly environment: Environment;
+}
+
+export function resolveRuntimeOptions(given: RuntimeOptions): ResolvedRuntimeOptions {
+  const { handlers, resolve, random, ...options } = withDefaults(RUNTIME_OPTIONS, given);
   return {
-    transport: options.transport,
-    namespace: options.namespace ?? DEFAULT_NAMESPACE,
-    topics: options.topics ?? ((name) => name),
-    redelivery: options.redelivery,
-    plugins: options.plugins ?? [],
+    ...options,
     logger: safeLogger(options.logger ?? consoleLogger()),
-    maxLogRepeats: options.maxLogRepeats ?? DEFAULT_RUNTIME_OPTIONS.maxLogRepeats,
-    telemetry: options.telemetry,
-    attemptStore: options.attemptStore,
-    outbox: options.outbox,
-    drainDeadlineMs: options.drainDeadlineMs ?? DEFAULT_RUNTIME_OPTIONS.drainDeadlineMs,
-    callTimeoutMs: options.callTimeoutMs ?? DEFAULT_RUNTIME_OPTIONS.callTimeoutMs,
-    duplicateWindowMs: options.duplicateWindowMs ?? DEFAULT_RUNTIME_OPTIONS.duplicateWindowMs,
-    currentDelivery: options.currentDelivery ?? false,
     clock: options.clock ?? options.transport.clock ?? systemClock,
-    environment: options.random === undefined ? systemEnvironment : { ...systemEnvironment, random: options.random },
+    environment: random === undefined ? systemEnvironment : { ...systemEnvironment, random },
   };
 }
 
@@ -158,41 +160,9 @@ export function resolveRuntimeOptions(options: RuntimeOptions): ResolvedRuntimeO
 export function runtimeOptionProblems(options: RuntimeOptions): readonly string[] {
   const check = new OptionChecker('runtime');
   if (!check.object('options', options)) return check.problems;
-  check.required(options, { transport: 'a transport such as embedded()', handlers: 'an array of handlers' });
-  check.unknownOptions(options, RUNTIME_OPTION_NAMES);
-  check.methods('transport', options.transport, ['subscribe', 'publisher', 'close'], 'e.g. embedded()');
-  check.methods('clock', options.clock, CLOCK_METHODS, 'e.g. systemClock');
+  checkOptions(RUNTIME_OPTIONS, options, check);
   const { clock, transport } = options as Partial<RuntimeOptions>;
-  if (clock !== undefined && transport?.clock !== undefined && clock !== transport.clock) {
+  if (clock !== undefined && transport?.clock !== undefined && clock !== transport.clock)
     check.problem('"clock" differs from the transport\'s clock, so delays would never end; remove the option');
-  }
-  check.methods('logger', options.logger, ['debug', 'info', 'warn', 'error'], 'e.g. consoleLogger()');
-  if (options.maxLogRepeats !== Infinity) check.positiveInteger('maxLogRepeats', options.maxLogRepeats);
-  check.anyMethod('telemetry', options.telemetry, TELEMETRY_METHODS, 'e.g. openTelemetry()');
-  check.boolean('currentDelivery', options.currentDelivery);
-  check.methods(
-    'attemptStore',
-    options.attemptStore,
-    ['open', 'find', 'begin', 'end', 'delete', 'close'],
-    'e.g. fileAttemptStore()',
-  );
-  if (options.outbox !== undefined && !((options.outbox as unknown) instanceof Outbox))
-    check.problem(`"outbox" must be an outbox such as postgresOutbox(), got ${describeValue(options.outbox)}`);
-  if (typeof options.resolve !== 'function') check.methods('resolve', options.resolve, ['resolve'], 'or a function');
-  checkList('handlers', options.handlers, 'handler classes and results of defineHandler()', check);
-  const namespace = options.namespace === undefined ? undefined : namespaceProblem(options.namespace);
-  if (namespace !== undefined) check.problem(namespace);
-  check.function('topics', options.topics);
-  checkRedeliveryPolicy(options.redelivery, check);
-  checkList('plugins', options.plugins, 'plugins', check);
-  check.durationMs('drainDeadlineMs', options.drainDeadlineMs, { infinite: true });
-  check.durationMs('callTimeoutMs', options.callTimeoutMs, { minMs: 1 });
-  check.durationMs('duplicateWindowMs', options.duplicateWindowMs);
-  check.function('random', options.random);
   return check.problems;
-}
-
-function checkList(name: string, value: unknown, of: string, check: OptionChecker): void {
-  if (value === undefined || Array.isArray(value)) return;
-  check.problem(`"${name}" must be an array of ${of}, got ${describeValue(value)}`);
 }

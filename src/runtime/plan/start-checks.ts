@@ -89,8 +89,8 @@ export function planHandlers(
   const methods = new Set(classes.flatMap((handlers) => handlers.definitions));
   const plans: HandlerPlan[] = [];
   for (const definition of definitions) {
-    const place = methods.has(definition) ? 'method' : 'function';
-    const own = handlerProblems(definition, { place, ...context, transport });
+    const style = methods.has(definition) ? 'method' : 'function';
+    const own = handlerProblems(definition, { style, ...context, transport });
     problems.push(...own);
     // Valid handlers are still checked for conflicts when another is invalid.
     if (own.length === 0) plans.push(planHandler(definition, { ...context, capabilities: transport.capabilities }));

@@ -3,8 +3,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { CircuitBreaker, failedOf } from '../../../../src/core/handler/circuit-breaker.js';
 import {
-  DEFAULT_DELIVERY_PAUSE,
-  checkDeliveryPause,
+  deliveryPauseOption,
   resolveDeliveryPause,
   type DeliveryPauseOptions,
   type DeliveryPausePolicy,
@@ -42,7 +41,7 @@ describe('a broad failure (K-53)', () => {
       multiplier: 2,
     });
     expect(resolveDeliveryPause({ windowSize: undefined, multiplier: 3 })).toEqual({
-      ...DEFAULT_DELIVERY_PAUSE,
+      ...resolveDeliveryPause({}),
       multiplier: 3,
     });
   });
@@ -229,13 +228,17 @@ describe('a settlement says of the application (K-53: samples are what it acknow
 
 it('all problems of the option are named at once', () => {
   const check = new OptionChecker();
-  checkDeliveryPause(
-    { windowSize: 0, failureRatio: 0, initialDelayMs: 100, maxDelayMs: 50, multiplier: 0.5, windowSise: 1 },
-    check,
-  );
-  checkDeliveryPause(true, check);
-  checkDeliveryPause({ failureRatio: 1.1, multiplier: Infinity, initialDelayMs: 0 }, check);
-  checkDeliveryPause({}, check);
+  deliveryPauseOption.check(check, 'deliveryPause', {
+    windowSize: 0,
+    failureRatio: 0,
+    initialDelayMs: 100,
+    maxDelayMs: 50,
+    multiplier: 0.5,
+    windowSise: 1,
+  });
+  deliveryPauseOption.check(check, 'deliveryPause', true);
+  deliveryPauseOption.check(check, 'deliveryPause', { failureRatio: 1.1, multiplier: Infinity, initialDelayMs: 0 });
+  deliveryPauseOption.check(check, 'deliveryPause', {});
   expect(check.problems).toEqual([
     'unknown option "deliveryPause.windowSise", did you mean "windowSize"?',
     '"deliveryPause.windowSize" must be a positive integer, got 0',

@@ -3,7 +3,8 @@ import { FakeClock } from 'pulsework/testing';
 import { poison, retry, skip, success, topic, type BatchOptions, type Delivery, type Outcome } from 'pulsework';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { resolveBatchOptions } from '../../../../src/core/handler/batch-handler.js';
+import { withDefaults } from '../../../../src/core/base/option-table.js';
+import { BATCH_OPTIONS } from '../../../../src/core/handler/batch-handler.js';
 import { BatchCollector } from '../../../../src/runtime/invoke/batch-collector.js';
 import { HandlerRun } from '../../../../src/runtime/invoke/handler-run.js';
 
@@ -25,7 +26,7 @@ class Bench {
     const silent = (): void => undefined;
     this.collector = new BatchCollector({
       name: 'h',
-      limits: resolveBatchOptions(limits),
+      limits: withDefaults(BATCH_OPTIONS, limits),
       concurrency,
       clock: this.clock,
       mayStart: () => true,

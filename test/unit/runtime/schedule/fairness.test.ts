@@ -1,7 +1,7 @@
 // The shares of keys by themselves: who has its turn, what is remembered of a key, and that no timer outlives its need.
 import fc from 'fast-check';
 import { beforeEach, describe, expect, it } from 'vitest';
-import { checkFairness, type FairnessOptions } from '../../../../src/core/handler/fairness.js';
+import { fairnessOption, type FairnessOptions } from '../../../../src/core/handler/fairness.js';
 import { OptionChecker } from '../../../../src/core/base/options.js';
 import { DeliveryRecord } from '../../../../src/runtime/state/delivery-record.js';
 import { NO_FAILURES } from '../../../../src/runtime/state/failure-histories.js';
@@ -225,9 +225,9 @@ describe('by', () => {
 
 it('all problems of the option are named at once', () => {
   const check = new OptionChecker();
-  checkFairness({ by: 'tenant', maxConcurrent: 0, ratePerSecond: -1, ratePerSeconds: 3 }, check);
-  checkFairness({ by: () => 'x' }, check);
-  checkFairness(4, check);
+  fairnessOption.check(check, 'fairness', { by: 'tenant', maxConcurrent: 0, ratePerSecond: -1, ratePerSeconds: 3 });
+  fairnessOption.check(check, 'fairness', { by: () => 'x' });
+  fairnessOption.check(check, 'fairness', 4);
   expect(check.problems).toEqual([
     'unknown option "fairness.ratePerSeconds", did you mean "ratePerSecond"?',
     '"fairness.by" must be a function such as ({ properties }) => properties.tenant, got "tenant"',

@@ -1,0 +1,109 @@
+// The check and default of each handler option. Rules that involve several options are in handler-checks.ts.
+import { describeValue, isErrorClass } from '../../core/base/errors.js';
+import { option, type OptionRow, type OptionTable, type WithDefaults } from '../../core/base/option-table.js';
+import { deliveryPauseOption } from '../../core/handler/delivery-pause.js';
+import { fairnessOption } from '../../core/handler/fairness.js';
+import type { HandlerOptions, OutageRule } from '../../core/handler/handler-definition.js';
+import { transactionalOption } from '../../core/handler/transactional-options.js';
+import { ORDERED_NEGATIVE_ACK_MODES, SUBSCRIPTION_TYPES } from '../../core/message/subscription-spec.js';
+import { isTopic } from '../../core/message/topic.js';
+import { checkRedact } from '../../core/outcome/redaction.js';
+import { backoffHint, checkRedeliveryPolicy } from '../../core/outcome/redelivery-policy.js';
+import { DEAD_LETTER_CHOICES } from '../../core/outcome/settlement.js';
+import { MIN_ACK_TIMEOUT_MS } from '../../redelivery/ack-timeout-tracker.js';
+import { Effects } from '../effects/effects.js';
+import { Idempotency } from '../effects/idempotent.js';
+
+export const OUTAGE_RULE_OPTIONS = {
+  dependency: option.nonEmptyString({ required: 'the name of the dependency' }),
+  errors: arrayOf('error classes', 'error classes', isErrorClass),
+  retryAfterMs: option.durationMs(),
+} satisfies OptionTable<OutageRule>;
+
+const outageRule = option.nested(OUTAGE_RULE_OPTIONS, '{ dependency, errors }');
+
+export const HANDLER_OPTIONS = {
+  type: option.oneOf(SUBSCRIPTION_TYPES, { default: 'shared' }),
+  initialPosition: option.oneOf(['earliest', 'latest'], { default: 'earliest' }),
+  concurrency: option.positiveInteger({ default: 16 }),
+  maxPendingSettlements: option.satisfying(
+    '0 or a positive integer',
+    (value) => Number.isSafeInteger(value) && Number(value) >= 0,
+    { default: 1_000 },
+  ),
+  maxPendingSettlementBytes: option.positiveInteger({ default: 16 * 1024 * 1024 }),
+  ordering: option.oneOf(['none', 'key', 'partition'], { default: 'none' }),
+  prefetch: option.positiveInteger(),
+  consumer: option.checkedSeparately(),
+  redelivery: option.custom((check, _, value) => checkRedeliveryPolicy(value, check)),
+  timeoutMs: option.durationMs({ minMs: 1 }),
+  abandonAfterMs: option.durationMs(),
+  maxHeld: option.positiveInteger({ default: 40_000 }),
+  maxHeldBytes: option.positiveInteger({ default: 64 * 1024 * 1024 }),
+  maxPayloadBytes: option.positiveInteger(),
+  maxLaneMessages: option.positiveInteger({ default: 1_000 }),
+  onError: { ...arrayOf('on(ErrorClass, outcome)', 'results of on(ErrorClass, outcome)', isErrorRule), default: [] },
+  outage: option.custom(
+    (check, name, rules) => {
+      if (Array.isArray(rules))
+        for (const [at, rule] of rules.entries()) outageRule.check(check, `${name}[${at}]`, rule);
+      else check.problem(`"${name}" must be an array of { dependency, errors }, got ${describeValue(rules)}`);
+    },
+    { default: [] },
+  ),
+  idempotent: option.satisfying('created with idempotent()', (value) => value instanceof Idempotency),
+  effects: option.satisfying('created with effects()', (value) => value instanceof Effects),
+  transactional: transactionalOption,
+  publishes: arrayOf('topics', 'topics created with topic()', isTopic),
+  deadLetter: option.oneOf(DEAD_LETTER_CHOICES, { default: 'publish' }),
+  onDeadLetter: option.oneOf(['continue', 'block-key'], { default: 'continue' }),
+  orderedNegativeAck: option.oneOf(ORDERED_NEGATIVE_ACK_MODES, { default: 'best-effort' }),
+  deadLetterTopic: option.nonEmptyString(),
+  deadLetterSubscription: option.custom((check, name, value) => {
+    if (value !== false) check.nonEmptyString(name, value);
+  }),
+  onDeadLetterRefused: option.custom(
+    (check, name, rule) => {
+      if (rule === 'hold' || typeof rule === 'function') return;
+      const fields = fieldsOf(rule);
+      check.unknownOptions(fields, ['fallbackTopic'], `${name}.`);
+      if (typeof fields['fallbackTopic'] === 'string' && fields['fallbackTopic'].trim() !== '') return;
+      check.problem(`"${name}" must be "hold", { fallbackTopic } or a function, got ${describeValue(rule)}`);
+    },
+    { default: 'hold' },
+  ),
+  retryTopic: option.custom(
+    (check, name, value) => {
+      if (typeof value !== 'boolean') check.nonEmptyString(name, value);
+    },
+    { default: false },
+  ),
+  ackTimeoutMs: option.durationMs({ minMs: MIN_ACK_TIMEOUT_MS }),
+  ackTimeoutBackoff: option.custom((check, name, value) => check.function(name, value, backoffHint(value))),
+  delayedDelivery: option.oneOf(['client', 'broker', 'auto'], { default: 'auto' }),
+  fairness: fairnessOption,
+  deliveryPause: deliveryPauseOption,
+  redact: option.custom((check, _, value) => checkRedact(value, check)),
+  plugins: option.checkedSeparately(),
+} satisfies OptionTable<HandlerOptions>;
+
+export type ResolvedHandlerOptions = WithDefaults<HandlerOptions, typeof HANDLER_OPTIONS>;
+
+/** @param items completes "an array of". @param validItems completes "must contain". */
+function arrayOf(items: string, validItems: string, isValid: (item: unknown) => boolean): OptionRow<undefined> {
+  return option.custom((check, name, value) => {
+    if (!Array.isArray(value))
+      return check.problem(`"${name}" must be an array of ${items}, got ${describeValue(value)}`);
+    for (const [at, item] of value.entries())
+      if (!isValid(item)) check.problem(`"${name}" must contain ${validItems}, item ${at} is ${describeValue(item)}`);
+  });
+}
+
+function isErrorRule(rule: unknown): boolean {
+  const { errorClass, outcome } = fieldsOf(rule);
+  return isErrorClass(errorClass) && typeof outcome === 'function';
+}
+
+function fieldsOf(value: unknown): Readonly<Record<string, unknown>> {
+  return (typeof value === 'object' && value !== null ? value : {}) as Record<string, unknown>;
+}
