@@ -1,13 +1,13 @@
-// The circuit breaker behind `deliveryPause` (K-53). It has no timer: when it opens, the owner waits `delayMs` and then
-// calls `delayOver`.
+// The circuit breaker behind `deliveryPause`. It has no timer: when it opens, the owner waits `delayMs` and then
+// calls `halfOpen`.
 import type { DeliveryPausePolicy } from './delivery-pause.js';
 import type { Settlement } from '../outcome/settlement.js';
 
-export type BroadFailureState = 'closed' | 'open' | 'half-open';
+export type CircuitState = 'closed' | 'open' | 'half-open';
 
 export class CircuitBreaker {
   readonly #policy: DeliveryPausePolicy;
-  #state: BroadFailureState = 'closed';
+  #state: CircuitState = 'closed';
   /** Ring buffer of recent results; true is a failure. */
   #results: boolean[] = [];
   /** Index of the oldest result once the buffer is full. */
@@ -20,7 +20,7 @@ export class CircuitBreaker {
     this.#policy = policy;
   }
 
-  get state(): BroadFailureState {
+  get state(): CircuitState {
     return this.#state;
   }
 
@@ -49,21 +49,21 @@ export class CircuitBreaker {
     if (this.#state === 'open') return;
     this.#record(failed);
     if (this.missing > 0) return;
-    if (this.#state === 'half-open') this.judge();
-    else if (this.#isBroad()) this.#open(this.#policy.initialDelayMs);
+    if (this.#state === 'half-open') this.evaluateTrial();
+    else if (this.#exceedsFailureRatio()) this.#open(this.#policy.initialDelayMs);
   }
 
   /** Open becomes half-open. */
-  delayOver(): void {
+  halfOpen(): void {
     if (this.#state !== 'open') return;
     this.#state = 'half-open';
   }
 
   /** Closes or reopens a half-open breaker using the results so far. Does nothing without results. */
-  judge(): void {
+  evaluateTrial(): void {
     if (this.#state !== 'half-open' || this.results === 0) return;
     const { multiplier, maxDelayMs } = this.#policy;
-    if (this.#isBroad()) return this.#open(Math.min(this.#delayMs * multiplier, maxDelayMs));
+    if (this.#exceedsFailureRatio()) return this.#open(Math.min(this.#delayMs * multiplier, maxDelayMs));
     this.#state = 'closed';
     this.#delayMs = 0;
     this.#clear();
@@ -76,7 +76,7 @@ export class CircuitBreaker {
     this.#clear();
   }
 
-  #isBroad(): boolean {
+  #exceedsFailureRatio(): boolean {
     return this.#failures / this.#results.length >= this.#policy.failureRatio;
   }
 
@@ -99,7 +99,7 @@ export class CircuitBreaker {
 }
 
 /** Whether a settlement counts as a failure. Undefined if no work was attempted, as in a deferral or an outage. */
-export function failedOf(settlement: Settlement): boolean | undefined {
+export function countsAsFailure(settlement: Settlement): boolean | undefined {
   switch (settlement.kind) {
     case 'acknowledge':
       return false;

@@ -42,7 +42,7 @@ export function handlerProblems(
   { style, ...context }: HandlerCheckContext,
 ): readonly string[] {
   const { fullName } = context;
-  const check = new OptionChecker(subjectOf(definition.name));
+  const check = new OptionChecker(handlerLabel(definition.name));
   checkRequired(definition, style, check);
   check.nonEmptyString('name', definition.name);
   check.function('handle', definition.handle);
@@ -60,7 +60,7 @@ export function handlerProblems(
   return check.problems;
 }
 
-function subjectOf(name: unknown): string {
+function handlerLabel(name: unknown): string {
   return typeof name === 'string' && name.trim() !== ''
     ? `handler ${JSON.stringify(name)}`
     : 'a handler without a name';
@@ -112,8 +112,9 @@ function checkPattern(
 ): void {
   if (!transport.capabilities.has('pattern-subscriptions'))
     check.problem(`the ${transport.name} transport cannot subscribe by pattern; list the topics`);
-  const wrong = topicPattern(pattern, subscription, undefined);
-  if (typeof wrong === 'string') return check.problem(`its pattern ${wrong}, got ${describeValue(String(pattern))}`);
+  const problem = topicPattern(pattern, subscription, undefined);
+  if (typeof problem === 'string')
+    return check.problem(`its pattern ${problem}, got ${describeValue(String(pattern))}`);
   const parsed = topicPattern(qualifiedPattern(pattern, namespace), subscription, undefined);
   if (typeof parsed === 'string') return; // The invalid namespace is reported elsewhere.
   const { retryTopic, deadLetterTopic } = (options as HandlerOptions | undefined) ?? {};

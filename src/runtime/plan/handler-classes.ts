@@ -80,32 +80,32 @@ export function readHandlerClass(
     );
   }
   const name = handlerClass.name;
-  const left = (handlerClass as { [HANDLER_CLASS]?: HandlerClassDefinition })[HANDLER_CLASS];
-  if (left === undefined)
+  const metadata = (handlerClass as { [HANDLER_CLASS]?: HandlerClassDefinition })[HANDLER_CLASS];
+  if (metadata === undefined)
     return failed(`class ${name}: it has no decorators; put @Handler on it and @Subscribe on its methods`);
-  if (left.defaults === undefined || !Object.hasOwn(handlerClass, HANDLER_CLASS)) {
+  if (metadata.defaults === undefined || !Object.hasOwn(handlerClass, HANDLER_CLASS)) {
     return failed(
       `class ${name}: its methods have @Subscribe but the class has no @Handler; put @Handler({ subscription }) on the class`,
     );
   }
-  const odd = left.methods.find(
+  const invalid = metadata.methods.find(
     ({ options }) => typeof (options as unknown) !== 'object' || (options as unknown) === null,
   );
-  if (odd !== undefined)
-    return failed(`class ${name}: the options of @Subscribe on ${String(odd.method)} must be an object`);
+  if (invalid !== undefined)
+    return failed(`class ${name}: the options of @Subscribe on ${String(invalid.method)} must be an object`);
   if (handlerClass.length > 0 && !hasResolver) {
     return failed(
       `class ${name}: its constructor takes ${argumentsText(handlerClass.length)}; create the instance with the "resolve" option, e.g. (C) => new C(...) or inversifyResolver(container)`,
     );
   }
-  if (left.methods.length === 0)
+  if (metadata.methods.length === 0)
     return failed(`class ${name}: no method has @Subscribe; add it to at least one method`);
-  const options: ClassOptions = { ...left.defaults };
+  const options: ClassOptions = { ...metadata.defaults };
   const check = new OptionChecker(`class ${name}`);
   check.nonEmptyString('name', options.name);
   check.oneOf('scope', options.scope, ['singleton', 'message']);
   return {
-    handlers: bindable(handlerClass as unknown as HandlerClass, options, left.methods),
+    handlers: classHandlers(handlerClass as unknown as HandlerClass, options, metadata.methods),
     problems: check.problems,
   };
 }
@@ -135,7 +135,11 @@ function failed(problem: string): { readonly handlers: undefined; readonly probl
 
 type Instance = Record<string | symbol, (input: unknown) => unknown>;
 
-function bindable(handlerClass: HandlerClass, options: ClassOptions, methods: readonly HandlerMethod[]): ClassHandlers {
+function classHandlers(
+  handlerClass: HandlerClass,
+  options: ClassOptions,
+  methods: readonly HandlerMethod[],
+): ClassHandlers {
   const { name, scope, ...defaults } = options;
   const isMinified = name === undefined && looksMinified(handlerClass.name);
   let instance: Instance = {};
@@ -144,7 +148,7 @@ function bindable(handlerClass: HandlerClass, options: ClassOptions, methods: re
     const { method } = each;
     const handle = (input: unknown): unknown =>
       callScoped === undefined ? instance[method]?.(input) : callScoped(method, input);
-    const definition = methodDefinition(nameOf(name ?? handlerClass.name, each, methods), defaults, each, handle);
+    const definition = methodDefinition(handlerName(name ?? handlerClass.name, each, methods), defaults, each, handle);
     return isMinified ? withStableKeys(definition, method) : definition;
   });
   const bind = (resolved: object): void => {
@@ -180,7 +184,7 @@ function checkedInstance(handlerClass: HandlerClass, resolved: unknown, methods:
 }
 
 /** `Class.method`, plus the source if the method has several subscriptions. */
-function nameOf(className: string, { method, source }: HandlerMethod, methods: readonly HandlerMethod[]): string {
+function handlerName(className: string, { method, source }: HandlerMethod, methods: readonly HandlerMethod[]): string {
   const name = `${className}.${String(method)}`;
   if (methods.filter((other) => other.method === method).length === 1) return name;
   return `${name}@${typeof source === 'string' ? source : isTopic(source) ? source.name : 'several'}`;
@@ -216,7 +220,7 @@ function methodDefinition(
       ...shared,
       ...withoutAbsent(own),
       ...mergedPlugins(shared, own),
-      redelivery: merged(shared.redelivery, own.redelivery),
+      redelivery: mergedOptions(shared.redelivery, own.redelivery),
     },
     handle: handle as HandlerFunction<never>,
   };
@@ -234,7 +238,7 @@ function mergedPlugins(
 }
 
 /** Method options override class options. A non-object is passed through for validation to report. */
-function merged<T extends object>(shared: T | undefined, own: T | undefined): T | undefined {
+function mergedOptions<T extends object>(shared: T | undefined, own: T | undefined): T | undefined {
   if (shared === undefined || own === undefined) return own ?? shared;
   if (typeof shared !== 'object' || typeof own !== 'object') return typeof own === 'object' ? shared : own;
   return { ...shared, ...withoutAbsent(own) };

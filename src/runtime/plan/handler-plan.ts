@@ -144,7 +144,7 @@ export function planHandler(definition: HandlerDefinition, context: PlanContext)
     ...outputsOf(publishes, fullName),
     keyBlocks: options.onDeadLetter === 'block-key',
     deadLetterSubscription: deadLetterSubscription === false ? undefined : deadLetterSubscription,
-    onDeadLetterRefused: refusalRule(options.onDeadLetterRefused, fullName),
+    onDeadLetterRefused: withFullFallbackTopic(options.onDeadLetterRefused, fullName),
     deadLetterTopic: deadLetterNames(options, subscription, fullName),
     retry: retryPlan(options.retryTopic, spec, fullName),
     delaysInClient: delaysInClient(options.delayedDelivery, type, context.capabilities),
@@ -216,7 +216,7 @@ function deadLetterNames(
   return () => name;
 }
 
-function refusalRule(
+function withFullFallbackTopic(
   rule: HandlerPlan['onDeadLetterRefused'],
   fullName: PlanContext['fullName'],
 ): HandlerPlan['onDeadLetterRefused'] {

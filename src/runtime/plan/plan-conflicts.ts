@@ -14,12 +14,12 @@ export function checkNames(plans: readonly HandlerPlan[], check: OptionChecker):
 
 /** Handlers that share a subscription or a retry topic would receive each other's messages. */
 export function checkConflicts(plans: readonly HandlerPlan[], check: OptionChecker): void {
-  const taken = new Map<string, string>();
-  const retried = new Map<string, string>();
+  const subscribers = new Map<string, string>();
+  const retryTopicOwners = new Map<string, string>();
   for (const { name, spec, retry } of plans) {
     for (const topic of retry?.spec.topics ?? []) {
-      const other = retried.get(topic);
-      if (other === undefined) retried.set(topic, name);
+      const other = retryTopicOwners.get(topic);
+      if (other === undefined) retryTopicOwners.set(topic, name);
       else
         check.problem(
           `handlers ${JSON.stringify(other)} and ${JSON.stringify(name)} both use retry letter topic ${topic}; give each its own "retryTopic"`,
@@ -27,8 +27,8 @@ export function checkConflicts(plans: readonly HandlerPlan[], check: OptionCheck
     }
     for (const topic of new Set([...spec.topics, ...(retry?.spec.topics ?? [])])) {
       const key = `${topic} ${spec.subscription}`;
-      const other = taken.get(key);
-      if (other === undefined) taken.set(key, name);
+      const other = subscribers.get(key);
+      if (other === undefined) subscribers.set(key, name);
       else check.problem(sharedSubscription(other, name, spec.subscription, topic));
     }
   }
@@ -54,7 +54,7 @@ function sharedSubscription(one: string, other: string, subscription: string, so
 }
 
 /** Detects retry and dead letter topics that loop back into the handler. */
-export function checkLetterLoops({ spec, retry, deadLetterTopic }: HandlerPlan, check: OptionChecker): void {
+export function checkTopicLoops({ spec, retry, deadLetterTopic }: HandlerPlan, check: OptionChecker): void {
   const retryTopics = retry?.spec.topics ?? [];
   for (const topic of new Set(spec.topics.map(deadLetterTopic))) {
     if (spec.topics.includes(topic))

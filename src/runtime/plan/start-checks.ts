@@ -7,7 +7,7 @@ import type { Transport } from '../../ports/transport.js';
 import { handlerProblems } from './handler-checks.js';
 import { readHandlerClass, type ClassHandlers } from './handler-classes.js';
 import { planHandler, topicResolver, type HandlerPlan, type PlanContext } from './handler-plan.js';
-import { checkConflicts, checkLetterLoops, checkNames, checkPatternConflicts } from './plan-conflicts.js';
+import { checkConflicts, checkTopicLoops, checkNames, checkPatternConflicts } from './plan-conflicts.js';
 import { orderPlugins } from './plugin-order.js';
 import {
   resolveRuntimeOptions,
@@ -68,7 +68,7 @@ export function planMore(
 ): { readonly plan: StartPlan; readonly added: readonly HandlerPlan[] } {
   const { plans: added, problems } = planHandlers(handlers, plan.context);
   const plans = [...plan.plans, ...added];
-  const all = [...problems, ...problemsTogether(plans)];
+  const all = [...problems, ...conflictsBetween(plans)];
   if (all.length > 0) throw new ConfigurationError([...new Set(all)]);
   return { plan: { ...plan, plans }, added };
 }
@@ -95,7 +95,7 @@ export function planHandlers(
     // Valid handlers are still checked for conflicts when another is invalid.
     if (own.length === 0) plans.push(planHandler(definition, { ...context, capabilities: transport.capabilities }));
   }
-  problems.push(...problemsTogether(plans));
+  problems.push(...conflictsBetween(plans));
   return { plans: plans.map((plan) => ({ ...plan, peers: plans })), classes, problems };
 }
 
@@ -120,14 +120,14 @@ function collectHandlers(
   return { definitions, classes };
 }
 
-function problemsTogether(plans: readonly HandlerPlan[]): readonly string[] {
+function conflictsBetween(plans: readonly HandlerPlan[]): readonly string[] {
   const check = new OptionChecker();
   checkNames(plans, check);
   checkConflicts(plans, check);
   checkPatternConflicts(plans, check);
   for (const plan of plans) {
     const own = new OptionChecker(`handler ${JSON.stringify(plan.name)}`);
-    checkLetterLoops(plan, own);
+    checkTopicLoops(plan, own);
     check.problems.push(...own.problems);
   }
   return check.problems;

@@ -1,6 +1,6 @@
 // Implements the `deliveryPause` circuit breaker (K-53). While most messages fail, it stops receiving but lets received
 // messages continue. After a delay it admits trial messages.
-import { CircuitBreaker, failedOf } from '../../core/handler/circuit-breaker.js';
+import { CircuitBreaker, countsAsFailure } from '../../core/handler/circuit-breaker.js';
 import type { DeliveryPausePolicy } from '../../core/handler/delivery-pause.js';
 import type { Settlement } from '../../core/outcome/settlement.js';
 import type { Clock, Timer } from '../../ports/clock.js';
@@ -46,7 +46,7 @@ export class DeliveryPause {
   /** Records the result of a handler run. */
   settled(settlement: Settlement): void {
     if (this.#closed) return;
-    const failed = failedOf(settlement);
+    const failed = countsAsFailure(settlement);
     if (failed !== undefined) this.#change((breaker) => breaker.add(failed));
   }
 
@@ -68,7 +68,7 @@ export class DeliveryPause {
     this.#timer = undefined;
     if (state === 'open') {
       this.#timer = clock.setTimer(delayMs, () => {
-        this.#change((breaker) => breaker.delayOver());
+        this.#change((breaker) => breaker.halfOpen());
         wake();
       });
     }
@@ -81,7 +81,7 @@ export class DeliveryPause {
     const { policy, clock, wake } = this.#parts;
     this.#timer = clock.setTimer(policy.maxDelayMs, () => {
       this.#timer = undefined;
-      this.#change((breaker) => breaker.judge());
+      this.#change((breaker) => breaker.evaluateTrial());
       wake();
     });
   }

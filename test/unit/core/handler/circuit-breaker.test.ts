@@ -1,7 +1,7 @@
 // The delivery pause as a state machine without time, against a model that remembers everything (K-53).
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { CircuitBreaker, failedOf } from '../../../../src/core/handler/circuit-breaker.js';
+import { CircuitBreaker, countsAsFailure } from '../../../../src/core/handler/circuit-breaker.js';
 import {
   deliveryPauseOption,
   resolveDeliveryPause,
@@ -77,7 +77,7 @@ describe('a broad failure (K-53)', () => {
     const failure = machine();
     add(failure, '----');
     add(failure, '++++++');
-    failure.delayOver();
+    failure.halfOpen();
     expect([failure.state, failure.missing]).toEqual(['half-open', 4]);
   });
 
@@ -87,7 +87,7 @@ describe('a broad failure (K-53)', () => {
     add(failure, '----');
     for (let round = 0; round < 4; round++) {
       delays.push(failure.delayMs);
-      failure.delayOver();
+      failure.halfOpen();
       add(failure, '---');
       expect(failure.state).toBe('half-open');
       add(failure, '-');
@@ -100,9 +100,9 @@ describe('a broad failure (K-53)', () => {
   it('closes after a window below the ratio; the delay begins anew, and so does the window', () => {
     const failure = machine({ initialDelayMs: 10 });
     add(failure, '----');
-    failure.delayOver();
+    failure.halfOpen();
     add(failure, '----');
-    failure.delayOver();
+    failure.halfOpen();
     add(failure, '---+');
     expect([failure.state, failure.delayMs, failure.missing]).toEqual(['closed', 0, 4]);
     add(failure, '----');
@@ -111,17 +111,17 @@ describe('a broad failure (K-53)', () => {
 
   it('is judged early only half-open, and only by results', () => {
     const failure = machine();
-    failure.judge();
-    failure.delayOver();
+    failure.evaluateTrial();
+    failure.halfOpen();
     expect(failure.state).toBe('closed');
     add(failure, '----');
-    failure.judge();
+    failure.evaluateTrial();
     expect(failure.state).toBe('open');
-    failure.delayOver();
-    failure.judge();
+    failure.halfOpen();
+    failure.evaluateTrial();
     expect(failure.state).toBe('half-open');
     add(failure, '-');
-    failure.judge();
+    failure.evaluateTrial();
     expect([failure.state, failure.delayMs]).toEqual(['open', 2_000]);
   });
 
@@ -141,8 +141,8 @@ describe('a broad failure (K-53)', () => {
         const failure = new CircuitBreaker(policy);
         const model = new Model(policy);
         for (const step of program) {
-          if (step === 'delay over') failure.delayOver();
-          else if (step === 'judge') failure.judge();
+          if (step === 'delay over') failure.halfOpen();
+          else if (step === 'judge') failure.evaluateTrial();
           else failure.add(step === 'failed');
           model.step(step);
           const { state, delayMs, opened, missing } = failure;
@@ -216,13 +216,13 @@ describe('a settlement says of the application (K-53: samples are what it acknow
     ['dependencyDown', dependencyDown('bank'), 1, undefined],
     ['fatal', fatal('stop'), 1, undefined],
   ])('after %s: failed %#', (_, outcome, attempt, failed) => {
-    expect(failedOf(settlementFor(outcome, settlementFacts({ attempt })))).toBe(failed);
+    expect(countsAsFailure(settlementFor(outcome, settlementFacts({ attempt })))).toBe(failed);
   });
 
   it('a dead letter that is only skipped or kept is a failure too, and so is what blocks its key', () => {
     for (const deadLetter of ['skip', 'block', 'publish'] as const)
-      expect(failedOf(settlementFor(poison('bad'), settlementFacts({ deadLetter })))).toBe(true);
-    expect(failedOf(settlementFor(poison('bad'), settlementFacts({ keyBlocks: true })))).toBe(true);
+      expect(countsAsFailure(settlementFor(poison('bad'), settlementFacts({ deadLetter })))).toBe(true);
+    expect(countsAsFailure(settlementFor(poison('bad'), settlementFacts({ keyBlocks: true })))).toBe(true);
   });
 });
 
