@@ -25,6 +25,8 @@ const INVERSIFY_ERROR = Symbol.for('@inversifyjs/core/InversifyCoreError');
  * including asynchronous dependencies. When the runtime closes, the resolver's own bindings are deactivated
  * (`@preDestroy`, `onDeactivation`); `container` is unchanged.
  *
+ * In an application that is started from a config, `RuntimeRef` and `WorkflowsRef` need no binding.
+ *
  * Missing bindings or decorators cause a ConfigurationError. A failing constructor or asynchronous dependency of a
  * singleton causes a PulseworkError START_FAILED.
  *
@@ -34,7 +36,16 @@ const INVERSIFY_ERROR = Symbol.for('@inversifyjs/core/InversifyCoreError');
 export function inversifyResolver(container: Container): HandlerResolver {
   const child = childOf(container);
   const instances = new Map<ResolvableClass, Promise<object>>();
+  const references = new Map<ResolvableClass, object>();
   return {
+    reference(referenceClass) {
+      if (!child.isBound(referenceClass)) {
+        const reference = references.get(referenceClass) ?? new referenceClass();
+        references.set(referenceClass, reference);
+        child.bind(referenceClass).toConstantValue(reference);
+      }
+      return child.getAsync(referenceClass);
+    },
     resolve(handlerClass) {
       if (isWorkflowClass(handlerClass)) return instanceOf(handlerClass, child);
       const instance = instances.get(handlerClass) ?? instanceOf(handlerClass, child);

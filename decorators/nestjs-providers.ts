@@ -1,10 +1,11 @@
 // Finds the decorated providers of a Nest application, and resolves them for the runtime.
 import { ContextIdFactory, ModuleRef, type ContextId, type ModulesContainer } from '@nestjs/core';
-import { ConfigurationError, type MessageScope, type ResolvableClass } from '../src/index.js';
+import { ConfigurationError, type HandlerResolver, type MessageScope, type ResolvableClass } from '../src/index.js';
 import { isDecorated, isWorkflowClass } from './class-record.js';
 
 type Module = NonNullable<ReturnType<ModulesContainer['get']>>;
 type Wrapper = NonNullable<ReturnType<Module['providers']['get']>>;
+type ObjectResolver = Extract<HandlerResolver, { resolve: unknown }>;
 
 interface Provider {
   readonly wrapper: Wrapper;
@@ -30,6 +31,22 @@ export class NestProviders {
 
   get workflows(): readonly ResolvableClass[] {
     return [...this.#providers.keys()].filter(isWorkflowClass);
+  }
+
+  /** Resolves the providers, and leaves other classes to `others`. */
+  resolver(others: HandlerResolver | undefined): HandlerResolver {
+    if (others === undefined) return this;
+    const fallback: ObjectResolver = typeof others === 'function' ? { resolve: others } : others;
+    const pick = (handlerClass: ResolvableClass): ObjectResolver =>
+      this.#providers.has(handlerClass) ? this : fallback;
+    return {
+      resolve: (handlerClass) => pick(handlerClass).resolve(handlerClass),
+      resolveScoped: (handlerClass, scope) =>
+        pick(handlerClass).resolveScoped?.(handlerClass, scope) ?? fallback.resolve(handlerClass),
+      isScoped: (handlerClass, declared) => pick(handlerClass).isScoped?.(handlerClass, declared) ?? false,
+      reference: (referenceClass) => fallback.reference?.(referenceClass),
+      close: () => fallback.close?.(),
+    };
   }
 
   isScoped(handlerClass: ResolvableClass, declared: boolean): boolean {

@@ -3,22 +3,23 @@ import { Logger as NestLogger, type DynamicModule, type FactoryProvider, type Mo
 import { ModulesContainer } from '@nestjs/core';
 import {
   ConfigurationError,
-  Runtime,
   RuntimeRef,
   consoleLogger,
   type Logger,
+  type Runtime,
   type RuntimeOptions,
 } from '../src/index.js';
-import { Workflows, WorkflowsRef, type WorkflowsOptions } from '../src/workflow.js';
+import { startApplication, type PulseworkConfig } from '../src/operations.js';
+import { WorkflowsRef, type WorkflowsOptions } from '../src/workflow.js';
 import { NestProviders } from './nestjs-providers.js';
 
-/** The options of `Runtime.start`. The logger defaults to Nest's. */
-export interface PulseworkModuleOptions extends Omit<RuntimeOptions, 'handlers' | 'resolve'> {
+/** A config and its transport. The logger defaults to Nest's, and `resolve` creates the classes that are not providers. */
+export interface PulseworkModuleOptions extends Omit<PulseworkConfig, 'workflows'>, Pick<RuntimeOptions, 'transport'> {
   /** Results of `defineHandler`, to run in addition to the `@Handler` providers. @default none */
   readonly handlers?: RuntimeOptions['handlers'] | undefined;
   /** The options of `Workflows.start`. Providers with `@Workflow` are added to `definitions`. @default no workflows */
   readonly workflows?:
-    | (Omit<WorkflowsOptions, 'runtime' | 'resolve' | 'definitions'> & Partial<Pick<WorkflowsOptions, 'definitions'>>)
+    | (Omit<WorkflowsOptions, 'runtime' | 'definitions'> & Partial<Pick<WorkflowsOptions, 'definitions'>>)
     | undefined;
 }
 
@@ -41,7 +42,7 @@ export class PulseworkModule {
   }
 
   static forRootAsync({ imports = [], inject = [], useFactory }: PulseworkModuleAsyncOptions): DynamicModule {
-    const drain = { provide: 'drain', inject: [Worker, ModulesContainer], useFactory: drainFirst };
+    const drain = { provide: 'drain', inject: [Worker, ModulesContainer], useFactory: orderHooks };
     return {
       module: PulseworkModule,
       global: true,
@@ -64,11 +65,14 @@ export class PulseworkModule {
 class PulseworkShutdownModule {}
 
 /**
- * Nest destroys modules in order of their distance from the root, and global modules last. Handlers must finish before
- * any module closes its connections, so the drain has a module of its own that sorts first.
+ * Nest bootstraps the modules that are farthest from the root first, and destroys them last. The runtime must start
+ * before other modules publish, and must drain before they close their connections, so each step has its own module.
  */
-function drainFirst(worker: Worker, modules: ModulesContainer): object {
-  for (const each of modules.values()) if (each.metatype === PulseworkShutdownModule) each.distance = -1;
+function orderHooks(worker: Worker, modules: ModulesContainer): object {
+  for (const each of modules.values()) {
+    if (each.metatype === PulseworkModule) each.distance = Infinity;
+    if (each.metatype === PulseworkShutdownModule) each.distance = -1;
+  }
   return { onModuleDestroy: () => worker.drain() };
 }
 
@@ -83,30 +87,26 @@ class Worker {
   ) {}
 
   async onApplicationBootstrap(): Promise<void> {
-    const { workflows, handlers = [], logger = nestLogger(), ...options } = this.options;
-    const resolve = new NestProviders(this.modules);
-    if (workflows === undefined && resolve.workflows.length > 0)
+    const { transport, workflows, handlers = [], references = [], logger = nestLogger(), ...config } = this.options;
+    const providers = new NestProviders(this.modules);
+    if (workflows === undefined && providers.workflows.length > 0)
       throw new ConfigurationError([
         'PulseworkModule: providers with @Workflow need the option "workflows": { store }',
       ]);
-    const runtime = await Runtime.start({
-      ...options,
+    const definitions = [...new Set([...providers.workflows, ...(workflows?.definitions ?? [])])];
+    const application: PulseworkConfig = {
+      ...config,
       logger,
-      resolve,
-      handlers: [...new Set([...resolve.handlers, ...handlers])],
-    });
-    this.#runtime = runtime;
-    this.runtimeRef.set(runtime);
-    if (workflows === undefined) return;
-    try {
-      const definitions = [
-        ...new Set([...resolve.workflows, ...(workflows.definitions ?? [])]),
-      ] as WorkflowsOptions['definitions'];
-      this.workflowsRef.set(await Workflows.start({ ...workflows, definitions, runtime, resolve }));
-    } catch (error) {
-      await runtime.close();
-      throw error;
-    }
+      resolve: providers.resolver(config.resolve),
+      handlers: [...new Set([...providers.handlers, ...handlers])],
+      references: [this.runtimeRef, this.workflowsRef, ...references],
+      workflows: workflows && {
+        ...workflows,
+        resolve: workflows.resolve && providers.resolver(workflows.resolve),
+        definitions: definitions as WorkflowsOptions['definitions'],
+      },
+    };
+    this.#runtime = (await startApplication(application, transport)).runtime;
   }
 
   async drain(): Promise<void> {

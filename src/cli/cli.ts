@@ -4,6 +4,7 @@ import type { Command } from 'commander';
 import { toError } from '../core/base/errors.js';
 import { seconds, withoutAbsent } from '../core/base/options.js';
 import { defineConfig, deployedTopic, type PulseworkConfig } from '../operations/config.js';
+import { runStartHook } from '../operations/start-application.js';
 import { systemClock } from '../system/system-clock.js';
 import { wireFromEnv } from '../transports/wire/wire-from-env.js';
 import type { WireOptions } from '../transports/wire/network/wire-options.js';
@@ -108,6 +109,11 @@ export class Cli {
       'found no pulsework.config.ts in this folder; pass --config, or run "pulsework init"',
       EXIT.usage,
     );
+  }
+
+  /** Runs the config's `onStart` now and its `onStop` after all other cleanup. For commands that may run handlers. */
+  async runHooks(): Promise<void> {
+    this.#cleanups.push(await runStartHook(await this.config()));
   }
 
   /** The `workflows` section of the config. Its store is not opened. */

@@ -3,7 +3,7 @@ import { PulseworkError } from '../core/base/errors.js';
 import type { PulseworkConfig } from '../operations/config.js';
 import type { Plugin } from '../ports/plugin.js';
 import type { RuntimeControl } from '../ports/runtime-view.js';
-import { runtimeInternals } from '../runtime/runtime.js';
+import { internalsOf } from '../runtime/runtime.js';
 import { systemEnvironment } from '../system/environment.js';
 import { openContext } from './context.js';
 import { TOKEN_VARIABLE, checkDashboardOptions, randomToken, type DashboardOptions } from './dashboard-options.js';
@@ -77,7 +77,7 @@ export class DashboardPlugin implements Dashboard {
   }
 
   async onStart(control: RuntimeControl): Promise<void> {
-    const internals = runtimeInternals.get(control);
+    const internals = internalsOf(control);
     if (internals === undefined)
       throw new PulseworkError('START_FAILED', 'import the dashboard and the runtime from the same copy of pulsework');
     if (this.#closeContext !== undefined)

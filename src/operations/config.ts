@@ -2,10 +2,13 @@
 import { OptionChecker } from '../core/base/options.js';
 import { DEFAULT_NAMESPACE, namespaceProblem } from '../core/message/topic-name.js';
 import type { HealthEndpointOptions } from '../plugins/health-endpoint.js';
+import { LateReference } from '../runtime/base/late-reference.js';
 import { topicResolver } from '../runtime/plan/handler-plan.js';
 import { RUNTIME_OPTION_NAMES, type RuntimeOptions } from '../runtime/plan/runtime-options.js';
+import type { RuntimeRef } from '../runtime/runtime-ref.js';
 import type { WireOptions } from '../transports/wire/network/wire-options.js';
 import type { WorkflowsOptions } from '../workflow/workflows-options.js';
+import type { WorkflowsRef } from '../workflow/workflows-ref.js';
 
 /** The options of `Runtime.start` without the transport, plus the other parts of a worker. */
 export interface PulseworkConfig extends Omit<RuntimeOptions, 'transport' | 'handlers'> {
@@ -17,9 +20,19 @@ export interface PulseworkConfig extends Omit<RuntimeOptions, 'transport' | 'han
   readonly connection?: Omit<WireOptions, 'serviceUrl'> | undefined;
   /** Options of the health endpoint of `pulsework run`, or false for none. @default 127.0.0.1:8081 */
   readonly health?: Partial<HealthEndpointOptions> | false | undefined;
+  /** The references to set at startup, besides those that Inversify or NestJS inject. @default none */
+  readonly references?: readonly (RuntimeRef | WorkflowsRef)[] | undefined;
+  /** Runs before anything is opened or resolved, for example to register the OpenTelemetry SDK. @default none */
+  readonly onStart?: (() => unknown) | undefined;
+  /** Runs after everything is closed, for example to close pools. Also runs if startup fails after `onStart`. @default none */
+  readonly onStop?: (() => unknown) | undefined;
 }
 
-const NAMES = [...RUNTIME_OPTION_NAMES.filter((name) => name !== 'transport'), 'workflows', 'connection', 'health'];
+const APPLICATION_OPTIONS = ['workflows', 'connection', 'health', 'references', 'onStart', 'onStop'];
+export const CONFIG_OPTION_NAMES: readonly string[] = [
+  ...RUNTIME_OPTION_NAMES.filter((name) => name !== 'transport'),
+  ...APPLICATION_OPTIONS,
+];
 
 /**
  * Types the default export of `pulsework.config.ts`.
@@ -31,7 +44,7 @@ export function defineConfig(config: PulseworkConfig): PulseworkConfig {
   const check = new OptionChecker('config');
   check.object('config', config, 'defineConfig({ handlers })');
   check.throwIfAny();
-  check.unknownOptions(config, [...NAMES, 'transport'], '', NAMES);
+  check.unknownOptions(config, [...CONFIG_OPTION_NAMES, 'transport'], '', CONFIG_OPTION_NAMES);
   if ('transport' in config) check.problem('remove "transport"; set PULSAR_URL and put client options in "connection"');
   const { handlers = [], workflows, connection = {}, health = false, namespace = DEFAULT_NAMESPACE } = config;
   if (!Array.isArray(handlers)) check.problem('"handlers" must be an array');
@@ -40,11 +53,18 @@ export function defineConfig(config: PulseworkConfig): PulseworkConfig {
   if (check.object('connection', connection) && 'serviceUrl' in connection)
     check.problem('remove "connection.serviceUrl"; set PULSAR_URL or pass --url');
   if (health !== false) check.object('health', health, '{ port: 9000 }');
-  check.function('topics', config.topics);
+  checkReferences(config.references, check);
+  for (const name of ['topics', 'onStart', 'onStop'] as const) check.function(name, config[name]);
   const problem = namespaceProblem(namespace);
   if (problem !== undefined) check.problem(problem);
   check.throwIfAny();
   return config;
+}
+
+function checkReferences(references: unknown, check: OptionChecker): void {
+  if (references === undefined) return;
+  if (!Array.isArray(references) || !references.every((reference) => reference instanceof LateReference))
+    check.problem('"references" must be an array of RuntimeRef and WorkflowsRef objects');
 }
 
 /** The full name of a topic, as the application's runtime resolves it. */
@@ -53,6 +73,6 @@ export function deployedTopic(config: PulseworkConfig, name: string): string {
 }
 
 export function runtimeOptionsOf(config: PulseworkConfig, transport: RuntimeOptions['transport']): RuntimeOptions {
-  const { workflows, connection, health, handlers = [], ...options } = config;
+  const { workflows, connection, health, references, onStart, onStop, handlers = [], ...options } = config;
   return { ...options, handlers, transport };
 }

@@ -1,8 +1,12 @@
-// Starts the handlers and workflows of a config.
+// Assembles an application from its config. The worker command, the test kit and the NestJS module all start it here.
 import type { Transport } from '../ports/transport.js';
-import { Runtime } from '../runtime/runtime.js';
+import { startFailed } from '../runtime/base/lifecycle.js';
+import { RuntimeRef } from '../runtime/runtime-ref.js';
+import { Runtime, type ApplicationSteps } from '../runtime/runtime.js';
+import { WorkflowsRef } from '../workflow/workflows-ref.js';
 import { Workflows } from '../workflow/workflows.js';
 import { defineConfig, runtimeOptionsOf, type PulseworkConfig } from './config.js';
+import { connectReferences } from './references.js';
 
 export interface RunningApplication {
   readonly runtime: Runtime;
@@ -11,18 +15,48 @@ export interface RunningApplication {
 }
 
 /**
- * Starts a config inside your own program. Unlike `pulsework run`, it adds no health endpoint or signal handling.
+ * Starts a config inside your own program. Unlike `pulsework run`, it adds no health endpoint or signal handling. The
+ * handlers receive no message until the workflows have started.
  * @throws the errors of `Runtime.start` and `Workflows.start`.
  * @example
  * const { runtime } = await startApplication(config, wireFromEnv(config.connection));
  */
 export async function startApplication(config: PulseworkConfig, transport: Transport): Promise<RunningApplication> {
-  const { workflows, resolve } = defineConfig(config);
-  const runtime = await Runtime.start(runtimeOptionsOf(config, transport));
+  const { resolve } = defineConfig(config);
+  const references = { runtime: new RuntimeRef(), workflows: new WorkflowsRef() };
+  let workflows: Workflows | undefined;
+  let stop: (() => Promise<void>) | undefined;
+  let isClosed = false;
+  const steps: ApplicationSteps = {
+    async beforeOpen() {
+      await connectReferences(config, {
+        runtime: () => references.runtime.get(),
+        workflows: () => references.workflows.get(),
+        isClosed: () => isClosed,
+        isFallback: false,
+      });
+      stop = await runStartHook(config);
+    },
+    async beforeDeliveries(runtime) {
+      references.runtime.set(runtime);
+      if (config.workflows === undefined) return;
+      workflows = await Workflows.start({ ...config.workflows, resolve: config.workflows.resolve ?? resolve, runtime });
+      references.workflows.set(workflows);
+    },
+    async afterClose() {
+      isClosed = true;
+      await stop?.();
+    },
+  };
+  return { runtime: await Runtime.startWith(runtimeOptionsOf(config, transport), steps), workflows };
+}
+
+/** Runs `onStart`, and returns a function that runs `onStop`. @throws PulseworkError START_FAILED */
+export async function runStartHook(config: PulseworkConfig): Promise<() => Promise<void>> {
   try {
-    return { runtime, workflows: workflows && (await Workflows.start({ resolve, ...workflows, runtime })) };
+    await config.onStart?.();
   } catch (error) {
-    await runtime.drain();
-    throw error;
+    throw startFailed('the "onStart" hook', error);
   }
+  return async () => void (await config.onStop?.());
 }

@@ -2,13 +2,14 @@
 import { PulseworkError } from '../core/base/errors.js';
 import { OptionChecker } from '../core/base/options.js';
 import type { HandlerDefinition } from '../core/handler/handler-definition.js';
-import type { WorkflowStore } from '../ports/workflow-store.js';
+import { WORKFLOW_STORE_METHODS, type WorkflowStore } from '../ports/workflow-store.js';
 import type { Runtime } from '../runtime/runtime.js';
-import { connectClientHost, type ClientHost } from '../workflow/client-host.js';
+import type { ClientHost } from '../workflow/client-host.js';
 import type { DeclaredWorkflow } from '../workflow/define/planned-workflow.js';
 import { readDefinitions } from '../workflow/define/workflow-plans.js';
 import { eventHandler } from '../workflow/worker/event-handler.js';
 import { triggerHandlers } from '../workflow/worker/trigger-handlers.js';
+import { WorkflowClient, clientsOf } from '../workflow/workflow-client.js';
 import type { PulseworkConfig } from './config.js';
 
 export class WorkflowHandlers {
@@ -18,6 +19,8 @@ export class WorkflowHandlers {
   readonly triggers: readonly HandlerDefinition[];
   /** The consumers of the event topics, and `triggers`. They can run only after `connect`. */
   readonly all: readonly HandlerDefinition[];
+  readonly #options: PulseworkConfig['workflows'];
+  #client: Promise<WorkflowClient> | undefined;
   #host: ClientHost | undefined;
 
   /** @throws ConfigurationError */
@@ -26,6 +29,7 @@ export class WorkflowHandlers {
     this.declared = workflows === undefined ? [] : readDefinitions(workflows.definitions, true, check);
     check.throwIfAny();
     this.store = workflows?.store;
+    this.#options = workflows;
     const ascending = this.declared.toSorted((a, b) => a.options.version - b.options.version);
     const newest = [...new Map(ascending.map(({ name, options }) => [name, options]))];
     const host = (): ClientHost => {
@@ -41,7 +45,31 @@ export class WorkflowHandlers {
   }
 
   /** Opens the store until the runtime closes. The handlers store events and wake the workers, as a client does. */
-  async connect(runtime: Runtime): Promise<void> {
-    if (this.store !== undefined) this.#host ??= await connectClientHost(runtime, this.store, this.declared);
+  connect(runtime: Runtime): Promise<WorkflowClient> {
+    return (this.#client ??= this.#connect(runtime).catch((error: unknown) => {
+      this.#client = undefined;
+      throw error;
+    }));
   }
+
+  async #connect(runtime: Runtime): Promise<WorkflowClient> {
+    if (this.#options === undefined) throw new PulseworkError('ILLEGAL_STATE', 'the config has no workflows');
+    const { store, definitions: contracts } = this.#options;
+    const client = await WorkflowClient.connect({
+      runtime,
+      contracts,
+      store: store.name === 'memory' ? unreachableStore() : store,
+    });
+    this.#host = clientsOf(runtime).find((attached) => attached.client === client)?.host;
+    return client;
+  }
+}
+
+/** Stands for a store in the memory of a worker. A client publishes the events that it cannot store. */
+function unreachableStore(): WorkflowStore {
+  const message =
+    'the workflow store is in the memory of the worker; use sqliteWorkflowStore() or postgresWorkflowStore()';
+  const reject = (): Promise<never> => Promise.reject(new PulseworkError('NOT_SUPPORTED', message));
+  const methods = Object.fromEntries(WORKFLOW_STORE_METHODS.map((name) => [name, reject]));
+  return { ...methods, name: 'memory', open: async () => undefined, close: async () => undefined } as WorkflowStore;
 }

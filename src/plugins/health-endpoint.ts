@@ -1,4 +1,4 @@
-// A tiny HTTP server for probes and scrapers: `/livez`, `/readyz`, `/metrics`. It reads no bodies, keeps nothing, and
+// A tiny HTTP server for probes and scrapers: `/livez`, `/runningz`, `/readyz`, `/metrics`. It reads no bodies, keeps nothing, and
 // closes with the runtime.
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -37,10 +37,12 @@ const METRICS_LIMIT_MS = seconds(10);
 /**
  * Creates a plugin that serves HTTP health probes.
  * - `/livez` returns 200 while the process responds.
- * - `/readyz` returns 200, or 503 with reasons while the runtime is shutting down, is stalled or has a degraded
+ * - `/runningz` returns 200 once the handlers and workflows have started, and 503 from the start of a shutdown. An
+ *   outage does not affect it, so use it as the readiness probe on Kubernetes.
+ * - `/readyz` returns 200, or 503 with reasons while the runtime is starting, shutting down or stalled, or has a degraded
  *   subscription. An operator pause does not fail readiness.
  *
- * The server listens only once everything is open. Startup fails with START_FAILED if it cannot bind. Any client can
+ * The server listens only once the subscriptions are open. Startup fails with START_FAILED if it cannot bind. Any client can
  * exhaust its connections, so expose it only to the probe network.
  * @throws ConfigurationError if an option is invalid or unknown.
  * @example
@@ -177,13 +179,23 @@ class HttpHealthEndpoint implements HealthEndpoint {
   }
 
   #answer({ method, url = '/' }: IncomingMessage): Answer | Promise<Answer> {
-    const paths = ['/livez', '/readyz', ...(this.#metrics === undefined ? [] : ['/metrics'])];
+    const paths = ['/livez', '/runningz', '/readyz', ...(this.#metrics === undefined ? [] : ['/metrics'])];
     const path = url.split('?', 1)[0] ?? '';
     if (!paths.includes(path)) return json(404, { status: 'not-found', paths });
     if (method !== 'GET' && method !== 'HEAD')
       return { ...json(405, { status: 'method-not-allowed' }), headers: { allow: 'GET, HEAD' } };
     if (path === '/livez') return json(200, { status: 'alive' });
+    if (path === '/runningz') {
+      const phase = this.#phase();
+      return json(phase === 'running' ? 200 : 503, { status: phase });
+    }
     return path === '/readyz' ? this.#readiness() : this.#metricsText();
+  }
+
+  #phase(): 'starting' | 'running' | 'shutting-down' {
+    // Either this plugin or the subscriptions may learn of the shutdown first.
+    if (this.#draining || this.#runtime?.health().some(({ state }) => state === 'draining')) return 'shutting-down';
+    return this.#runtime?.isStarting?.() === true ? 'starting' : 'running';
   }
 
   #readiness(): Answer {
@@ -191,10 +203,9 @@ class HttpHealthEndpoint implements HealthEndpoint {
     const stalls = this.#runtime?.stalls?.() ?? [];
     const otherCauses = new Set(stalls.map(({ reason }) => reason));
     for (const { state, reason = '' } of subscriptions) if (state === 'degraded') otherCauses.delete(reason);
-    // Either this plugin or the subscriptions may learn of the shutdown first.
-    const drains = this.#draining || subscriptions.some(({ state }) => state === 'draining');
+    const phase = this.#phase();
     const reasons = [
-      ...(drains ? ['the runtime is shutting down'] : []),
+      ...(phase === 'running' ? [] : [`the runtime is ${phase.replace('-', ' ')}`]),
       ...subscriptions.flatMap((subscription) => unreadyBecause(subscription) ?? []),
       ...otherCauses,
     ];

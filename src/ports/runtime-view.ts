@@ -130,6 +130,8 @@ export interface RuntimeView {
   outboxHealth?(): OutboxHealth | undefined;
   /** The conditions that currently stop progress, oldest first. */
   stalls?(): readonly StallHealth[];
+  /** True until the handlers have started, and while workflows are starting. */
+  isStarting?(): boolean;
 }
 
 /** Passed to a plugin's `onStart`. */

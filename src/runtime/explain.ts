@@ -6,11 +6,12 @@ import { checkRedeliveryPolicy, type RedeliveryPolicyOptions } from '../core/out
 import { DEFAULT_NAMESPACE, namespaceProblem } from '../core/message/topic-name.js';
 import type { AttemptStore } from '../ports/attempt-store.js';
 import type { Capability } from '../ports/transport.js';
+import type { OptionSupport } from './base/client-options.js';
 import type { HandlerExplanation } from './explain/explanation-types.js';
-import { explainHandler, runtimePlans, type PlannedHandlers } from './explain/explanation.js';
+import { explainHandler, type PlannedHandlers } from './explain/explanation.js';
 import { explanationText } from './explain/explanation-text.js';
 import { topicResolver } from './plan/handler-plan.js';
-import type { Runtime } from './runtime.js';
+import { internalsOf, type Runtime } from './runtime.js';
 import { planHandlers, type HandlersContext } from './plan/start-checks.js';
 
 export interface ExplainOptions {
@@ -45,26 +46,28 @@ export function explain(
   target: Runtime | readonly (HandlerDefinition | HandlerClass)[],
   options: ExplainOptions = {},
 ): Explanation {
-  const { plans, facts } = runtimePlans.get(target) ?? plansOf(target, options);
+  const internals = internalsOf(target);
+  const { plans, facts } = internals ? { ...internals.startPlan(), facts: internals.facts } : plansOf(target, options);
   const handlers = plans.map((plan) => explainHandler(plan, facts));
-  return { handlers, text: textOf(handlers) };
+  return { handlers, text: formatReport(handlers) };
 }
 
 /** Identical crash sections are printed only once. */
-function textOf(handlers: readonly HandlerExplanation[]): string {
-  const told = new Map<string, string>();
+function formatReport(handlers: readonly HandlerExplanation[]): string {
+  const firstHandlers = new Map<string, string>();
   const texts = handlers.map((explained) => {
     const crashes = JSON.stringify(explained.crashes);
-    const same = told.get(crashes);
-    if (same === undefined) told.set(crashes, explained.handler);
+    const same = firstHandlers.get(crashes);
+    if (same === undefined) firstHandlers.set(crashes, explained.handler);
     return same === undefined ? explained.text : explanationText(explained, same);
   });
   return texts.join('\n\n');
 }
 
 /** The transport is unknown, so assume that it supports every handler option. */
-export const ANY_TRANSPORT: HandlersContext['transport'] = {
+export const ANY_TRANSPORT: HandlersContext['transport'] & OptionSupport = {
   name: 'any',
+  unsupportedOptions: () => [],
   capabilities: new Set<Capability>([
     'delayed-delivery',
     'pattern-subscriptions',

@@ -30,39 +30,21 @@ export interface ExtensionContext {
   readonly fullName: (name: string) => string;
 }
 
-/**
- * Once the extension is created, the runtime closes it, even if it fails to start.
- * @throws ConfigurationError, PulseworkError START_FAILED, ILLEGAL_STATE
- */
-type Extend = (extensionOf: (context: ExtensionContext) => RuntimeExtension) => Promise<void>;
-
-const EXTENDERS = new WeakMap<object, Extend>();
-
-/** Each runtime registers itself here. */
-export function extensible(runtime: object, extend: Extend): void {
-  EXTENDERS.set(runtime, extend);
-}
-
-/** Returns undefined unless the value is a runtime from this copy of the package. */
-export function extenderOf(runtime: unknown): Extend | undefined {
-  return typeof runtime === 'object' && runtime !== null ? EXTENDERS.get(runtime) : undefined;
-}
-
 export type ResolverShare = ReturnType<typeof resolverOf>;
 
-/** The open shares of each runtime, with the resolver behind each. */
-const RESOLVER_SHARES = new WeakMap<object, Map<ResolverShare, HandlerResolver | undefined>>();
-
 /** A runtime and its extensions may be given the same resolver. It closes when the last of them closes its share. */
-export function shareResolver(runtime: object, given: HandlerResolver | undefined): ResolverShare {
-  const shares = RESOLVER_SHARES.get(runtime) ?? new Map<ResolverShare, HandlerResolver | undefined>();
-  const resolver = resolverOf(given);
-  const share: ResolverShare = {
-    ...resolver,
-    close: async () => {
-      if (shares.delete(share) && ![...shares.values()].includes(given)) await resolver.close();
-    },
-  };
-  RESOLVER_SHARES.set(runtime, shares.set(share, given));
-  return share;
+export class SharedResolvers {
+  readonly #open: Map<ResolverShare, HandlerResolver | undefined> = new Map();
+
+  share(given: HandlerResolver | undefined): ResolverShare {
+    const resolver = resolverOf(given);
+    const share: ResolverShare = {
+      ...resolver,
+      close: async () => {
+        if (this.#open.delete(share) && ![...this.#open.values()].includes(given)) await resolver.close();
+      },
+    };
+    this.#open.set(share, given);
+    return share;
+  }
 }

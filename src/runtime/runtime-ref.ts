@@ -6,11 +6,12 @@ import type { TopicPublisher } from './publish/topic-publisher.js';
 import type { Runtime } from './runtime.js';
 
 /**
- * An injectable reference to the runtime. Calls wait until `set` is called.
+ * An injectable reference to the runtime. Calls wait until the application has started. Inject it with Inversify or
+ * NestJS, or list it in `references` of the config. With `Runtime.start`, pass the runtime to `set`.
  * @example
- * const ref = new RuntimeRef();
- * const checkout = new Checkout(ref.publisher(orders));
- * ref.set(await Runtime.start({ transport, handlers: [Billing], resolve: () => new Billing(checkout) }));
+ * const runtime = new RuntimeRef();
+ * const checkout = new Checkout(runtime.publisher(orders));
+ * export default defineConfig({ handlers: [Billing], resolve: () => new Billing(checkout), references: [runtime] });
  */
 export class RuntimeRef extends LateReference<Runtime> {
   constructor(options: { readonly clock?: Clock | undefined } = {}) {

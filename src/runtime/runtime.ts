@@ -1,5 +1,5 @@
 // The runtime: opens every subscription or none, runs handlers until it is told to drain, and closes everything.
-import { endsWithin } from '../core/base/waits.js';
+import { deferred, endsWithin, type Deferred } from '../core/base/waits.js';
 import { ConfigurationError, PulseworkError, toError } from '../core/base/errors.js';
 import { OptionChecker } from '../core/base/options.js';
 import { sourceText } from '../core/message/subscription-spec.js';
@@ -11,13 +11,7 @@ import type { OutboxHealth, RuntimeControl, StallHealth, SubscriptionHealth } fr
 import type { Subscription } from '../ports/transport.js';
 import { systemGlobalGuard } from '../system/global-guard.js';
 import { StallRegistry } from '../system/stall-registry.js';
-import {
-  extensible,
-  shareResolver,
-  type ExtensionContext,
-  type ResolverShare,
-  type RuntimeExtension,
-} from './extension.js';
+import { SharedResolvers, type ExtensionContext, type ResolverShare, type RuntimeExtension } from './extension.js';
 import { startReport } from './explain/explanation-text.js';
 import type { HandlerResolver } from './plan/handler-classes.js';
 import { openSubscription } from './receive/joined-subscription.js';
@@ -37,7 +31,7 @@ import { SubscriptionRunner } from './subscription-runner.js';
 import { TelemetryHost } from './hooks/telemetry-host.js';
 import { topicPublisher, type TopicPublisher } from './publish/topic-publisher.js';
 import { topologyOf, type TopologyEntry } from './explain/topology.js';
-import { explainHandler, runtimePlans } from './explain/explanation.js';
+import { explainHandler } from './explain/explanation.js';
 import type { ExplanationFacts } from './explain/explanation-types.js';
 import { audienceOf } from './plan/audience.js';
 
@@ -52,15 +46,43 @@ export interface DrainReport {
   readonly stillRunning: readonly string[];
 }
 
-/** The parts of a runtime that the dashboard reads. Not public API. */
+/** Everything that the workflow engine, the dashboard and the operations may use besides the public API. */
 export interface RuntimeInternals {
   readonly runtime: Runtime;
+  readonly facts: ExplanationFacts;
+  /** Includes the handlers of the extensions that have started. */
   readonly startPlan: () => StartPlan;
   readonly runners: () => readonly SubscriptionRunner[];
+  readonly resolvers: SharedResolvers;
+  /** Objects that higher layers register, so that they can find them by runtime. */
+  readonly services: Set<object>;
+  /**
+   * Once the extension is created, the runtime closes it, even if it fails to start.
+   * @throws ConfigurationError, PulseworkError START_FAILED, ILLEGAL_STATE
+   */
+  readonly extend: (create: (context: ExtensionContext) => RuntimeExtension) => Promise<void>;
+  /** Reports the runtime as starting until `work` ends. */
+  readonly whileStarting: <T>(work: () => Promise<T>) => Promise<T>;
 }
 
-/** Keyed by the object that plugins receive in `onStart`. */
-export const runtimeInternals = new WeakMap<RuntimeControl, RuntimeInternals>();
+/** The steps that an application adds to the life of its runtime. */
+export interface ApplicationSteps {
+  /** Runs after validation, before anything is opened. */
+  readonly beforeOpen?: () => Promise<void>;
+  /** Runs once the runtime can publish. The handlers receive no message until it resolves. */
+  readonly beforeDeliveries?: (runtime: Runtime) => Promise<void>;
+  /** Runs after everything is closed, also if startup fails. */
+  readonly afterClose?: () => Promise<void>;
+}
+
+const INTERNALS: unique symbol = Symbol('pulsework.runtime-internals');
+
+/** Accepts a runtime or the object that its plugins receive. Undefined unless it is from this copy of the package. */
+export function internalsOf(runtime: Runtime): RuntimeInternals;
+export function internalsOf(value: unknown): RuntimeInternals | undefined;
+export function internalsOf(value: unknown): RuntimeInternals | undefined {
+  return (value as Partial<Runtime> | null | undefined)?.[INTERNALS];
+}
 
 export class Runtime {
   /**
@@ -72,16 +94,23 @@ export class Runtime {
    * await runtime.publisher(orders).publish({ id: 'order-1' });
    * await runtime.drain();
    */
-  static async start(options: RuntimeOptions): Promise<Runtime> {
-    const runtime = new Runtime(planStart(options), options.resolve);
-    await runtime.#start();
+  static start(options: RuntimeOptions): Promise<Runtime> {
+    return Runtime.startWith(options, {});
+  }
+
+  /** For `startApplication`. @internal */
+  static async startWith(options: RuntimeOptions, steps: ApplicationSteps): Promise<Runtime> {
+    const runtime = new Runtime(planStart(options), options.resolve, steps);
+    await runtime.#whileStarting(() => runtime.#start());
     return runtime;
   }
 
   /** Resolves once the runtime has closed; rejects when a handler asked it to stop with `fatal`. */
   readonly closed: Promise<void>;
+  /** @internal */
+  readonly [INTERNALS]: RuntimeInternals;
   #plan: StartPlan;
-  readonly #facts: ExplanationFacts;
+  readonly #steps: ApplicationSteps;
   readonly #resolver: ResolverShare;
   readonly #lifecycle = new Lifecycle();
   readonly #stalls: StallRegistry;
@@ -95,26 +124,38 @@ export class Runtime {
   readonly #extensions: RuntimeExtension[] = [];
   readonly #startingExtensions = new Map<RuntimeExtension, Promise<void>>();
   readonly #relay: OutboxRelay | undefined;
-  #settleClosed!: { resolve: () => void; reject: (error: Error) => void };
+  readonly #settleClosed: Deferred = deferred();
   #draining: Promise<DrainReport> | undefined;
   #shutdown: Shutdown | undefined;
   /** Stops waiting for the subscription that is being opened. They open one at a time. */
   #cancelOpen: ((reason: Error) => void) | undefined;
   #fatal: Error | undefined;
+  #pendingStarts = 0;
 
-  private constructor(plan: StartPlan, resolver: HandlerResolver | undefined) {
+  private constructor(plan: StartPlan, resolver: HandlerResolver | undefined, steps: ApplicationSteps) {
     const { clock, callTimeoutMs, logger, transport } = plan.options;
     this.#plan = plan;
-    this.#facts = { recordsAttempts: plan.options.attemptStore !== undefined };
-    extensible(this, (extensionOf) => this.#extend(extensionOf));
-    runtimePlans.set(this, { plans: plan.plans, facts: this.#facts });
-    this.#resolver = shareResolver(this, resolver);
+    this.#steps = steps;
+    this[INTERNALS] = {
+      runtime: this,
+      facts: { recordsAttempts: plan.options.attemptStore !== undefined },
+      startPlan: () => this.#plan,
+      runners: () => this.#runners,
+      resolvers: new SharedResolvers(),
+      services: new Set(),
+      extend: (create) => this.#extend(create),
+      whileStarting: (work) => this.#whileStarting(work),
+    };
+    this.#resolver = this[INTERNALS].resolvers.share(resolver);
     this.#stalls = new StallRegistry(clock, logger);
     this.#calls = new PortCalls(clock, callTimeoutMs, this.#stalls);
     this.#plugins = new PluginHost(plan.plugins, { logger, clock, closeLimitMs: callTimeoutMs });
     this.#telemetry = new TelemetryHost(plan.options.telemetry, logger);
     const parts = { calls: this.#calls, plugins: this.#plugins, telemetry: this.#telemetry };
-    this.#publishers = new Publishers(transport, { ...parts, audience: audienceOf(plan) });
+    const extensionConsumes = (topic: string): boolean =>
+      this.#plan.plans.slice(plan.plans.length).some(({ spec }) => subscribesTo(spec, topic));
+    const audience = Object.assign(audienceOf(plan), { extensionConsumes });
+    this.#publishers = new Publishers(transport, { ...parts, audience });
     const { outbox, environment } = plan.options;
     const { random } = environment;
     const shared = { transport, publishers: this.#publishers, calls: this.#calls, clock, random };
@@ -123,7 +164,7 @@ export class Runtime {
       const { fullName } = plan;
       this.#relay = new OutboxRelay({ ...parts, store: outbox.store, transport, clock, logger, random, fullName });
     }
-    this.closed = new Promise((resolve, reject) => (this.#settleClosed = { resolve, reject }));
+    this.closed = this.#settleClosed.promise;
     // Awaiting `closed` is optional. The failure is also logged.
     this.closed.catch(() => undefined);
   }
@@ -211,9 +252,9 @@ export class Runtime {
     check.throwIfAny();
     this.#lifecycle.move('draining');
     // Set the promise first, in case a plugin calls `drain()` from `onDrain`.
-    let begin!: (report: Promise<DrainReport>) => void;
-    this.#draining = new Promise((resolve) => (begin = resolve));
-    begin(this.#drain(options.deadlineMs ?? this.#plan.options.drainDeadlineMs));
+    const report = deferred<DrainReport>();
+    this.#draining = report.promise;
+    this.#drain(options.deadlineMs ?? this.#plan.options.drainDeadlineMs).then(report.resolve, report.reject);
     return this.#draining;
   }
 
@@ -228,6 +269,7 @@ export class Runtime {
     this.#lifecycle.move('starting');
     try {
       const { transport, logger } = this.#plan.options;
+      await this.#steps.beforeOpen?.();
       transport.observe?.({ logger, stalled: (stall) => this.#stalls.stalled(stall) });
       await this.#bindClasses();
       await this.#openAttemptStore();
@@ -236,7 +278,6 @@ export class Runtime {
       if (transactional !== undefined) await this.#transactions.check(transactional.name);
       for (const plan of this.#plan.plans) this.#runners.push(await this.#open(plan, { isInternal: false }));
       const control = this.#control();
-      runtimeInternals.set(control, { runtime: this, startPlan: () => this.#plan, runners: () => this.#runners });
       this.#telemetry.start(control);
       await this.#plugins.start(control);
     } catch (error) {
@@ -247,14 +288,33 @@ export class Runtime {
       throw error;
     }
     this.#lifecycle.move('running');
-    for (const runner of this.#runners) runner.start();
+    const runners = [...this.#runners];
+    const { beforeDeliveries } = this.#steps;
+    if (beforeDeliveries === undefined) for (const runner of runners) runner.start();
     this.#relay?.start();
     this.#plan.options.logger.info('runtime started', {
       transport: this.#plan.options.transport.name,
       handlers: this.#plan.plans.map(({ name }) => name),
     });
     for (const plan of this.#plan.plans)
-      this.#plan.options.logger.info('handler started', startReport(explainHandler(plan, this.#facts)));
+      this.#plan.options.logger.info('handler started', startReport(explainHandler(plan, this[INTERNALS].facts)));
+    if (beforeDeliveries === undefined) return;
+    try {
+      await beforeDeliveries(this);
+    } catch (error) {
+      await this.drain();
+      throw error;
+    }
+    if (this.state === 'running') for (const runner of runners) runner.start();
+  }
+
+  async #whileStarting<T>(work: () => Promise<T>): Promise<T> {
+    this.#pendingStarts += 1;
+    try {
+      return await work();
+    } finally {
+      this.#pendingStarts -= 1;
+    }
   }
 
   /** Starts extensions one at a time, so that each is validated against the handlers of the earlier ones. */
@@ -288,7 +348,6 @@ export class Runtime {
       throw error;
     }
     // No await from the last state check on: a drain sees either all of the extension or none of it.
-    runtimePlans.set(this, { plans: this.#plan.plans, facts: this.#facts });
     this.#runners.push(...runners);
     this.#extensions.push(extension);
     for (const runner of runners) runner.start();
@@ -369,15 +428,17 @@ export class Runtime {
   }
 
   /** The view of the runtime for plugins and telemetry. */
-  #control(): RuntimeControl {
+  #control(): RuntimeControl & Pick<Runtime, typeof INTERNALS> {
     const { clock, logger, transport } = this.#plan.options;
     return {
+      [INTERNALS]: this[INTERNALS],
       clock,
       logger,
       transport: transport.name,
       health: () => this.health(),
       outboxHealth: () => this.outboxHealth(),
       stalls: () => this.stalls(),
+      isStarting: () => this.#pendingStarts > 0,
       drain: async () => this.drain(),
       close: async () => this.close(),
     };
@@ -445,6 +506,8 @@ export class Runtime {
     if (attemptStore !== undefined) await closePort('attempt store', () => attemptStore.close());
     await closePort('resolver', () => this.#resolver.close());
     await this.#plugins.close(shutdown);
+    const { afterClose } = this.#steps;
+    if (afterClose !== undefined) await closePort('application', afterClose);
     await shutdown.end();
     for (const extension of [...this.#extensions, ...this.#startingExtensions.keys()]) extension.destroy();
     this.#telemetry.close();

@@ -1,8 +1,8 @@
 // The services behind `WorkflowClient`. A worker has them too; `ClientMachine` provides them without a worker.
 import type { WorkflowKey, WorkflowStore, WorkflowStoreCapabilities } from '../ports/workflow-store.js';
 import { PortCalls } from '../runtime/base/port-calls.js';
-import { extenderOf, type ExtensionContext, type RuntimeExtension } from '../runtime/extension.js';
-import type { Runtime } from '../runtime/runtime.js';
+import type { ExtensionContext, RuntimeExtension } from '../runtime/extension.js';
+import { internalsOf, type Runtime } from '../runtime/runtime.js';
 import type { DeclaredWorkflow } from './define/planned-workflow.js';
 import { EndWatchers } from './end-watchers.js';
 import { WAKE_ONLY } from './events/marker-event.js';
@@ -31,9 +31,9 @@ export async function connectClientHost(
   declared: readonly DeclaredWorkflow[],
 ): Promise<ClientHost> {
   await openStore(runtime, store);
-  const extend = extenderOf(runtime);
+  const { extend } = internalsOf(runtime);
   let host: ClientMachine | undefined;
-  await extend?.((context) => (host = new ClientMachine(store, declared, context))).catch(async (error: unknown) => {
+  await extend((context) => (host = new ClientMachine(store, declared, context))).catch(async (error: unknown) => {
     if (host === undefined) await Promise.allSettled([store.close()]);
     throw error;
   });

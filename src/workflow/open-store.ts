@@ -2,8 +2,7 @@
 import { PulseworkError } from '../core/base/errors.js';
 import type { WorkflowStore } from '../ports/workflow-store.js';
 import { PortCalls } from '../runtime/base/port-calls.js';
-import { extenderOf } from '../runtime/extension.js';
-import type { Runtime } from '../runtime/runtime.js';
+import { internalsOf, type Runtime } from '../runtime/runtime.js';
 
 /** @throws PulseworkError CALL_TIMED_OUT, ILLEGAL_STATE, or the store's error */
 export async function openStore(runtime: Runtime, store: WorkflowStore): Promise<void> {
@@ -13,7 +12,7 @@ export async function openStore(runtime: Runtime, store: WorkflowStore): Promise
   opening.catch(() => undefined);
   try {
     // An extension without handlers provides the runtime's clock and reports its shutdown.
-    await extenderOf(runtime)?.(({ options, stalls }) => {
+    await internalsOf(runtime).extend(({ options, stalls }) => {
       calls = new PortCalls(options.clock, options.callTimeoutMs, stalls);
       const stop = async (): Promise<void> => cancel();
       return { handlers: [], start: () => undefined, drain: stop, close: stop, interrupt: cancel, destroy: cancel };

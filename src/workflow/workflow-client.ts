@@ -10,7 +10,6 @@ import {
   type WorkflowRecord,
   type WorkflowStore,
 } from '../ports/workflow-store.js';
-import { extenderOf } from '../runtime/extension.js';
 import {
   referencedName,
   type SignalInput,
@@ -39,7 +38,7 @@ import {
   type WorkflowHandle,
   type WorkflowHistory,
 } from './workflow-handle.js';
-import type { Runtime } from '../runtime/runtime.js';
+import { internalsOf, type Runtime } from '../runtime/runtime.js';
 import { ClientMachine, connectClientHost, type ClientHost } from './client-host.js';
 import { readContracts } from './define/workflow-plans.js';
 import { fork, readWorkflow, retry, type ForkOptions, type RetryWorkflowOptions } from './rerun.js';
@@ -79,17 +78,17 @@ export type ListOptions = Partial<WorkflowFilter>;
 /** Default page size of `list`. */
 const DEFAULT_LIMIT = 100;
 
-export interface AttachedClient {
-  readonly client: WorkflowClient;
-  /** Only a worker has redaction rules. */
-  readonly host: ClientHost & { readonly redact?: Redact | undefined };
+export class AttachedClient {
+  constructor(
+    readonly client: WorkflowClient,
+    /** Only a worker has redaction rules. */
+    readonly host: ClientHost & { readonly redact?: Redact | undefined },
+  ) {}
 }
-
-const CLIENTS = new WeakMap<Runtime, readonly AttachedClient[]>();
 
 /** The workflow workers and clients that have started on a runtime so far. */
 export function clientsOf(runtime: Runtime): readonly AttachedClient[] {
-  return CLIENTS.get(runtime) ?? [];
+  return [...internalsOf(runtime).services].filter((service) => service instanceof AttachedClient);
 }
 
 /** Controls and inspects workflows without running them. Create an instance with `WorkflowClient.connect`. */
@@ -104,7 +103,7 @@ export class WorkflowClient {
     const check = new OptionChecker('workflow client');
     check.options(options, ['runtime', 'store', 'contracts']);
     const { runtime, store, contracts } = options;
-    if (extenderOf(runtime) === undefined)
+    if ((internalsOf(runtime) as unknown) === undefined)
       check.problem('"runtime" must be created by Runtime.start() from the same copy of pulsework');
     check.required(options, { store: 'the store of the workers' });
     check.methods('store', store, ['open', 'close', ...WORKFLOW_STORE_METHODS], 'e.g. postgresWorkflowStore()');
@@ -125,7 +124,7 @@ export class WorkflowClient {
     this.#sender = new EventSender(runtime, host);
     this.#host = host;
     this.#query = query;
-    CLIENTS.set(runtime, [...clientsOf(runtime), { client: this, host }]);
+    internalsOf(runtime).services.add(new AttachedClient(this, host));
     this.schedules = new Schedules({
       store: (what, call) => host.storeOnce(what, call),
       now: () => host.clock.now(),

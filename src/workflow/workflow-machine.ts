@@ -4,7 +4,6 @@ import type { WorkflowKey, WorkflowVersion, WorkflowRecord, WorkflowStore } from
 import type { ExtensionContext, RuntimeExtension } from '../runtime/extension.js';
 import { OperationStalls } from '../runtime/base/operation-stalls.js';
 import { PortCalls } from '../runtime/base/port-calls.js';
-import { hostedWorkflows } from '../runtime/settle/abandoned-step.js';
 import type { ActivationParts } from './worker/activation-parts.js';
 import { Activations } from './worker/activations.js';
 import type { Command } from './replay/command.js';
@@ -87,12 +86,11 @@ export class WorkflowMachine implements ActivationParts, IntakeParts, RuntimeExt
     this.feed = new ProgressFeed(this.telemetry);
     const { audience } = context.publishers;
     this.outgoing = { clock, audience, fullName: context.fullName, maxMessageBytes: () => transport.maxMessageBytes };
-    this.random = environment.random;
+    this.random = options.random ?? environment.random;
     // The heartbeat also detects events that other workers append to an active workflow's inbox.
     this.heartbeatMs = Math.min(leaseMs / BEATS_PER_LEASE, scanIntervalMs);
     this.owner = `${environment.host}:${environment.processId}-${this.newSeed()}`;
     this.names = [...new Set(bound.workflows.map(({ name }) => name))];
-    hostedWorkflows.set(context.publishers, [...(hostedWorkflows.get(context.publishers) ?? []), ...this.names]);
     this.registered = [
       ...bound.workflows.map(({ name, options: { version } }) => ({ name, version })),
       ...controllerVersions(this.names),

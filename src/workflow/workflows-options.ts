@@ -3,9 +3,8 @@ import { OptionChecker, days, seconds } from '../core/base/options.js';
 import { checkRedact, type Redact } from '../core/outcome/redaction.js';
 import type { GlobalGuard } from '../ports/global-guard.js';
 import { WORKFLOW_STORE_METHODS, type WorkflowKey, type WorkflowStore } from '../ports/workflow-store.js';
-import { extenderOf } from '../runtime/extension.js';
 import type { HandlerResolver } from '../runtime/plan/handler-classes.js';
-import type { Runtime } from '../runtime/runtime.js';
+import { internalsOf, type Runtime } from '../runtime/runtime.js';
 import type { Command } from './replay/command.js';
 import { DETERMINISM_GUARDS, type DeterminismGuard } from './define/determinism.js';
 import type { RunningStep } from './define/definition.js';
@@ -60,8 +59,11 @@ export const GLOBAL_GUARD: unique symbol = Symbol('pulsework.global-guard');
 export const STEP_STUBS: unique symbol = Symbol('pulsework.step-stubs');
 /** Test hook that sets the minimum journal length for caching a waiting workflow. */
 export const KEPT_FROM: unique symbol = Symbol('pulsework.kept-from');
+/** Test hook that replaces the runtime's `random`. A constant would give all events the same id. */
+export const RANDOM: unique symbol = Symbol('pulsework.random');
 
 export interface ResolvedWorkflowsOptions {
+  readonly random: (() => number) | undefined;
   readonly runtime: Runtime;
   readonly store: WorkflowStore;
   readonly concurrency: number;
@@ -94,6 +96,7 @@ const NAMES = [
 /** @throws ConfigurationError listing every problem in the options and definitions */
 export function resolveWorkflowsOptions(
   options: WorkflowsOptions & {
+    readonly [RANDOM]?: (() => number) | undefined;
     readonly [STEP_STUBS]?: StepStubs | undefined;
     readonly [GLOBAL_GUARD]?: GlobalGuard | undefined;
     readonly [KEPT_FROM]?: number | undefined;
@@ -105,7 +108,7 @@ export function resolveWorkflowsOptions(
   const { runtime, store, definitions, resolve } = options;
   check.unknownOptions(options, NAMES);
   check.required(options, { runtime: 'a running Runtime', store: 'a store such as memoryWorkflowStore()' });
-  if ((runtime as unknown) !== undefined && extenderOf(runtime) === undefined)
+  if ((runtime as unknown) !== undefined && (internalsOf(runtime) as unknown) === undefined)
     check.problem('"runtime" must be created by Runtime.start() from the same copy of pulsework');
   check.methods('store', store, ['open', 'close', ...WORKFLOW_STORE_METHODS], 'e.g. memoryWorkflowStore()');
   if (typeof resolve !== 'function') check.methods('resolve', resolve, ['resolve'], 'or a function');
@@ -121,6 +124,7 @@ export function resolveWorkflowsOptions(
     runtime,
     store,
     unbound,
+    random: options[RANDOM],
     keptFrom: options[KEPT_FROM],
     concurrency: options.concurrency ?? DEFAULT_WORKFLOWS_OPTIONS.concurrency,
     leaseMs: options.leaseMs ?? DEFAULT_WORKFLOWS_OPTIONS.leaseMs,

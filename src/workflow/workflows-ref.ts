@@ -4,7 +4,7 @@ import { LateReference } from '../runtime/base/late-reference.js';
 import type { Workflows } from './workflows.js';
 
 /**
- * An injectable reference to the workflow API. `get` waits until `set` is called.
+ * An injectable reference to the workflow API. It is set in the same ways as `RuntimeRef`.
  * @example
  * const workflows = await ref.get();
  * await workflows.start(checkout, { id: 'order-1', input });

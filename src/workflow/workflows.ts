@@ -1,5 +1,5 @@
 // A workflow worker. It has all operations of a client, and those that need the workflow code.
-import { extenderOf, shareResolver } from '../runtime/extension.js';
+import { internalsOf } from '../runtime/runtime.js';
 import type { WorkflowReference } from './define/definition.js';
 import { openStore } from './open-store.js';
 import { WorkflowClient, checkedKey } from './workflow-client.js';
@@ -7,7 +7,7 @@ import { runQuery } from './query.js';
 import type { ProgressEvent, ProgressOptions } from './worker/progress-feed.js';
 import { WorkflowMachine } from './workflow-machine.js';
 import { bindWorkflows } from './define/workflow-plans.js';
-import { resolveWorkflowsOptions, type WorkflowsOptions } from './workflows-options.js';
+import { resolveWorkflowsOptions, type ResolvedWorkflowsOptions, type WorkflowsOptions } from './workflows-options.js';
 
 /** Runs, controls and inspects durable workflows. Create an instance with `Workflows.start`. */
 export class Workflows extends WorkflowClient {
@@ -21,7 +21,12 @@ export class Workflows extends WorkflowClient {
    */
   static async start(options: WorkflowsOptions): Promise<Workflows> {
     const resolved = resolveWorkflowsOptions(options);
-    const resolver = shareResolver(resolved.runtime, options.resolve);
+    return internalsOf(resolved.runtime).whileStarting(() => Workflows.#open(resolved, options.resolve));
+  }
+
+  static async #open(resolved: ResolvedWorkflowsOptions, resolve: WorkflowsOptions['resolve']): Promise<Workflows> {
+    const { resolvers, extend } = internalsOf(resolved.runtime);
+    const resolver = resolvers.share(resolve);
     // Holds what must be closed on failure, until the runtime takes over.
     let opened: { close(): Promise<void> }[] = [resolver];
     try {
@@ -29,7 +34,7 @@ export class Workflows extends WorkflowClient {
       await openStore(resolved.runtime, resolved.store);
       opened.push(resolved.store);
       let machine!: WorkflowMachine;
-      await extenderOf(resolved.runtime)?.((context) => {
+      await extend((context) => {
         machine = new WorkflowMachine(resolved, bound, context);
         opened = [];
         return machine;

@@ -81,6 +81,7 @@ const RULES: Readonly<Record<string, Rule>> = {
   },
   'src/testing': {
     parts: [
+      'src/operations',
       'src/transports/embedded',
       'src/workflow',
       'src/stores/memory',
@@ -122,7 +123,7 @@ const RULES: Readonly<Record<string, Rule>> = {
   // Sugar: sees what a user sees. Only the entry point for inversify loads inversify.
   'decorators/inversify.ts': { parts: ['src/index.ts', 'decorators'], packages: ['inversify'] },
   'decorators/nestjs.ts': {
-    parts: ['src/index.ts', 'src/workflow.ts', 'decorators/nestjs-providers.ts'],
+    parts: ['src/index.ts', 'src/operations.ts', 'src/workflow.ts', 'decorators/nestjs-providers.ts'],
     packages: ['@nestjs'],
   },
   'decorators/nestjs-providers.ts': { parts: ['src/index.ts', 'decorators'], packages: ['@nestjs'] },

@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import type { Command } from 'commander';
 import { ConfigurationError, toError } from '../../core/base/errors.js';
 import { seconds } from '../../core/base/options.js';
+import { sleep } from '../../core/base/waits.js';
 import type { DashboardOptions } from '../../dashboard/dashboard-options.js';
 import { planApplication } from '../../operations/application-plan.js';
 import type { PulseworkConfig } from '../../operations/config.js';
@@ -32,6 +33,7 @@ export function addDashboardCommand(program: Command, cli: Cli): void {
     .option('--port <port>', 'the port, or 0 for any free port (default: 8090)', portNumber)
     .option('--host <address>', 'the address to listen on (default: 127.0.0.1)')
     .option('--read-only', 'reject every change')
+    .option('--no-read-only', 'allow changes although the config makes the dashboard read-only')
     .option('--public-url <url>', 'the address in the browser, if it has a host name or a proxy is in between')
     .option('--trace-url <url>', 'a link to a trace, containing {traceId}')
     .option('--no-token', 'require no token; only for use behind a proxy that authenticates users')
@@ -49,12 +51,15 @@ async function serve(cli: Cli, modules: readonly string[], flags: Flags): Promis
   const logger = application.logger ?? (cli.host.stdout.isTTY ? readableLogger(cli, 'info') : jsonLogger(cli));
   const config = { ...application, logger };
   const inWorkers = config.plugins?.find((plugin) => plugin instanceof DashboardPlugin);
-  const { port, host, readOnly, publicUrl, traceUrl = inWorkers?.options.traceUrl } = flags;
+  const { port, host, publicUrl, traceUrl = inWorkers?.options.traceUrl } = flags;
+  const readOnly = flags.readOnly ?? inWorkers?.options.readOnly;
   const token = flags.token && (cli.host.env[TOKEN_VARIABLE]?.trim() || undefined);
   const announce = (link: string): void => cli.out.line(`Dashboard at ${link}`);
   const plugins = [new DashboardPlugin({ port, host, readOnly, publicUrl, traceUrl, token }, { config, announce })];
   const stopped = once(cli.signal, 'abort');
   const { namespace, topics } = config;
+  // A redrive runs handlers in this process.
+  if (readOnly !== true) await cli.runHooks();
   const transport = await cli.transport();
   const runtime = await Runtime.start({ transport, handlers: [], plugins, logger, namespace, topics });
   cli.defer(() => runtime.drain());
@@ -70,19 +75,14 @@ async function connectWorkflows(cli: Cli, runtime: Runtime, { workflows, logger 
     logger?.warn('the workflow store is in memory; add the dashboard() plugin to the worker to see its workflows');
     return;
   }
-  let cancelWait = (): void => undefined;
-  cli.defer(() => cancelWait());
-  for (let delayMs = seconds(1); ; delayMs = Math.min(2 * delayMs, seconds(30))) {
+  for (let delayMs = seconds(1); !cli.signal.aborted; delayMs = Math.min(2 * delayMs, seconds(30))) {
     try {
       await WorkflowClient.connect({ runtime, store, contracts });
       return;
     } catch (error) {
-      if (error instanceof ConfigurationError || cli.signal.aborted) throw error;
+      if (error instanceof ConfigurationError) throw error;
       logger?.warn('cannot open the workflow store; retrying', { error: toError(error).message });
-      await new Promise<void>((resolve) => {
-        const timer = systemClock.setTimer(delayMs, resolve);
-        cancelWait = () => timer.cancel();
-      });
+      await sleep(systemClock, delayMs, cli.signal);
     }
   }
 }

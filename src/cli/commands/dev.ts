@@ -35,7 +35,7 @@ export function addDevCommand(program: Command, cli: Cli): void {
     .option('--port <port>', "the broker's port on 127.0.0.1, or 0 for any free port", portNumber, 6650)
     .option('--memory', `keep messages in memory instead of ${DEV_FOLDER}/`)
     .addOption(new Option('--url <url>', 'use this broker instead of starting one').conflicts(['port', 'memory']))
-    .option('--health-port <port>', 'serve /livez and /readyz on this port', portNumber)
+    .option('--health-port <port>', 'serve the health probes on this port', portNumber)
     .option('--dashboard-port <port>', "the dashboard's port (default: the previous one, or 8090)", portNumber)
     .option('--no-dashboard', 'do not add the dashboard to the worker')
     .action(async (modules: string[], options: DevOptions) => {

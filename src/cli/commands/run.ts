@@ -35,7 +35,7 @@ export function addRunCommand(program: Command, cli: Cli): void {
       json: false,
     })
     .argument('[modules...]', 'files whose exported handlers replace those of the config')
-    .option('--health-port <port>', `the port of /livez and /readyz (default: ${DEFAULT_HEALTH_PORT})`, portNumber)
+    .option('--health-port <port>', `the port of the health probes (default: ${DEFAULT_HEALTH_PORT})`, portNumber)
     .option('--health-host <address>', 'the address of the health endpoint (default: 127.0.0.1)')
     .option('--no-health', 'serve no health endpoint')
     .option('--drain-deadline <duration>', 'how long a shutdown waits for running handlers', durationMs)

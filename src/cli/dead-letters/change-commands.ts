@@ -59,7 +59,10 @@ export function addChangeCommands(group: Command, cli: Cli): void {
       const payload = await editedPayload(cli, flags);
       const own = { via: flags.via, ratePerSecond: flags.rate, maxDeliveries: flags.attempts, payload };
       const letters = await openDeadLetters(cli);
-      const run: Change['run'] = (options) => letters.redrive({ ...options, ...own });
+      const run: Change['run'] = async (options) => {
+        if (options.dryRun !== true) await cli.runHooks();
+        return letters.redrive({ ...options, ...own });
+      };
       await change(cli, { verb: 'redrive', past: 'Redrove', run }, ids, flags);
     });
   command('purge', 'Delete letters permanently.', ['--until 30d', '12:7:-1 --yes']).action(

@@ -1,9 +1,8 @@
 // The API for inspecting, redriving and purging dead letters.
 import { ConfigurationError } from '../../core/base/errors.js';
 import type { BrowsingTransport } from '../../ports/backlog-browsing.js';
-import type { RuntimeOptions } from '../../runtime/plan/runtime-options.js';
 import { planStart, type StartPlan } from '../../runtime/plan/start-checks.js';
-import { runtimeOptionsOf } from '../config.js';
+import { runtimeOptionsOf, type PulseworkConfig } from '../config.js';
 import { installedAutoCodec } from '../installed-codec.js';
 import { WorkflowHandlers } from '../workflow-handlers.js';
 import { Grouping } from './grouping.js';
@@ -35,17 +34,16 @@ const NOT_A_LETTER = 'the message is not a dead letter; set "topic" to a dead le
  * await letters.redrive({ cause: 'redeliveries-exhausted', ratePerSecond: 50 });
  */
 export class DeadLetters {
-  readonly #application: RuntimeOptions;
-  readonly #workflows: DeadLettersOptions['workflows'];
+  readonly #config: PulseworkConfig;
   readonly #start: StartPlan;
   readonly #transport: BrowsingTransport;
 
   /** Does not connect or start anything. @throws ConfigurationError */
   constructor({ transport, ...config }: DeadLettersOptions) {
-    this.#application = runtimeOptionsOf(config, transport);
-    this.#workflows = config.workflows;
-    const handlers = [...this.#application.handlers, ...new WorkflowHandlers(config.workflows).all];
-    this.#start = planStart({ ...this.#application, handlers });
+    this.#config = config;
+    const application = runtimeOptionsOf(config, transport);
+    const handlers = [...application.handlers, ...new WorkflowHandlers(config.workflows).all];
+    this.#start = planStart({ ...application, handlers });
     if (!('listTopics' in transport))
       throw new ConfigurationError([
         `the ${transport.name} transport cannot browse dead letters; use wire() from pulsework/wire`,
@@ -84,8 +82,10 @@ export class DeadLetters {
   async redrive(options: RedriveOptions = {}): Promise<DeadLetterResult> {
     checkQuery('redrive', options);
     const parts = await this.#sweepParts(options);
-    const workflows = new WorkflowHandlers(this.#workflows);
-    return new Redrive(parts, new LocalHandlers(this.#application, workflows, parts.scan, options.maxDeliveries)).run();
+    return new Redrive(
+      parts,
+      new LocalHandlers(this.#config, this.#transport, parts.scan, options.maxDeliveries),
+    ).run();
   }
 
   /** Removes letters permanently. Without a filter, it removes all of them. */

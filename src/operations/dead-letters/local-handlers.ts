@@ -8,14 +8,20 @@ import { resolverOf } from '../../runtime/plan/handler-classes.js';
 import type { HandlerPlan } from '../../runtime/plan/handler-plan.js';
 import type { RuntimeOptions } from '../../runtime/plan/runtime-options.js';
 import { planStart } from '../../runtime/plan/start-checks.js';
+import { RuntimeRef } from '../../runtime/runtime-ref.js';
 import { Runtime } from '../../runtime/runtime.js';
-import type { WorkflowHandlers } from '../workflow-handlers.js';
+import type { WorkflowClient } from '../../workflow/workflow-client.js';
+import type { Workflows } from '../../workflow/workflows.js';
+import { runtimeOptionsOf, type PulseworkConfig } from '../config.js';
+import { connectReferences } from '../references.js';
+import { WorkflowHandlers } from '../workflow-handlers.js';
 import { LetterFeed } from './letter-feed.js';
 import type { Scan } from './scan.js';
 
 const MESSAGE_HOOKS = ['aroundHandler', 'aroundPublish', 'onSettled', 'onDeadLettered'] as const;
 
 export class LocalHandlers {
+  readonly #config: PulseworkConfig;
   readonly #options: RuntimeOptions;
   readonly #workflows: WorkflowHandlers;
   readonly #scan: Scan;
@@ -26,9 +32,10 @@ export class LocalHandlers {
   #closed: Promise<void> | undefined;
   #isStopping = false;
 
-  constructor(options: RuntimeOptions, workflows: WorkflowHandlers, scan: Scan, maxDeliveries: number | undefined) {
-    this.#options = options;
-    this.#workflows = workflows;
+  constructor(config: PulseworkConfig, transport: Transport, scan: Scan, maxDeliveries: number | undefined) {
+    this.#config = config;
+    this.#options = runtimeOptionsOf(config, transport);
+    this.#workflows = new WorkflowHandlers(config.workflows);
     this.#scan = scan;
     this.#maxDeliveries = maxDeliveries;
   }
@@ -71,6 +78,14 @@ export class LocalHandlers {
       name: 'pulsework-redrive',
       onSettled: (report) => this.#feed(report.handler).settled(report),
     };
+    const reference = new RuntimeRef();
+    await connectReferences(this.#config, {
+      runtime: () => reference.get(),
+      // The store opens only if a handler uses it.
+      workflows: async () => asWorkflows(await this.#workflows.connect(await reference.get())),
+      isClosed: () => this.#isStopping && this.#runtime?.state !== 'draining',
+      isFallback: true,
+    });
     this.#runtime = await Runtime.start({
       ...this.#options,
       transport: borrowed(transport, async ({ consumerName }) => this.#feed(consumerName)),
@@ -83,6 +98,7 @@ export class LocalHandlers {
       // The cursor already drops repeats.
       duplicateWindowMs: 0,
     });
+    reference.set(this.#runtime);
     this.#closed = this.#watch(this.#runtime);
     if (scan.signal.aborted) this.#onAbort();
     else scan.signal.addEventListener('abort', this.#onAbort);
@@ -112,6 +128,14 @@ export class LocalHandlers {
       return options.plugins.some(actsOnMessages) ? idle(definition) : [];
     });
   }
+}
+
+/** A redrive must not take workflows from the workers, so its handlers get a client. */
+function asWorkflows(client: WorkflowClient): Workflows {
+  const reject = (): never => {
+    throw new PulseworkError('NOT_SUPPORTED', 'query() and events() need a workflow worker; redrive via "source"');
+  };
+  return Object.assign(client, { query: async () => reject(), events: reject }) as unknown as Workflows;
 }
 
 /** Makes the handler retry in memory, and end every letter in a success or a new dead letter. */

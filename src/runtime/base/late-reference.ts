@@ -7,36 +7,56 @@ import { systemClock } from '../../system/system-clock.js';
 /** Turns a circular wait at startup into an error. */
 const WAIT_MS = seconds(30);
 
+/** An application that supplies the target of a reference. */
+export interface ReferenceSource<T> {
+  readonly get: () => Promise<T>;
+  readonly isClosed: () => boolean;
+  /** Used only while no other source is open. */
+  readonly isFallback: boolean;
+}
+
 export class LateReference<T extends object> {
   readonly #name: string;
   readonly #clock: Clock;
-  readonly #waiting = new Set<(target: T) => void>();
+  readonly #waiting = new Set<(target: T | Promise<T>) => void>();
   #target: T | undefined;
+  /** In order of preference. */
+  #sources: readonly ReferenceSource<T>[] = [];
 
   constructor(name: string, clock: Clock = systemClock) {
     this.#name = name;
     this.#clock = clock;
   }
 
-  /** Sets the target and resumes the calls that wait for it. */
+  /** Sets the target and resumes the calls that wait for it. An application that is started from a config needs no call. */
   set(target: T): void {
     this.#target = target;
     for (const resume of this.#waiting) resume(target);
-    this.#waiting.clear();
   }
 
-  /** Returns the target. @throws PulseworkError ILLEGAL_STATE if `set` is not called within 30 s. */
+  /** Follows the newest open source, unless `set` is called. Tests start one config many times. @internal */
+  connect(source: ReferenceSource<T>): void {
+    const open = this.#sources.filter((each) => !each.isClosed());
+    this.#sources = source.isFallback ? [...open, source] : [source, ...open];
+    for (const resume of this.#waiting) resume(source.get());
+  }
+
+  /** Returns the target. @throws PulseworkError ILLEGAL_STATE if there is none within 30 s. */
   get(): Promise<T> {
     if (this.#target !== undefined) return Promise.resolve(this.#target);
-    // `set` resolves this promise directly, so that a later call cannot overtake it.
+    // Waiting calls and later calls resolve in the same number of steps, so that none overtakes another.
     return new Promise((resolve, reject) => {
-      const resume = (target: T): void => {
+      const source = this.#sources.find((each) => !each.isClosed()) ?? this.#sources[0];
+      if (source !== undefined) return void source.get().then(resolve, reject);
+      const resume = (target: T | Promise<T>): void => {
+        this.#waiting.delete(resume);
         timer.cancel();
-        resolve(target);
+        if (target instanceof Promise) target.then(resolve, reject);
+        else resolve(target);
       };
       const timer = this.#clock.setTimer(WAIT_MS, () => {
         this.#waiting.delete(resume);
-        const message = `${this.#name} was not set within ${WAIT_MS} ms; call set() after startup, and do not await it in a hook that startup waits for, such as @postConstruct or onModuleInit`;
+        const message = `${this.#name} was not set within ${WAIT_MS} ms; list it in "references" of the config or call set() after startup, and do not await it in a hook that startup waits for, such as onStart, @postConstruct or onModuleInit`;
         reject(new PulseworkError('ILLEGAL_STATE', message));
       });
       this.#waiting.add(resume);

@@ -12,6 +12,8 @@ export interface Audience {
   readonly logger: Logger;
   /** How each of its handlers reads the topic. @param topic the name that was passed to `topic()`. */
   readersOf(topic: string): readonly PayloadReader[];
+  /** Whether an extension of the runtime subscribes to the topic. @param topic the full name. */
+  readonly extensionConsumes?: ((topic: string) => boolean) | undefined;
 }
 
 /** The runtime that relays each outbox, if it runs in this process. */

@@ -20,14 +20,11 @@ export interface PlannedHandlers {
   readonly facts: ExplanationFacts;
 }
 
-/** The handlers of each runtime. Lets `explain(runtime)` read them without making plans public. */
-export const runtimePlans = new WeakMap<object, PlannedHandlers>();
-
 /** Limits the listed delays, because `maxDeliveries` can be very large. */
 const MAX_WAITS = 1_000;
-const KEPT = { none: 'all', some: 'some', all: 'none' } as const;
+const PERSISTED = { none: 'all', some: 'some', all: 'none' } as const;
 /** Whether the broker can redeliver, for each kind of topic. */
-const COMES_AGAIN = { none: [true], some: [true, false], all: [false] } as const;
+const CAN_REDELIVER = { none: [true], some: [true, false], all: [false] } as const;
 /** The extremes of the random number range. */
 const LOWEST = (): number => 0;
 const HIGHEST = (): number => 1 - Number.EPSILON / 2;
@@ -51,7 +48,7 @@ export function explainHandler(plan: HandlerPlan, facts: ExplanationFacts): Hand
     abandonAfterMs: plan.abandonAfterMs,
     ackTimeoutMs: plan.ackTimeoutMs,
     delayedDelivery: plan.delaysInClient ? ('client' as const) : ('broker' as const),
-    keptByBroker: KEPT[nonPersistentTopics(plan.spec)],
+    keptByBroker: PERSISTED[nonPersistentTopics(plan.spec)],
     waits,
     longestHoldMs: longestHoldMs(plan.spec.type),
     maxHeld: plan.maxHeld,
@@ -69,7 +66,7 @@ export function explainHandler(plan: HandlerPlan, facts: ExplanationFacts): Hand
 function waitsOf({ policy, spec, ordering, retry, brokerMayKeepOrder }: HandlerPlan): readonly WaitExplanation[] {
   const where = { type: spec.type, ordering, brokerKeepsOrder: brokerMayKeepOrder };
   const facts = { ...where, republishes: retry !== undefined };
-  const kinds = COMES_AGAIN[nonPersistentTopics(spec)].map((canRedeliver) => ({ ...facts, canRedeliver }));
+  const kinds = CAN_REDELIVER[nonPersistentTopics(spec)].map((canRedeliver) => ({ ...facts, canRedeliver }));
   const count = Math.min(policy.maxDeliveries - 1, MAX_WAITS);
   return Array.from({ length: count }, (_, i) => waitAfter(i + 1, policy, kinds));
 }

@@ -36,6 +36,8 @@ export type HandlerResolver =
        * @param declared whether the class declares `scope: 'message'`, which applies regardless of the result.
        */
       isScoped?(handlerClass: ResolvableClass, declared: boolean): boolean | Promise<boolean>;
+      /** Returns the `RuntimeRef` or `WorkflowsRef` that it injects, so that an application started from a config sets it. */
+      reference?(referenceClass: new () => object): object | undefined | Promise<object | undefined>;
       /** Called once, after everything that could use an instance is closed. */
       close?(): void | Promise<void>;
     };

@@ -1,15 +1,22 @@
 // Validates `testRuntime` options and reports their problems together with those from `Runtime.start`.
 import { ConfigurationError, describeValue, toError } from '../../core/base/errors.js';
-import { OptionChecker, withoutAbsent } from '../../core/base/options.js';
+import { OptionChecker, hours, withoutAbsent } from '../../core/base/options.js';
 import { subscribesTo } from '../../core/message/topic-pattern.js';
+import { CONFIG_OPTION_NAMES, runtimeOptionsOf, type PulseworkConfig } from '../../operations/config.js';
+import { WorkflowHandlers } from '../../operations/workflow-handlers.js';
+import type { WorkflowStore } from '../../ports/workflow-store.js';
 import type { HandlerPlan } from '../../runtime/plan/handler-plan.js';
-import { RUNTIME_OPTION_NAMES, type RuntimeOptions } from '../../runtime/plan/runtime-options.js';
+import type { RuntimeOptions } from '../../runtime/plan/runtime-options.js';
 import { planStart, type StartPlan } from '../../runtime/plan/start-checks.js';
+import { memoryWorkflowStore } from '../../stores/memory/memory-workflow-store.js';
+import { SeededValues } from '../../workflow/replay/seeded-values.js';
+import { RANDOM } from '../../workflow/workflows-options.js';
 
-/**
- * The options of `Runtime.start` without transport and clock. By default nothing is logged and `random` returns 0.5.
- */
-export interface TestRuntimeOptions extends Omit<RuntimeOptions, 'transport' | 'clock'> {
+/** A config, as for `pulsework run`. By default nothing is logged and `random` returns 0.5. */
+export interface TestRuntimeOptions
+  extends Omit<PulseworkConfig, 'clock' | 'handlers'>, Pick<RuntimeOptions, 'handlers'> {
+  /** Replaces the store of `workflows`, because real I/O does not follow virtual time. @default a new memory store */
+  readonly workflowStore?: WorkflowStore | undefined;
   /**
    * Partition counts for topics that handlers subscribe to or list in `publishes`. Create other partitioned topics with
    * `kit.broker.createPartitionedTopic`. @default none
@@ -17,11 +24,14 @@ export interface TestRuntimeOptions extends Omit<RuntimeOptions, 'transport' | '
   readonly partitions?: Readonly<Record<string, number>> | undefined;
 }
 
+/** A config with workflows or an outbox needs no handlers. */
+export type TestConfig = Omit<TestRuntimeOptions, 'handlers'> & Pick<PulseworkConfig, 'handlers'>;
+
 /** Options of `Runtime.start` that the test kit sets and a test must not pass. */
 const RESERVED_OPTIONS: readonly string[] = ['transport', 'clock'];
 
 export interface TestStart extends StartPlan {
-  readonly runtimeOptions: RuntimeOptions;
+  readonly config: PulseworkConfig;
   /** Partition counts by full topic name. */
   readonly partitions: ReadonlyMap<string, number>;
 }
@@ -33,17 +43,34 @@ export interface TestStart extends StartPlan {
 export function planTest(given: unknown, kit: Omit<RuntimeOptions, 'handlers' | 'plugins'>, plugin: object): TestStart {
   const check = new OptionChecker('testRuntime');
   const options = givenOptions(given, check);
-  const known = RUNTIME_OPTION_NAMES.filter((name) => !RESERVED_OPTIONS.includes(name));
-  check.unknownOptions(options, [...known, 'partitions', ...RESERVED_OPTIONS], '', [...known, 'partitions']);
+  const known = CONFIG_OPTION_NAMES.filter((name) => !RESERVED_OPTIONS.includes(name));
+  const accepted = [...known, 'partitions', 'workflowStore'];
+  check.unknownOptions(options, [...accepted, ...RESERVED_OPTIONS], '', accepted);
   for (const name of RESERVED_OPTIONS)
     if (options[name] !== undefined) check.problem(`"${name}" is set by testRuntime; remove it`);
   const own = Object.fromEntries(known.map((name) => [name, options[name]]));
   const plugins = withPlugin(own['plugins'], plugin);
-  const runtimeOptions = { ...kit, ...withoutAbsent(own), plugins } as RuntimeOptions;
-  const plan = planned(runtimeOptions, check);
+  const { transport, ...defaults } = kit;
+  const config = { ...defaults, ...withoutAbsent(own), plugins } as PulseworkConfig;
+  if (config.workflows === undefined && config.outbox === undefined)
+    check.required(config, { handlers: 'an array of handlers' });
+  const plan = planned(config, transport, check);
+  const store = (options['workflowStore'] as WorkflowStore | undefined) ?? memoryWorkflowStore();
+  const workflows = config.workflows && {
+    ...testWorkflowDefaults(),
+    ...withoutAbsent(config.workflows),
+    definitions: config.workflows.definitions,
+    store,
+  };
   const partitions = resolvedPartitions(options['partitions'], plan, check);
   if (plan === undefined || check.problems.length > 0) throw new ConfigurationError(check.problems);
-  return { ...plan, runtimeOptions, partitions };
+  return { ...plan, config: { ...config, workflows }, partitions };
+}
+
+/** Work that is due between scans has its own timer. Rare scans keep long sleeps fast. */
+function testWorkflowDefaults(): object {
+  const values = new SeededValues('test runtime');
+  return { scanIntervalMs: hours(12), [RANDOM]: () => values.next(0) / 2 ** 32 };
 }
 
 /** @throws ConfigurationError unless the argument is a handler array or an options object. */
@@ -63,9 +90,15 @@ function withPlugin(plugins: unknown, plugin: object): unknown {
 }
 
 /** Returns undefined and collects the problems if startup validation fails. */
-function planned(options: RuntimeOptions, check: OptionChecker): StartPlan | undefined {
+function planned(
+  config: PulseworkConfig,
+  transport: RuntimeOptions['transport'],
+  check: OptionChecker,
+): StartPlan | undefined {
   try {
-    return planStart(options);
+    const options = runtimeOptionsOf(config, transport);
+    const { all } = new WorkflowHandlers(config.workflows);
+    return planStart(all.length === 0 ? options : { ...options, handlers: [options.handlers, all].flat() });
   } catch (error) {
     if (!(error instanceof ConfigurationError)) throw error;
     check.problems.push(...error.problems);
@@ -86,7 +119,8 @@ function resolvedPartitions(
     const full = fullNameOf(name, plan, check);
     if (full === undefined) continue;
     if (partitions.has(full)) check.problem(`"partitions.${name}": topic ${full} is listed twice`);
-    else if (!plan.plans.some((handler) => knows(handler, full))) check.problem(unread(name, full, plan.plans));
+    else if (!plan.plans.some((handler) => usesTopic(handler, full)))
+      check.problem(unusedTopicProblem(name, full, plan.plans));
     partitions.set(full, count as number);
   }
   return partitions;
@@ -101,12 +135,12 @@ function fullNameOf(name: string, { fullName }: StartPlan, check: OptionChecker)
   }
 }
 
-function knows({ spec, retry, publishes }: HandlerPlan, topic: string): boolean {
+function usesTopic({ spec, retry, publishes }: HandlerPlan, topic: string): boolean {
   if (subscribesTo(spec, topic) || publishes?.has(topic) === true) return true;
   return retry !== undefined && subscribesTo(retry.spec, topic);
 }
 
-function unread(name: string, topic: string, plans: readonly HandlerPlan[]): string {
+function unusedTopicProblem(name: string, topic: string, plans: readonly HandlerPlan[]): string {
   const sources = plans.flatMap(({ spec }) => (spec.pattern === undefined ? spec.topics : [String(spec.pattern)]));
   const listened = [...new Set(sources)].join(', ');
   return `"partitions.${name}": no handler subscribes to ${topic} or lists it in "publishes"; handlers listen to ${listened}`;

@@ -1,22 +1,25 @@
 // The handler test kit: a deterministic runtime on an embedded broker and a FakeClock. Handlers must not await real
 // I/O.
 import { EmbeddedBroker } from '../../broker/embedded-broker.js';
+import { PulseworkError } from '../../core/base/errors.js';
 import type { MessageOptions } from '../../core/message/message.js';
 import type { MessageId } from '../../core/message/message-id.js';
 import { MAX_DURATION_MS, hours, seconds } from '../../core/base/options.js';
 import { isTopic, topic as topicNamed, type Topic } from '../../core/message/topic.js';
 import { withoutPartition } from '../../core/message/topic-name.js';
+import { startApplication } from '../../operations/start-application.js';
 import type { Plugin } from '../../ports/plugin.js';
 import type { SettlementReport } from '../../ports/telemetry.js';
 import { encodeMessage } from '../../runtime/base/message-encoder.js';
 import type { RuntimeOptions } from '../../runtime/plan/runtime-options.js';
-import { Runtime } from '../../runtime/runtime.js';
+import type { Runtime } from '../../runtime/runtime.js';
 import { consoleLogger } from '../../system/console-logger.js';
 import { memoryMetadataStore } from '../../stores/memory/memory-metadata-store.js';
 import { embedded } from '../../transports/embedded/embedded-transport.js';
+import type { Workflows } from '../../workflow/workflows.js';
 import { FakeClock } from '../faults/fake-clock.js';
 import { TestReading, type TestDeadLetter, type TestMessage, type TestOutcome } from './test-reading.js';
-import { planTest, type TestRuntimeOptions } from './test-runtime-options.js';
+import { planTest, type TestConfig } from './test-runtime-options.js';
 import { TopicRecord } from './topic-record.js';
 
 /** Idle event loop turns after which the runtime counts as settled. A handler may wait for one or two. */
@@ -28,8 +31,8 @@ const STEPS_PER_CALL = 30;
 const MAX_CLOSE_CALLS = 30;
 
 /**
- * Starts a runtime on an embedded broker and a `FakeClock`.
- * @param given An array of handlers, or `Runtime.start` options that include them.
+ * Starts handlers, or a whole config with its workflows, on an embedded broker and a `FakeClock`.
+ * @param given An array of handlers, or a config.
  * @throws ConfigurationError and PulseworkError, like `Runtime.start`.
  * @example
  * const kit = await testRuntime([billing]);
@@ -38,20 +41,23 @@ const MAX_CLOSE_CALLS = 30;
  * expect(kit.deadLetters('orders')).toEqual([]);
  * await kit.close();
  */
-export async function testRuntime(given: RuntimeOptions['handlers'] | TestRuntimeOptions): Promise<TestRuntime> {
+export async function testRuntime(given: RuntimeOptions['handlers'] | TestConfig): Promise<TestRuntime> {
   const clock = new FakeClock();
   const record = new TopicRecord();
   const broker = new EmbeddedBroker({ clock, store: record, transactions: { store: memoryMetadataStore() } });
   const reports: SettlementReport[] = [];
   const watcher: Plugin = { name: 'pulsework-test-runtime', onSettled: (report) => void reports.push(report) };
   const kit = { logger: consoleLogger({ level: 'silent' }), random: () => 0.5, transport: embedded({ broker }) };
-  const { plans, fullName, partitions, runtimeOptions, options } = planTest(given, kit, watcher);
+  const { plans, fullName, partitions, config, options } = planTest(given, kit, watcher);
   for (const [topic, count] of partitions) broker.createPartitionedTopic(topic, count);
-  const runtime = await Runtime.start(runtimeOptions);
+  const { runtime, workflows } = await startApplication(config, kit.transport);
   const reading = new TestReading(plans, record);
   const activity = (): number => record.activity + reports.length;
   const { callTimeoutMs } = options;
-  return new TestRuntime({ clock, broker, runtime }, { reading, reports, fullName, activity, callTimeoutMs });
+  return new TestRuntime(
+    { clock, broker, runtime },
+    { reading, reports, fullName, activity, callTimeoutMs, workflows },
+  );
 }
 
 interface TestRuntimeParts {
@@ -61,6 +67,7 @@ interface TestRuntimeParts {
   /** Returns a counter that increases with any activity. */
   readonly activity: () => number;
   readonly callTimeoutMs: number;
+  readonly workflows: Workflows | undefined;
 }
 
 export class TestRuntime implements AsyncDisposable {
@@ -76,6 +83,12 @@ export class TestRuntime implements AsyncDisposable {
     this.broker = world.broker;
     this.runtime = world.runtime;
     this.#parts = parts;
+  }
+
+  /** The workflow API. Await `settled` or `advanceBy` before a result. @throws PulseworkError ILLEGAL_STATE */
+  get workflows(): Workflows {
+    if (this.#parts.workflows !== undefined) return this.#parts.workflows;
+    throw new PulseworkError('ILLEGAL_STATE', 'the config of this test has no "workflows"');
   }
 
   /**

@@ -4,11 +4,11 @@ import type { RunningStep } from '../../workflow/define/definition.js';
 import { STEP_STUBS, type StepStubs, type WorkflowsOptions } from '../../workflow/workflows-options.js';
 import type { StepLedger } from './step-ledger.js';
 
-export function stubbedOptions(
-  options: WorkflowsOptions,
+export function stubbedOptions<Options extends Omit<WorkflowsOptions, 'runtime'>>(
+  options: Options,
   stubs: Readonly<Record<string, (context: RunningStep) => unknown>> = {},
   ledger: StepLedger,
-): WorkflowsOptions {
+): Options {
   const workFor: StepStubs = ({ name, id }, command) => {
     const step = stepText(command);
     const own = Object.hasOwn(stubs, step) ? stubs[step] : undefined;
@@ -21,7 +21,7 @@ export function stubbedOptions(
       return work(context);
     };
   };
-  return { ...options, [STEP_STUBS]: workFor } as WorkflowsOptions;
+  return { ...options, [STEP_STUBS]: workFor };
 }
 
 function stepText({ kind, name }: Command): string {

@@ -5,12 +5,13 @@ import { PulseworkError } from '../../core/base/errors.js';
 import { OptionChecker, days, hours, minutes, seconds } from '../../core/base/options.js';
 import { isTopic, type Topic } from '../../core/message/topic.js';
 import { hasEnded } from '../../core/records/workflow-journal.js';
+import { startApplication } from '../../operations/start-application.js';
 import type { Logger } from '../../ports/logger.js';
 import type { Telemetry } from '../../ports/telemetry.js';
 import type { DueWorkflow, WorkflowRecord, WorkflowStore } from '../../ports/workflow-store.js';
 import type { HandlerResolver } from '../../runtime/plan/handler-classes.js';
 import type { RuntimeOptions } from '../../runtime/plan/runtime-options.js';
-import { Runtime } from '../../runtime/runtime.js';
+import type { Runtime } from '../../runtime/runtime.js';
 import { memoryWorkflowStore } from '../../stores/memory/memory-workflow-store.js';
 import { consoleLogger } from '../../system/console-logger.js';
 import { systemGlobalGuard } from '../../system/global-guard.js';
@@ -35,7 +36,7 @@ import type { GivenDefinition } from '../../workflow/define/workflow-plans.js';
 import type { ForkOptions, RetryWorkflowOptions } from '../../workflow/rerun.js';
 import type { UpdateOptions } from '../../workflow/update.js';
 import type { SignalWithStartOptions, StartOptions } from '../../workflow/workflow-client.js';
-import { Workflows } from '../../workflow/workflows.js';
+import type { Workflows } from '../../workflow/workflows.js';
 import { GLOBAL_GUARD } from '../../workflow/workflows-options.js';
 import { MAX_WAITS } from '../../workflow/worker/new-commands.js';
 import { nextDue } from './next-due.js';
@@ -353,29 +354,27 @@ export class WorkflowTest implements AsyncDisposable {
     });
     const { resolve, steps, handlers = [], telemetry } = options;
     const logger = this.#warning.of(options.logger ?? consoleLogger({ level: 'silent' }));
-    const runtime = await this.#advanceUntilSettled(
-      Runtime.start({ transport, handlers, logger, telemetry, random: this.#random }),
-    );
     // A simulated crash skips cleanup, but the test process continues and needs its globals restored.
     let releaseGlobals = (): void => undefined;
     const guard = { ...systemGlobalGuard, install: () => (releaseGlobals = systemGlobalGuard.install()) };
     const { determinismGuard = 'block' } = options;
     const shared = {
-      runtime,
       store: this.#storeWithOutages(),
       definitions,
-      resolve,
       determinismGuard,
       [GLOBAL_GUARD]: guard,
     };
     const given = { ...shared, scanIntervalMs: SCAN_MS };
-    const workflows = await this.#advanceUntilSettled(Workflows.start(stubbedOptions(given, steps, this.#ledger)));
+    const config = { handlers, resolve, logger, telemetry, random: this.#random };
+    const { runtime, workflows } = await this.#advanceUntilSettled(
+      startApplication({ ...config, workflows: stubbedOptions(given, steps, this.#ledger) }, transport),
+    );
     const end = (): void => {
       clock.end();
       releaseGlobals();
       void inner.close();
     };
-    this.#process = { runtime, workflows, end };
+    this.#process = { runtime, workflows: workflows as Workflows, end };
   }
 
   /** Wraps the store so that an outage can be simulated. */

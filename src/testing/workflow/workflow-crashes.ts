@@ -12,6 +12,8 @@ import { EVENT_SUBSCRIPTION, eventTopicName, type EventMessage } from '../../wor
 import { referencedName, type WorkflowReference } from '../../workflow/define/definition.js';
 import { SeededValues } from '../../workflow/replay/seeded-values.js';
 import type { GivenDefinition } from '../../workflow/define/workflow-plans.js';
+import { connectReferences } from '../../operations/references.js';
+import { WorkflowsRef } from '../../workflow/workflows-ref.js';
 import { Workflows } from '../../workflow/workflows.js';
 import { CrashWorld, type Cut } from '../faults/crash-world.js';
 import { FAULTS, type CountedCall, type Fault } from '../faults/faulty-transport.js';
@@ -112,12 +114,18 @@ async function runWith(
   const names = scenario.definitions.map((definition) => referencedName(definition) ?? '');
   const world: CrashWorld = new CrashWorld(cut ?? { at: 0, fault: 'throws' }, async (transport, wrap) => {
     const logger = consoleLogger({ level: 'silent' });
-    const runtime = await Runtime.start({ transport, handlers: scenario.handlers ?? [], logger, random });
+    const { definitions, handlers = [] } = scenario;
     const store = wrap<WorkflowStore>(kept, WORKFLOW_STORE_METHODS);
-    const { definitions, resolve } = scenario;
-    const given = { runtime, store, definitions, resolve: resolve?.(), scanIntervalMs: SCAN_MS };
+    const given = { store, definitions, resolve: scenario.resolve?.(), scanIntervalMs: SCAN_MS };
+    const runtime = await Runtime.start({ transport, handlers, logger, random });
+    const workflows = new WorkflowsRef();
+    const targets = { runtime: async () => runtime, workflows: () => workflows.get() };
+    await connectReferences({ workflows: given }, { ...targets, isClosed: () => false, isFallback: false });
     // Startup never resolves if the process crashes during it.
-    void Workflows.start(stubbedOptions(given, scenario.steps, ledger)).catch(() => undefined);
+    void Workflows.start(stubbedOptions({ ...given, runtime }, scenario.steps, ledger)).then(
+      (started) => workflows.set(started),
+      () => undefined,
+    );
     return runtime;
   });
   for (const name of names) world.broker.createSubscription(eventTopicName(name), EVENT_SUBSCRIPTION);

@@ -133,7 +133,7 @@ describe('/readyz', () => {
 describe('/metrics', () => {
   it('is not found unless metrics are given', async () => {
     await start();
-    expect(await get('/metrics')).toMatchObject({ status: 404, body: { paths: ['/livez', '/readyz'] } });
+    expect(await get('/metrics')).toMatchObject({ status: 404, body: { paths: ['/livez', '/runningz', '/readyz'] } });
   });
 
   it.each([

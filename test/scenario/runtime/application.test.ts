@@ -1,0 +1,252 @@
+// One config is the same application in a worker, in the test kit, in a redrive and in NestJS.
+import 'reflect-metadata';
+import { Global, Module } from '@nestjs/common';
+import { NestFactory } from '@nestjs/core';
+import { Container, inject } from 'inversify';
+import { RuntimeRef, days, defineHandler, poison, success, topic, type Delivery, type Outcome } from 'pulsework';
+import { Handler, Subscribe } from 'pulsework/decorators';
+import { EmbeddedBroker, embedded } from 'pulsework/embedded';
+import { inversifyResolver } from 'pulsework/inversify';
+import { PulseworkModule } from 'pulsework/nestjs';
+import { DeadLetters, defineConfig, startApplication, type PulseworkConfig } from 'pulsework/operations';
+import { healthEndpoint } from 'pulsework/plugins';
+import { testRuntime, testWorkflow } from 'pulsework/testing';
+import { Workflow, WorkflowsRef, defineWorkflow, memoryWorkflowStore, type Flow } from 'pulsework/workflow';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { z } from 'zod';
+import { deferred } from '../../../src/core/base/waits.js';
+import { systemClock } from '../../../src/index.js';
+import { runCli, startCli } from '../../support/fixtures/run-cli.js';
+import { closedAfterTest } from '../../support/closed-after-test.js';
+import { startDevBroker } from '../../support/servers/dev-broker.js';
+
+const orders = topic<string>('orders');
+const audits = topic<string>('audits');
+const SHOP = Symbol('shop');
+
+interface Shop {
+  isBroken: boolean;
+  readonly log: string[];
+}
+
+@Workflow('ship', { version: 1, input: z.string() })
+class Ship {
+  constructor(
+    @inject(SHOP) private readonly shop: Shop,
+    @inject(RuntimeRef) private readonly runtime: RuntimeRef,
+  ) {}
+
+  async run(flow: Flow, id: string): Promise<void> {
+    await flow.step('ship', async () => {
+      await this.runtime.publisher(audits).publish(`shipped ${id}`);
+      this.shop.log.push(`shipped ${id}`);
+    });
+  }
+}
+
+@Handler({ subscription: 'shipping' })
+class Accept {
+  constructor(
+    @inject(SHOP) private readonly shop: Shop,
+    @inject(RuntimeRef) private readonly runtime: RuntimeRef,
+    @inject(WorkflowsRef) private readonly workflows: WorkflowsRef,
+  ) {}
+
+  @Subscribe(orders)
+  async accept({ payload: id }: Delivery<string>): Promise<Outcome> {
+    if (this.shop.isBroken) return poison('broken');
+    await this.runtime.publisher(audits).publish(`accepted ${id}`);
+    await (await this.workflows.get()).start(Ship, { id, input: id });
+    return success();
+  }
+}
+
+function createShop(): { shop: Shop; container: Container; config: PulseworkConfig } {
+  const shop: Shop = { isBroken: false, log: [] };
+  const container = new Container();
+  container.bind(SHOP).toConstantValue(shop);
+  const config = defineConfig({
+    handlers: [Accept],
+    resolve: inversifyResolver(container),
+    workflows: { store: memoryWorkflowStore(), definitions: [Ship] },
+    onStart: () => shop.log.push('start'),
+    onStop: () => shop.log.push('stop'),
+  });
+  return { shop, container, config };
+}
+
+async function auditsOfOneOrder(config: PulseworkConfig): Promise<unknown[]> {
+  await using kit = await testRuntime(config);
+  await kit.publish(orders, 'A-1');
+  await kit.settled();
+  return kit.published(audits).map(({ payload }) => payload);
+}
+
+describe('the test kit', () => {
+  it('starts one config repeatedly, with its references and hooks and an empty workflow store', async () => {
+    const { shop, config } = createShop();
+
+    expect(await auditsOfOneOrder(config)).toEqual(['accepted A-1', 'shipped A-1']);
+    expect(await auditsOfOneOrder(config)).toEqual(['accepted A-1', 'shipped A-1']);
+    expect(shop.log).toEqual(['start', 'shipped A-1', 'stop', 'start', 'shipped A-1', 'stop']);
+  });
+
+  it('sets the references that the container binds', async () => {
+    const { container, config } = createShop();
+    container.bind(RuntimeRef).toConstantValue(new RuntimeRef());
+    await using kit = await testRuntime(config);
+
+    expect(await container.get(RuntimeRef).get()).toBe(kit.runtime);
+  });
+
+  it('rejects a container that creates a reference for each use', async () => {
+    const { container, config } = createShop();
+    container.bind(RuntimeRef).toDynamicValue(() => new RuntimeRef());
+
+    await expect(testRuntime(config)).rejects.toThrow('bind it as a singleton');
+  });
+
+  it('delivers distinct signals and long sleeps to a workflow', async () => {
+    const sum = defineWorkflow({
+      name: 'sum',
+      version: 1,
+      input: z.null(),
+      async run(flow) {
+        const total = Number(await flow.signal('add')) + Number(await flow.signal('add'));
+        await flow.sleep('rest', days(30));
+        return total;
+      },
+    });
+    await using kit = await testRuntime({ workflows: { store: memoryWorkflowStore(), definitions: [sum] } });
+
+    const handle = await kit.workflows.start(sum, { id: 's', input: null });
+    for (const value of [1, 2]) await handle.signal('add', value);
+    await kit.advanceBy(days(31));
+
+    expect(await handle.result()).toBe(3);
+  });
+
+  it('sets the references of a workflow under testWorkflow', async () => {
+    await using test = await testWorkflow(Ship, { resolve: createShop().config.resolve });
+    test.broker.createSubscription('audits', 'reader');
+    await test.start(Ship, { id: 'A-1', input: 'A-1' });
+    await test.result(Ship, 'A-1');
+
+    expect(await test.published(audits)).toEqual(['shipped A-1']);
+  });
+});
+
+describe('startApplication', () => {
+  it('sets listed references, and falls back to an older application when a newer one closes', async () => {
+    const reference = new RuntimeRef();
+    const early = reference.get();
+    const first = await startApplication({ references: [reference] }, embedded());
+    onTestFinished(async () => void (await first.runtime.close()));
+    const second = await startApplication({ references: [reference] }, embedded());
+
+    expect(await early).toBe(first.runtime);
+    expect(await reference.get()).toBe(second.runtime);
+    await second.runtime.close();
+    expect(await reference.get()).toBe(first.runtime);
+  });
+
+  it('runs onStart before the plugins, and awaits onStop after them', async () => {
+    const calls: string[] = [];
+    const note = (call: string) => async () => void calls.push(await Promise.resolve(call));
+    const plugins = [{ name: 'watch', onStart: note('plugin start'), onClose: note('plugin close') }];
+
+    const { runtime } = await startApplication({ plugins, onStart: note('start'), onStop: note('stop') }, embedded());
+    await runtime.drain();
+
+    expect(calls).toEqual(['start', 'plugin start', 'plugin close', 'stop']);
+  });
+
+  it('fails with the error of onStart, and does not run onStop', async () => {
+    const onStop = vi.fn<() => void>();
+    const starting = startApplication({ onStart: () => Promise.reject(new Error('no secret')), onStop }, embedded());
+
+    await expect(starting).rejects.toMatchObject({ code: 'START_FAILED', message: 'the "onStart" hook: no secret' });
+    expect(onStop).not.toHaveBeenCalled();
+  });
+
+  it('is not ready and runs no handler while the workflow store opens, and stops if it fails', async () => {
+    const broker = new EmbeddedBroker({ clock: systemClock });
+    broker.createSubscription('orders', 'shipping');
+    await broker.publish('orders', { payload: Buffer.from('"A-1"'), properties: {} });
+    const { shop, config } = createShop();
+    const handle = vi.fn<() => Outcome>(success);
+    const handlers = [defineHandler({ name: 'accept', source: orders, subscription: 'shipping', handle })];
+    const opening = deferred();
+    const open = vi.fn<() => Promise<void>>(() => opening.promise);
+    const workflows = { definitions: [Ship], store: Object.assign(memoryWorkflowStore(), { open }) };
+    const health = healthEndpoint({ port: 0 });
+    const starting = startApplication({ ...config, handlers, workflows, plugins: [health] }, embedded({ broker }));
+    await vi.waitUntil(() => open.mock.calls.length > 0, 60_000);
+
+    for (const path of ['readyz', 'runningz']) {
+      const response = await fetch(`http://127.0.0.1:${health.address?.port}/${path}`);
+      expect([response.status, await response.text()]).toEqual([503, expect.stringContaining('starting')]);
+    }
+    opening.reject(new Error('wrong host'));
+
+    await expect(starting).rejects.toThrow('wrong host');
+    expect(handle).not.toHaveBeenCalled();
+    expect(shop.log).toEqual(['start', 'stop']);
+  });
+});
+
+describe('a redrive', () => {
+  it('publishes and starts workflows through the references of the command, inside the hooks', async () => {
+    const { serviceUrl } = closedAfterTest(await startDevBroker());
+    const env = { PULSAR_URL: serviceUrl, PULSEWORK_LOG_LEVEL: 'warn' };
+    const [worker, command] = [createShop(), createShop()];
+    worker.shop.isBroken = true;
+    const running = startCli(['run', '--no-health'], { env, config: worker.config });
+    await runCli(['publish', 'orders', '-d', '"A-1"'], { env });
+    await expect.poll(() => running.output.stderr).toContain('broken');
+
+    const redrive = await runCli(['dead-letters', 'redrive', '--yes'], { env, config: command.config });
+
+    expect(redrive).toMatchObject({ code: 0, stdout: expect.stringContaining('Redrove 1') });
+    expect(command.shop.log).toEqual(['start', 'stop']);
+    await expect.poll(() => worker.shop.log).toContain('shipped A-1');
+    running.signal();
+    expect((await running.done).code).toBe(0);
+    expect(worker.shop.log).toEqual(['start', 'shipped A-1', 'stop']);
+  });
+
+  it('leaves the references and hooks of an application that runs in the same process', async () => {
+    const broker = new EmbeddedBroker({ clock: systemClock });
+    const { shop, config } = createShop();
+    const { runtime } = await startApplication(config, embedded({ broker }));
+    onTestFinished(async () => void (await runtime.close()));
+    const letters = new DeadLetters({ ...config, transport: closedAfterTest(embedded({ broker })) });
+    shop.isBroken = true;
+    await runtime.publisher(orders).publish('A-1');
+    await expect.poll(() => broker.stats('orders').subscriptions.get('shipping')?.backlog).toBe(0);
+    shop.isBroken = false;
+
+    expect(await letters.redrive()).toMatchObject({ completed: 1 });
+    await runtime.publisher(orders).publish('A-2');
+
+    await expect.poll(() => shop.log).toEqual(['start', 'shipped A-1', 'shipped A-2']);
+  });
+});
+
+it('NestJS runs a config, and lets a global module that is imported first publish at bootstrap', async () => {
+  const { shop, config } = createShop();
+  const useFactory = (runtime: RuntimeRef) => ({
+    onApplicationBootstrap: () => runtime.publisher(orders).publish('A-1'),
+  });
+  @Global()
+  @Module({ providers: [{ provide: 'announcer', inject: [RuntimeRef], useFactory }] })
+  class Events {}
+  @Module({ imports: [Events, PulseworkModule.forRoot({ ...config, transport: embedded() })] })
+  class App {}
+
+  const app = await NestFactory.createApplicationContext(App, { logger: false, abortOnError: false });
+  await expect.poll(() => shop.log).toContain('shipped A-1');
+  await app.close();
+
+  expect(shop.log).toEqual(['start', 'shipped A-1', 'stop']);
+});
