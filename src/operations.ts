@@ -18,6 +18,10 @@ export type {
 export { asyncApiDocument } from './operations/asyncapi.js';
 export { diagnose } from './operations/doctor/diagnose.js';
 export type { Finding } from './operations/doctor/finding.js';
+export { provisionCommands } from './operations/provision/commands.js';
+export { provision } from './operations/provision/provision.js';
+export type { ProvisionStep } from './operations/provision/provision.js';
+export type { ProvisionOptions } from './operations/provision/resources.js';
 export { publishJson } from './operations/publish-json.js';
 export type { PublishJsonOptions, PublishReport, RecordRange } from './operations/publish-json.js';
 export { startApplication } from './operations/start-application.js';

@@ -10,6 +10,7 @@ import { addDoctorCommand } from './commands/doctor.js';
 import { addExplainCommand } from './commands/explain.js';
 import { addInitCommand } from './commands/init.js';
 import { addMigrateCommand } from './commands/migrate.js';
+import { addProvisionCommand } from './commands/provision.js';
 import { addPublishCommand } from './commands/publish.js';
 import { addRunCommand } from './commands/run.js';
 import { addTailCommand } from './commands/tail.js';
@@ -29,6 +30,7 @@ const COMMANDS: readonly AddCommand[] = [
   addTailCommand,
   addExplainCommand,
   addDoctorCommand,
+  addProvisionCommand,
   addMigrateCommand,
   addDeadLettersCommand,
   addWorkflowsCommand,

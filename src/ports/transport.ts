@@ -56,6 +56,11 @@ export interface Transport {
    * runtime uses this for warnings at start and ignores errors.
    */
   isTopicMissing?(topic: string): Promise<boolean>;
+  /**
+   * Whether the broker might not create the topic again after deleting it. Must not create the topic. If so, the runtime
+   * creates a dead letter topic's subscription at start, because the broker deletes idle topics that have none.
+   */
+  isAutoCreationOff?(topic: string): Promise<boolean>;
   /** Whether producers and consumers can declare this schema. A transport without this method supports none. */
   supportsSchema?(schema: SchemaInfo): boolean;
   /**

@@ -92,6 +92,7 @@ const SECTIONS: Record<string, Record<string, string[]>> = {
     DeadLetters: ['DeadLettersOptions', 'DeadLetterQuery', 'PurgeOptions', 'RedriveOptions'],
     publishJson: ['PublishJsonOptions'],
     tailTopic: ['TailOptions'],
+    provision: ['ProvisionOptions'],
   },
   '../guides/client-options': { 'Consumer options': ['ConsumerOptions'], 'Producer options': ['ProducerOptions'] },
   '../guides/dashboard': { Options: ['DashboardOptions', 'Dashboard'] },

@@ -1,7 +1,5 @@
 // Checks an application against a cluster without changing the cluster.
 import { PulseworkError, toError } from '../../core/base/errors.js';
-import { withoutPartition } from '../../core/message/topic-name.js';
-import { subscribesTo, topicPattern } from '../../core/message/topic-pattern.js';
 import type { HandlerPlan } from '../../runtime/plan/handler-plan.js';
 import { planStart } from '../../runtime/plan/start-checks.js';
 import type { ClusterInspector } from '../../transports/wire/cluster/cluster-inspector.js';
@@ -10,10 +8,18 @@ import type { WireTransport } from '../../transports/wire/wire-transport.js';
 import { planApplication } from '../application-plan.js';
 import { deployedTopic, runtimeOptionsOf, type PulseworkConfig } from '../config.js';
 import { finding, type Finding } from './finding.js';
-import { retentionFindings } from './retention-checks.js';
+import { inactiveDeletionFinding, retentionFindings } from './retention-checks.js';
 import { schemaFinding } from './schema-findings.js';
 import { PolicyReader, type TopicPolicies } from './topic-policies.js';
-import { namespaceOf, topicUses, type TopicUse } from './topic-uses.js';
+import {
+  actionsOf,
+  namespaceOf,
+  patternNamespace,
+  sourceTopics,
+  topicUses,
+  workflowOutputs,
+  type TopicUse,
+} from './topic-uses.js';
 
 const PASSED: Readonly<Record<Finding['check'], string>> = {
   connection: 'the brokers are reachable',
@@ -21,7 +27,7 @@ const PASSED: Readonly<Record<Finding['check'], string>> = {
   topics: 'every topic exists or is created on first use',
   schemas: 'no codec conflicts with a registered schema',
   transactions: 'no handler needs transactions that the cluster lacks',
-  retention: 'no policy deletes retries or dead letters',
+  retention: 'no policy deletes retries, dead letters or idle topics',
 };
 
 /**
@@ -51,12 +57,14 @@ export async function diagnose(
       : 'check PULSAR_URL and the PULSAR_TLS_* variables, and that the broker is running';
     return [finding('connection', 'error', toError(error).message, fix)];
   }
+  const uses: TopicUse[] = [];
   for (const plan of plans) {
-    for (const use of topicUses(plan, await doctor.sourcesOf(plan))) {
-      onTopic?.(use.topic);
-      await doctor.checkTopic(use);
-    }
+    uses.push(...topicUses(plan, await doctor.sourcesOf(plan)));
     if (plan.transactional !== undefined) await doctor.checkTransactions(plan.name);
+  }
+  for (const use of [...uses, ...workflowOutputs(config)]) {
+    onTopic?.(use.topic);
+    await doctor.checkTopic(use);
   }
   return doctor.report();
 }
@@ -81,25 +89,25 @@ class Doctor {
     });
   }
 
-  async sourcesOf({ name, spec }: HandlerPlan): Promise<readonly string[]> {
-    const pattern = spec.pattern && topicPattern(spec.pattern, spec.subscription, undefined);
-    if (typeof pattern !== 'object') return spec.topics;
+  async sourcesOf(plan: HandlerPlan): Promise<readonly string[]> {
+    const namespace = patternNamespace(plan);
+    if (namespace === undefined) return plan.spec.topics;
     try {
-      const topics = (await this.#transport.listTopics(pattern.namespace)).filter((topic) => subscribesTo(spec, topic));
-      if (topics.length === 0 && (await this.#checkNamespace(`persistent://${pattern.namespace}/lookup`)))
+      const topics = await sourceTopics(plan, this.#transport);
+      if (topics.length === 0 && (await this.#checkNamespace(`persistent://${namespace}/lookup`)))
         this.#add(
           'topics',
           'warning',
-          `no topic matches the pattern of "${name}"`,
+          `no topic matches the pattern of "${plan.name}"`,
           'check the pattern and the namespace',
         );
-      return [...new Set(topics.map(withoutPartition))];
+      return topics;
     } catch (error) {
       this.#add(
         'topics',
         'error',
         toError(error).message,
-        `check that ${pattern.namespace} exists and that the role may consume from it`,
+        `check that ${namespace} exists and that the role may consume from it`,
       );
       return [];
     }
@@ -115,7 +123,7 @@ class Doctor {
       if (exists === true && use.role !== 'source') await this.#checkTermination(use, policies !== undefined);
       if (this.#inspector.hasCredentials) await this.#checkAccess(use, exists === true);
       const schema = codec && schemaFinding(use, codec, await this.#transport.schemaOf(topic), policies ?? {});
-      for (const found of [schema, ...(policies ? retentionFindings(use, policies) : [])])
+      for (const found of [schema, ...(policies ? await this.#retentionFindings(use, exists, policies) : [])])
         if (found !== undefined) this.#findings.set(found.check + found.message, found);
     } catch (error) {
       const { message } = toError(error);
@@ -147,6 +155,13 @@ class Doctor {
       const fix = 'enable transactions on the brokers, and grant the role "consume" on the namespace pulsar/system';
       this.#add('transactions', 'error', toError(error).message, fix);
     }
+  }
+
+  async #retentionFindings(use: TopicUse, exists: boolean | undefined, policies: TopicPolicies): Promise<Finding[]> {
+    const deletion =
+      exists === true && policies.createsTopics !== true ? inactiveDeletionFinding(use.topic, policies) : undefined;
+    const staysDeleted = deletion !== undefined && (await this.#inspector.isAutoCreationOff(use.topic));
+    return [...retentionFindings(use, policies), ...(staysDeleted ? [deletion] : [])];
   }
 
   /** @returns false if the topic's namespace does not exist. */
@@ -209,14 +224,7 @@ class Doctor {
       );
     if (policies.createsSubscriptions !== false || subscription === undefined) return;
     const create = `pulsar-admin topics create-subscription --subscription ${subscription} ${topic}`;
-    if (role === 'dead letter')
-      this.#add(
-        'topics',
-        'error',
-        `the worker may not create a subscription on ${topic}`,
-        `set "deadLetterSubscription: false" and run: ${create}`,
-      );
-    else if (policies.subscriptions?.includes(subscription) !== true)
+    if (policies.subscriptions?.includes(subscription) !== true)
       this.#add(
         'topics',
         'error',
@@ -303,10 +311,6 @@ class Doctor {
     const found = finding(...parts);
     this.#findings.set(found.check + found.message, found);
   }
-}
-
-function actionsOf({ role, subscription }: TopicUse): string[] {
-  return [...(role === 'source' ? [] : ['produce']), ...(subscription === undefined ? [] : ['consume'])];
 }
 
 function hasCode(error: unknown, code: PulseworkError['code']): boolean {

@@ -1,6 +1,7 @@
 // Finds the policies that would delete unprocessed messages, retries or dead letters.
 import { durationText } from '../../core/base/duration-text.js';
 import { minutes, seconds } from '../../core/base/options.js';
+import { keepTopicCommand } from './admin-commands.js';
 import { finding, type Finding } from './finding.js';
 import type { TopicPolicies } from './topic-policies.js';
 import { namespaceOf, type TopicUse } from './topic-uses.js';
@@ -27,6 +28,16 @@ export function* retentionFindings(use: TopicUse, policies: TopicPolicies): Gene
       'change the policy of the quota to producer_request_hold',
     );
   if (role === 'dead letter') yield* deadLetterFindings(use, policies);
+}
+
+/** For an existing topic that the broker would not create again. */
+export function inactiveDeletionFinding(topic: string, policies: TopicPolicies): Finding | undefined {
+  const { inactivity, subscriptions = [], retention } = policies;
+  if (inactivity?.deleteWhileInactive !== true || (retention?.retentionTimeInMinutes ?? 0) < 0) return undefined;
+  if (subscriptions.length > 0 && inactivity.inactiveTopicDeleteMode !== 'delete_when_subscriptions_caught_up')
+    return undefined;
+  const message = `the broker deletes ${topic} while it is inactive, and automatic topic creation is off`;
+  return finding('retention', 'warning', message, `run "pulsework provision", or: ${keepTopicCommand(topic)}`);
 }
 
 function* ttlFindings({ topic, role, handler, unacknowledgedMs = 0 }: TopicUse, ttlMs: number): Generator<Finding> {

@@ -14,7 +14,11 @@ export interface TopicPolicies {
         Record<string, { readonly policy?: string | undefined; readonly limitSize: number; readonly limitTime: number }>
       >
     | undefined;
+  readonly inactivity?:
+    | { readonly deleteWhileInactive: boolean; readonly inactiveTopicDeleteMode: string | null }
+    | undefined;
   readonly subscriptionExpiryMinutes?: number | undefined;
+  readonly createsTopics?: boolean | undefined;
   readonly createsSubscriptions?: boolean | undefined;
   readonly subscriptions?: readonly string[] | undefined;
   readonly compatibility?: string | undefined;
@@ -27,6 +31,7 @@ const APPLIED = {
   ttlSeconds: 'messageTTL',
   retention: 'retention',
   quotas: 'backlogQuotaMap',
+  inactivity: 'inactiveTopicPolicies',
   subscriptions: 'subscriptions',
   compatibility: 'schemaCompatibilityStrategy',
   requiresSchema: 'schemaValidationEnforced',
@@ -37,6 +42,7 @@ interface NamespacePolicies {
   readonly retention_policies?: TopicPolicies['retention'];
   readonly backlog_quota_map?: TopicPolicies['quotas'];
   readonly subscription_expiration_time_minutes?: number;
+  readonly autoTopicCreationOverride?: { readonly allowAutoTopicCreation: boolean };
   readonly autoSubscriptionCreationOverride?: { readonly allowAutoSubscriptionCreation: boolean };
   readonly is_allow_auto_update_schema?: boolean;
 }
@@ -63,6 +69,7 @@ export class PolicyReader {
       retention: namespace.retention_policies,
       quotas: { ...defaults.quotas, ...namespace.backlog_quota_map },
       subscriptionExpiryMinutes: namespace.subscription_expiration_time_minutes,
+      createsTopics: namespace.autoTopicCreationOverride?.allowAutoTopicCreation,
       createsSubscriptions: namespace.autoSubscriptionCreationOverride?.allowAutoSubscriptionCreation,
       updatesSchemas: namespace.is_allow_auto_update_schema,
     });
@@ -96,6 +103,7 @@ export class PolicyReader {
         message_age: { policy, limitSize: -1, limitTime: number('backlogQuotaDefaultLimitSecond') },
       },
       subscriptionExpiryMinutes: number('subscriptionExpirationTimeMinutes'),
+      createsTopics: settings['allowAutoTopicCreation'] !== 'false',
       createsSubscriptions: settings['allowAutoSubscriptionCreation'] !== 'false',
     };
   }

@@ -1,17 +1,48 @@
 // Lists how an application uses each topic.
+import { OptionChecker } from '../../core/base/options.js';
 import type { Codec } from '../../core/message/codec.js';
+import type { SubscriptionSpec } from '../../core/message/subscription-spec.js';
+import { withoutPartition } from '../../core/message/topic-name.js';
+import { subscribesTo, topicPattern } from '../../core/message/topic-pattern.js';
 import { explainHandler } from '../../runtime/explain/explanation.js';
 import type { HandlerPlan } from '../../runtime/plan/handler-plan.js';
+import { deadLetterTopics } from '../../runtime/plan/destination-warnings.js';
+import type { WireTransport } from '../../transports/wire/wire-transport.js';
+import { readDefinitions } from '../../workflow/define/workflow-plans.js';
+import { eventTopicName } from '../../workflow/events/event-message.js';
+import { deployedTopic, type PulseworkConfig } from '../config.js';
+
+export type TopicAction = 'produce' | 'consume';
 
 export interface TopicUse {
   readonly topic: string;
   readonly role: 'source' | 'output' | 'retry' | 'dead letter';
+  /** The name of the handler or the workflow. */
   readonly handler: string;
   /** The subscription that the worker opens or creates on the topic. */
   readonly subscription?: string | undefined;
+  /** Set if the worker consumes from the topic. */
+  readonly spec?: SubscriptionSpec | undefined;
   readonly codec?: Codec | undefined;
   /** How long retries can leave a message unacknowledged on this topic. */
   readonly unacknowledgedMs?: number | undefined;
+}
+
+/** The namespace that a handler's pattern searches. Undefined for a handler with named topics. */
+export function patternNamespace({ spec }: HandlerPlan): string | undefined {
+  const pattern = spec.pattern && topicPattern(spec.pattern, spec.subscription, undefined);
+  return typeof pattern === 'object' ? pattern.namespace : undefined;
+}
+
+/** The handler's named topics, or the existing topics that match its pattern. @throws TransportError */
+export async function sourceTopics(
+  plan: HandlerPlan,
+  transport: WireTransport | undefined,
+): Promise<readonly string[]> {
+  const namespace = patternNamespace(plan);
+  if (namespace === undefined) return plan.spec.topics;
+  const topics = (await transport?.listTopics(namespace)) ?? [];
+  return [...new Set(topics.filter((topic) => subscribesTo(plan.spec, topic)).map(withoutPartition))];
 }
 
 /** @param sources the handler's source topics, with a pattern expanded. */
@@ -32,21 +63,37 @@ export function topicUses(plan: HandlerPlan, sources: readonly string[]): TopicU
       role: 'source',
       handler,
       subscription,
+      spec: plan.spec,
       codec,
       unacknowledgedMs: plan.retry ? inMemoryMs : worstCaseMs,
     });
-    if (plan.deadLetter === 'publish')
-      uses.push({
-        topic: plan.deadLetterTopic(topic),
-        role: 'dead letter',
-        handler,
-        subscription: plan.deadLetterSubscription,
-      });
   }
+  for (const topic of deadLetterTopics(plan, sources))
+    uses.push({ topic, role: 'dead letter', handler, subscription: plan.deadLetterSubscription });
   for (const topic of plan.retry?.spec.topics ?? [])
-    uses.push({ topic, role: 'retry', handler, subscription, unacknowledgedMs: longestMs });
+    uses.push({ topic, role: 'retry', handler, subscription, spec: plan.retry?.spec, unacknowledgedMs: longestMs });
   for (const [topic, codec] of plan.outputCodecs) uses.push({ topic, role: 'output', handler, codec });
   return uses;
+}
+
+/** The topics that workflows publish to: their own event topics, and the ones that they declare. */
+export function workflowOutputs(config: PulseworkConfig): TopicUse[] {
+  const { workflows } = config;
+  const declared = workflows === undefined ? [] : readDefinitions(workflows.definitions, true, new OptionChecker());
+  return declared.flatMap(({ name: handler, options: { publishes = [] } }): TopicUse[] => [
+    { topic: deployedTopic(config, eventTopicName(handler)), role: 'output', handler },
+    ...publishes.map(({ name, codec }): TopicUse => ({
+      topic: deployedTopic(config, name),
+      role: 'output',
+      handler,
+      codec,
+    })),
+  ]);
+}
+
+export function actionsOf({ role, subscription }: TopicUse): TopicAction[] {
+  if (role === 'source') return ['consume'];
+  return subscription === undefined ? ['produce'] : ['produce', 'consume'];
 }
 
 export function namespaceOf(topic: string): string {

@@ -1,4 +1,5 @@
-// Warns at start about topics that will not store a handler's outgoing messages, dead letters or retry letters.
+// Warns at start about topics that will not store a handler's outgoing messages, dead letters or retry letters, and
+// keeps the broker from deleting dead letter topics.
 import { containRejection } from '../../core/base/errors.js';
 import type { HandlerPlan } from './handler-plan.js';
 import type { ResolvedRuntimeOptions } from './runtime-options.js';
@@ -9,8 +10,8 @@ export function warnAboutDestinations(
   { transport, logger }: Pick<ResolvedRuntimeOptions, 'transport' | 'logger'>,
 ): void {
   const handler = plan.name;
-  const deadLetterTopics = deadLetterTopicsOf(plan);
-  for (const topic of [...deadLetterTopics, ...(plan.retry?.spec.topics ?? [])].filter(isNonPersistent))
+  const letterTopics = deadLetterTopics(plan, plan.spec.topics);
+  for (const topic of [...letterTopics, ...(plan.retry?.spec.topics ?? [])].filter(isNonPersistent))
     logger.warn('dead letter or retry topic is non-persistent and loses messages; use a persistent topic', {
       handler,
       topic,
@@ -24,14 +25,25 @@ export function warnAboutDestinations(
     });
   };
   for (const topic of plan.publishes ?? []) containRejection(check(topic, 'output'));
-  for (const topic of deadLetterTopics) containRejection(check(topic, 'dead letter'));
+  for (const topic of letterTopics) containRejection(check(topic, 'dead letter'));
+
+  // The broker deletes an idle topic that has no subscription, and without automatic creation it stays deleted.
+  const retain = async (topic: string, initialSubscription: string): Promise<void> => {
+    if (isNonPersistent(topic) || (await transport.isAutoCreationOff?.(topic)) !== true) return;
+    await (await transport.publisher(topic, { initialSubscription })).close();
+  };
+  const { deadLetterSubscription } = plan;
+  if (deadLetterSubscription === undefined) return;
+  for (const topic of letterTopics) containRejection(retain(topic, deadLetterSubscription));
 }
 
-function deadLetterTopicsOf({ deadLetter, deadLetterTopic, spec }: HandlerPlan): ReadonlySet<string> {
+/** The dead letter topics for messages of `sources`, including a fallback topic. */
+export function deadLetterTopics(plan: HandlerPlan, sources: readonly string[]): ReadonlySet<string> {
+  const { deadLetter, deadLetterTopic, onDeadLetterRefused: rule } = plan;
   if (deadLetter !== 'publish') return new Set();
-  if (spec.pattern === undefined) return new Set(spec.topics.map(deadLetterTopic));
-  // With a pattern, only an explicit `deadLetterTopic` yields a full name in advance.
-  return new Set([deadLetterTopic('')].filter((topic) => topic.includes('://')));
+  // Without a source, only an explicit `deadLetterTopic` yields a full name.
+  const topics = [...sources, ''].map(deadLetterTopic).filter((topic) => topic.includes('://'));
+  return new Set(typeof rule === 'object' ? [...topics, rule.fallbackTopic] : topics);
 }
 
 function isNonPersistent(topic: string): boolean {

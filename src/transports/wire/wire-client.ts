@@ -182,6 +182,11 @@ export class WireClient {
     return this.#track(await this.#transactions.begin(timeoutMs, (ended) => void this.#open.delete(ended)));
   }
 
+  /** @internal */
+  checkOutcomeRepeats(topic: string, subscription: string): void {
+    this.#transactions.checkRepeats({ topic, subscription });
+  }
+
   /** Aborts open transactions and closes all consumers, publishers, readers and connections. Idempotent. */
   async close(): Promise<void> {
     this.#closed = true;

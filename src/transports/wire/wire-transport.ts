@@ -51,8 +51,13 @@ export class WireTransport implements Transport {
     return this.client.maxMessageBytes;
   }
 
-  subscribe({ topics, pattern, ...spec }: SubscriptionSpec): Promise<Subscription> {
-    return this.client.openSubscription(pattern === undefined ? { ...spec, topics } : { ...spec, pattern });
+  async subscribe({ topics, pattern, ...spec }: SubscriptionSpec): Promise<Subscription> {
+    const opened = await this.client.openSubscription(
+      pattern === undefined ? { ...spec, topics } : { ...spec, pattern },
+    );
+    const [topic] = spec.transactionalAcks === true ? opened.topics() : [];
+    if (topic !== undefined) this.client.checkOutcomeRepeats(topic, spec.subscription);
+    return opened;
   }
 
   /** Sends one entry per message by default, because the broker dispatches and redelivers whole entries. */
@@ -77,6 +82,10 @@ export class WireTransport implements Transport {
 
   isTopicMissing(topic: string): Promise<boolean> {
     return this.client.isTopicMissing(topic);
+  }
+
+  isAutoCreationOff(topic: string): Promise<boolean> {
+    return this.client.inspector.isAutoCreationOff(topic);
   }
 
   supportsSchema(): boolean {

@@ -27,6 +27,11 @@ export interface WorkflowOptions<
   readonly input: I;
   /** Topics whose messages start or signal the workflow; see `startOn` and `signalOn`. @default none */
   readonly triggers?: readonly WorkflowTrigger<NoInfer<StandardSchemaV1.InferInput<I>>>[] | undefined;
+  /**
+   * The topics of the workflow's `flow.publish` calls and remote steps, for `pulsework provision` and `doctor`. Publishing
+   * to another topic still works. @default none
+   */
+  readonly publishes?: readonly Topic<never>[] | undefined;
   /** Limits on concurrency and rate, across all workers. @default none */
   readonly limits?: WorkflowLimits<NoInfer<StandardSchemaV1.InferOutput<I>>> | undefined;
   /** Schema for the method's return value. @default unchecked */
@@ -58,6 +63,7 @@ export const WORKFLOW_OPTION_NAMES = [
   'version',
   'input',
   'triggers',
+  'publishes',
   'limits',
   'result',
   'signals',

@@ -2,6 +2,7 @@
 import type { HandlerClass } from '../../core/handler/handler-definition.js';
 import { ConfigurationError, PulseworkError, describeValue } from '../../core/base/errors.js';
 import { OptionChecker } from '../../core/base/options.js';
+import { isTopic } from '../../core/message/topic.js';
 import {
   WORKFLOW_OPTION_NAMES,
   isContract,
@@ -101,6 +102,9 @@ function checkDeclared({ name, options }: DeclaredWorkflow): OptionChecker {
     own.unknownOptions(options, WORKFLOW_OPTION_NAMES);
     own.required(options, { version: 'a positive integer', input: 'a Standard Schema (zod, valibot, arktype, ...)' });
     own.positiveInteger('version', options['version']);
+    const { publishes = [] } = options;
+    if (!Array.isArray(publishes) || !publishes.every(isTopic))
+      own.problem(`"publishes" must be an array of topics created with topic(), got ${describeValue(publishes)}`);
     checkLimits(options['limits'], own);
     checkTriggers(options['triggers'], options['signals'], own);
     for (const field of ['input', 'result']) checkSchema(field, options[field], own);

@@ -1,10 +1,15 @@
-// Questions about a cluster that create no topic, subscription or transaction.
+// Questions about a cluster that create no topic, subscription or transaction, and access to its admin API.
 import { TransportError, toError } from '../../../core/base/errors.js';
-import { getJson } from '../network/broker-http.js';
+import { partitionName } from '../../../core/message/topic-name.js';
+import { getJson, type HttpWrite } from '../network/broker-http.js';
 import { retryTransient } from '../network/retry-transient.js';
 import { hostPortText } from '../network/service-url.js';
+import { isNotFound } from './missing-topic.js';
 import { COORDINATOR_TOPIC } from './transaction-coordinators.js';
 import type { WireContext } from './wire-context.js';
+
+/** A partition index that no topic has. */
+const UNUSED_PARTITION = 2 ** 31 - 2;
 
 export class ClusterInspector {
   readonly #context: WireContext;
@@ -47,6 +52,12 @@ export class ClusterInspector {
     return (await this.#partitions(topic)) !== undefined;
   }
 
+  /** Whether the broker would not create the topic again after a deletion. Always true for a partitioned topic. */
+  async isAutoCreationOff(topic: string): Promise<boolean> {
+    // For the name of a partition, the broker applies its auto-creation policy to the answer but creates nothing.
+    return isNotFound(await this.#context.pool.toService(), partitionName(topic, UNUSED_PARTITION), true);
+  }
+
   /** True only if the broker says so. Only the text of its answer tells a missing namespace from a missing topic. */
   isNamespaceMissing(topic: string): Promise<boolean> {
     return this.connectToOwner(topic).then(
@@ -59,8 +70,8 @@ export class ClusterInspector {
     return (await this.#partitions(COORDINATOR_TOPIC)) ?? 0;
   }
 
-  /** Reads a resource below `/admin/v2/`. @throws HttpStatusError, or the error of a failed request. */
-  async admin(path: string, signal?: AbortSignal): Promise<unknown> {
+  /** Reads or writes a resource below `/admin/v2/`. @throws HttpStatusError, or the error of a failed request. */
+  async admin(path: string, signal?: AbortSignal, write?: HttpWrite): Promise<unknown> {
     signal?.throwIfAborted();
     const { options } = this.#context;
     const url = new URL(`${this.adminUrl?.replace(/\/$/, '')}/admin/v2/${path}`);
@@ -68,7 +79,7 @@ export class ClusterInspector {
     const abort = (): void => timeout.abort();
     const timer = options.clock.setTimer(options.requestTimeoutMs, abort);
     signal?.addEventListener('abort', abort);
-    return getJson(url, options, timeout.signal).finally(() => {
+    return getJson(url, options, timeout.signal, write).finally(() => {
       timer.cancel();
       signal?.removeEventListener('abort', abort);
     });

@@ -13,6 +13,9 @@ export interface Participant {
   readonly subscription?: string | undefined;
 }
 
+/** No coordinator reaches this number, so aborting it changes nothing. */
+const UNUSED_TRANSACTION: TransactionId = { mostBits: 0n, leastBits: 2n ** 63n - 1n };
+
 interface Destination {
   readonly stall: StallSlot;
   readonly unconfirmed: Error;
@@ -57,6 +60,20 @@ export class TransactionParticipants {
     );
     destination.stall.clear();
     if (--destination.pending > 0) destination.stall.set(destination.unconfirmed);
+  }
+
+  /** Finds out whether the broker accepts outcomes from this client, which updates `isAllowed`. Never rejects. */
+  async probe(participant: Participant): Promise<void> {
+    try {
+      await request(
+        await this.#context.lookup.connectionFor(participant.topic),
+        UNUSED_TRANSACTION,
+        'abort',
+        participant,
+      );
+    } catch (error) {
+      this.#failed(UNUSED_TRANSACTION, 'abort', participant, error);
+    }
   }
 
   #destinationOf(topic: string): Destination {

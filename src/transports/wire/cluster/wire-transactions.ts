@@ -76,6 +76,12 @@ export class WireTransactions {
     }
   }
 
+  /** Warns now, instead of at the first commit, if the broker will reject repeated outcomes. */
+  checkRepeats(participant: Participant): void {
+    const { authentication, repeatTransactionOutcomes } = this.#context.options;
+    if (repeatTransactionOutcomes && authentication !== undefined) void this.#participants.probe(participant);
+  }
+
   /** Waits up to `operationTimeoutMs` for topics to confirm the commits and the second aborts, then ends the guards. */
   async close(): Promise<void> {
     this.#closed = true;

@@ -1,0 +1,43 @@
+// Writes an application's topics, subscriptions and grants as `pulsar-admin` commands.
+import type { WireTransport } from '../../transports/wire/wire-transport.js';
+import type { PulseworkConfig } from '../config.js';
+import { keepTopicCommand, shellWord } from '../doctor/admin-commands.js';
+import { neededResources, type ProvisionOptions } from './resources.js';
+
+/**
+ * Returns the lines of a shell script that does the work of `provision`. Without `role`, the grants are comments.
+ * @param transport used only to list the topics that match a handler's pattern.
+ * @throws ConfigurationError
+ * @example
+ * console.log((await provisionCommands(config, { role: 'billing' })).join('\n'));
+ */
+export async function provisionCommands(
+  config: PulseworkConfig,
+  options: ProvisionOptions = {},
+  transport?: WireTransport,
+): Promise<readonly string[]> {
+  const { topics, namespaceActions, patternHandlers } = await neededResources(config, options, transport);
+  const lines = ['# A "create" command fails without harm if its topic or subscription exists.'];
+  for (const handler of patternHandlers)
+    lines.push(`# ${JSON.stringify(handler)} subscribes by pattern. Only the topics found on a broker are listed.`);
+  for (const { topic, partitions, subscriptions } of topics) {
+    const name = shellWord(topic);
+    const create = partitions === undefined ? 'create' : `create-partitioned-topic --partitions ${partitions}`;
+    lines.push(`pulsar-admin topics ${create} ${name}`);
+    if (topic.startsWith('persistent:')) lines.push(keepTopicCommand(topic));
+    for (const [subscription, { position, isReplicated }] of subscriptions) {
+      const flags = `--subscription ${shellWord(subscription)} --messageId ${position}${isReplicated ? ' --replicated' : ''}`;
+      lines.push(`pulsar-admin topics create-subscription ${flags} ${name}`);
+    }
+  }
+  const grant = (scope: string, name: string, actions: Iterable<string>): void => {
+    const flags = `--role ${options.role === undefined ? '<role>' : shellWord(options.role)} --actions ${[...actions].join(',')}`;
+    lines.push(
+      `${options.role === undefined ? '# ' : ''}pulsar-admin ${scope} grant-permission ${flags} ${shellWord(name)}`,
+    );
+  };
+  lines.push("# A grant replaces the role's earlier actions on the same topic or namespace.");
+  for (const { topic, actions } of topics) grant('topics', topic, actions);
+  for (const [namespace, actions] of namespaceActions) grant('namespaces', namespace, actions);
+  return lines;
+}

@@ -1,0 +1,163 @@
+// Creates an application's topics, subscriptions and grants through the admin API. It only ever adds.
+import { ConfigurationError, TransportError, toError } from '../../core/base/errors.js';
+import type { ClusterInspector } from '../../transports/wire/cluster/cluster-inspector.js';
+import { HttpStatusError, topicPath, type HttpWrite } from '../../transports/wire/network/broker-http.js';
+import type { WireTransport } from '../../transports/wire/wire-transport.js';
+import type { PulseworkConfig } from '../config.js';
+import { namespaceOf } from '../doctor/topic-uses.js';
+import { neededResources, type NeededTopic, type ProvisionOptions } from './resources.js';
+
+/** One resource that `provision` created or found. */
+export interface ProvisionStep {
+  /** A `policy` exempts a topic from inactive topic deletion. */
+  readonly kind: 'topic' | 'subscription' | 'policy' | 'grant';
+  /** The full topic name, or the namespace of a namespace grant. */
+  readonly target: string;
+  /** The subscription name, the granted actions, or what the policy does. */
+  readonly detail?: string | undefined;
+  /** A `skipped` step needs manual work, which `detail` describes. */
+  readonly status: 'created' | 'exists' | 'skipped';
+}
+
+const POSITIONS = {
+  earliest: '{"ledgerId":-1,"entryId":-1,"partitionIndex":-1}',
+  // Java's Long.MAX_VALUE, which a JavaScript number cannot hold.
+  latest: '{"ledgerId":9223372036854775807,"entryId":9223372036854775807,"partitionIndex":-1}',
+} as const;
+const KEEP_POLICY = JSON.stringify({
+  deleteWhileInactive: false,
+  maxInactiveDurationSeconds: 60,
+  inactiveTopicDeleteMode: 'delete_when_no_subscriptions',
+});
+const CONFLICT = 409;
+/** The broker's answer when `topicLevelPoliciesEnabled` is false. */
+const POLICIES_DISABLED = 405;
+
+/**
+ * Creates the missing topics and subscriptions of an application, and exempts its topics from inactive topic deletion.
+ * Never deletes anything or removes a permission, so it is safe to repeat. Needs the transport's `adminUrl` and the
+ * role of a tenant administrator.
+ * @param onStep called after each step, so that a later failure does not hide the earlier changes.
+ * @throws ConfigurationError; TransportError if the admin API fails or rejects a request.
+ * @example
+ * await provision(config, wireFromEnv(), { role: 'billing' });
+ */
+export async function provision(
+  config: PulseworkConfig,
+  transport: WireTransport,
+  options: ProvisionOptions = {},
+  onStep?: (step: ProvisionStep) => void,
+): Promise<readonly ProvisionStep[]> {
+  const { inspector } = transport.client;
+  if (inspector.adminUrl === undefined)
+    throw new ConfigurationError([
+      "provisioning needs the admin API; set PULSAR_ADMIN_URL to the cluster's HTTP address",
+    ]);
+  const { topics, namespaceActions } = await neededResources(config, options, transport);
+  const provisioner = new Provisioner(inspector, onStep);
+  for (const namespace of new Set(topics.map(({ topic }) => namespaceOf(topic)))) await provisioner.require(namespace);
+  for (const topic of topics) await provisioner.create(topic);
+  const { role } = options;
+  if (role !== undefined) {
+    for (const { topic, actions } of topics) await provisioner.grant(role, [...actions], topic, topicPath(topic));
+    for (const [name, actions] of namespaceActions) await provisioner.grant(role, actions, name, `namespaces/${name}`);
+  }
+  return provisioner.steps;
+}
+
+class Provisioner {
+  readonly steps: ProvisionStep[] = [];
+  readonly #inspector: ClusterInspector;
+  readonly #onStep: ((step: ProvisionStep) => void) | undefined;
+
+  constructor(inspector: ClusterInspector, onStep: ((step: ProvisionStep) => void) | undefined) {
+    this.#inspector = inspector;
+    this.#onStep = onStep;
+  }
+
+  /** A missing namespace is not created, because it is usually a wrong name and its policies need a decision. */
+  async require(namespace: string): Promise<void> {
+    await this.#inspector.admin(`namespaces/${namespace}`).catch((error: unknown) => {
+      if (statusOf(error) !== 404) throw failure(`read the namespace ${namespace}`, error);
+      const text = `the namespace ${namespace} does not exist; correct its name, or run: pulsar-admin namespaces create ${namespace}`;
+      throw new TransportError('TOPIC_NOT_FOUND', text, { retriable: false });
+    });
+  }
+
+  async create({ topic, partitions, subscriptions }: NeededTopic): Promise<void> {
+    const path = topicPath(topic);
+    await this.#step({ kind: 'topic', target: topic }, () =>
+      partitions === undefined ? this.#put(path) : this.#put(`${path}/partitions`, String(partitions)),
+    );
+    if (topic.startsWith('persistent:'))
+      await this.#step({ kind: 'policy', target: topic, detail: 'keep while inactive' }, () => this.#keep(path));
+    for (const [name, { position, isReplicated }] of subscriptions) {
+      const resource = `${path}/subscription/${encodeURIComponent(name)}?replicated=${isReplicated}`;
+      await this.#step({ kind: 'subscription', target: topic, detail: name }, () =>
+        this.#put(resource, POSITIONS[position]),
+      );
+    }
+  }
+
+  /** Pulsar replaces the role's actions, so the request includes those that the role already has. */
+  async grant(role: string, actions: readonly string[], target: string, path: string): Promise<void> {
+    await this.#step({ kind: 'grant', target, detail: `${actions.join(',')} to ${role}` }, async () => {
+      const permissions = (await this.#inspector.admin(`${path}/permissions`)) as Record<string, string[]>;
+      const granted = new Map(Object.entries(permissions)).get(role) ?? [];
+      if (actions.every((action) => granted.includes(action))) return { status: 'exists' };
+      const json = JSON.stringify([...new Set([...granted, ...actions])]);
+      return this.#write(`${path}/permissions/${encodeURIComponent(role)}`, { method: 'POST', json });
+    });
+  }
+
+  /** A policy that the topic already has is the operator's decision, and stays. */
+  async #keep(path: string): Promise<StepResult> {
+    const resource = `${path}/inactiveTopicPolicies`;
+    try {
+      const own = (await this.#inspector.admin(resource)) as { readonly deleteWhileInactive: boolean } | undefined;
+      if (own === undefined) return await this.#write(resource, { method: 'POST', json: KEEP_POLICY });
+      if (!own.deleteWhileInactive) return { status: 'exists' };
+      return { status: 'skipped', detail: "the topic's own policy deletes it while it is inactive" };
+    } catch (error) {
+      if (statusOf(error) !== POLICIES_DISABLED) throw error;
+      return { status: 'skipped', detail: 'topic policies are off; turn off inactive topic deletion on the namespace' };
+    }
+  }
+
+  #put(path: string, json?: string): Promise<StepResult> {
+    return this.#write(path, { method: 'PUT', json }).catch((error: unknown) => {
+      if (statusOf(error) !== CONFLICT) throw error;
+      return { status: 'exists' };
+    });
+  }
+
+  async #write(path: string, write: HttpWrite): Promise<StepResult> {
+    await this.#inspector.admin(path, undefined, write);
+    return { status: 'created' };
+  }
+
+  async #step(resource: Omit<ProvisionStep, 'status'>, apply: () => Promise<StepResult>): Promise<void> {
+    const result = await apply().catch((error: unknown) => {
+      const { kind, target, detail } = resource;
+      throw failure(`create the ${kind} ${detail === undefined ? target : `"${detail}" on ${target}`}`, error);
+    });
+    const step = { ...resource, ...result };
+    this.steps.push(step);
+    this.#onStep?.(step);
+  }
+}
+
+type StepResult = Pick<ProvisionStep, 'status' | 'detail'>;
+
+function statusOf(error: unknown): number | undefined {
+  return error instanceof HttpStatusError ? error.status : undefined;
+}
+
+function failure(action: string, cause: unknown): TransportError {
+  const text = `cannot ${action}: ${toError(cause).message}`;
+  const status = statusOf(cause);
+  if (status === 401 || status === 403)
+    return new TransportError('NOT_ALLOWED', `${text}; provision as an administrator`, { retriable: false, cause });
+  if (status !== undefined) return new TransportError('BROKER_ERROR', text, { retriable: status >= 500, cause });
+  return new TransportError('CONNECTION_LOST', `${text}; check PULSAR_ADMIN_URL`, { retriable: true, cause });
+}

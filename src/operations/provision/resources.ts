@@ -1,0 +1,88 @@
+// Lists the topics, subscriptions and permissions that an application needs on a cluster.
+import { OptionChecker } from '../../core/base/options.js';
+import { withoutPartition } from '../../core/message/topic-name.js';
+import type { WireTransport } from '../../transports/wire/wire-transport.js';
+import { planApplication } from '../application-plan.js';
+import type { PulseworkConfig } from '../config.js';
+import {
+  actionsOf,
+  patternNamespace,
+  sourceTopics,
+  topicUses,
+  workflowOutputs,
+  type TopicAction,
+} from '../doctor/topic-uses.js';
+
+export interface ProvisionOptions {
+  /** The role of the workers, which is granted the permissions that they need. @default no grants */
+  readonly role?: string | undefined;
+  /** Partitions of new source, output and workflow topics. Existing topics are not changed. @default not partitioned */
+  readonly partitions?: number | undefined;
+}
+
+export interface NeededSubscription {
+  readonly position: 'earliest' | 'latest';
+  readonly isReplicated: boolean;
+}
+
+export interface NeededTopic {
+  readonly topic: string;
+  partitions: number | undefined;
+  readonly subscriptions: Map<string, NeededSubscription>;
+  readonly actions: Set<TopicAction>;
+}
+
+export interface Resources {
+  readonly topics: readonly NeededTopic[];
+  /** The permissions that no single topic covers, by namespace. */
+  readonly namespaceActions: ReadonlyMap<string, readonly TopicAction[]>;
+  /** The handlers that subscribe by pattern. Their later topics are not known yet. */
+  readonly patternHandlers: readonly string[];
+}
+
+/** The namespace of the transaction coordinators, which clients must look up. */
+const SYSTEM_NAMESPACE = 'pulsar/system';
+
+/** @param transport lists the topics that match a pattern. Without it, a pattern matches none. */
+export async function neededResources(
+  config: PulseworkConfig,
+  options: ProvisionOptions,
+  transport: WireTransport | undefined,
+): Promise<Resources> {
+  checkOptions(options);
+  const { plans } = planApplication(config);
+  const uses = workflowOutputs(config);
+  for (const plan of plans) uses.push(...topicUses(plan, await sourceTopics(plan, transport)));
+
+  const topics = new Map<string, NeededTopic>();
+  for (const use of uses) {
+    const topic = withoutPartition(use.topic);
+    const needed = topics.get(topic) ?? { topic, partitions: undefined, subscriptions: new Map(), actions: new Set() };
+    topics.set(topic, needed);
+    if (use.role === 'source' || use.role === 'output') needed.partitions = options.partitions;
+    for (const action of actionsOf(use)) needed.actions.add(action);
+    if (use.subscription === undefined || !topic.startsWith('persistent:')) continue;
+    needed.subscriptions.set(use.subscription, {
+      position: use.spec?.initialPosition ?? 'earliest',
+      isReplicated: use.spec?.replicateSubscriptionState === true,
+    });
+  }
+
+  const namespaceActions = new Map<string, readonly TopicAction[]>();
+  for (const namespace of plans.flatMap((plan) => patternNamespace(plan) ?? []))
+    namespaceActions.set(namespace, ['produce', 'consume']);
+  if (plans.some(({ transactional }) => transactional)) namespaceActions.set(SYSTEM_NAMESPACE, ['consume']);
+  const patternHandlers = plans.filter(({ spec }) => spec.pattern !== undefined).map(({ name }) => name);
+  return { topics: [...topics.values()], namespaceActions, patternHandlers };
+}
+
+function checkOptions(options: ProvisionOptions): void {
+  const check = new OptionChecker('provision');
+  check.options(options, ['role', 'partitions']);
+  check.throwIfAny();
+  check.positiveInteger('partitions', options.partitions);
+  const role: unknown = options.role;
+  if (role !== undefined && (typeof role !== 'string' || role.trim() === ''))
+    check.problem('"role" must be a non-empty string');
+  check.throwIfAny();
+}
