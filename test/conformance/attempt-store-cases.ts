@@ -55,7 +55,7 @@ async function known(store: AttemptStore): Promise<readonly string[]> {
 
 export const attemptStoreCases: readonly AttemptStoreCase[] = [
   {
-    title: 'knows nothing of a message that never ran',
+    title: 'has no record of a message that never ran',
     run: async ({ opened }) => {
       const store = await opened();
 
@@ -63,7 +63,7 @@ export const attemptStoreCases: readonly AttemptStoreCase[] = [
     },
   },
   {
-    title: 'keeps attempts and the time before which it must not run',
+    title: 'keeps the attempt count and the earliest retry time across a crash',
     run: async ({ opened, afterCrash }) => {
       const store = await opened();
       await store.begin(A, { attempt: 3, alone: false });
@@ -75,7 +75,7 @@ export const attemptStoreCases: readonly AttemptStoreCase[] = [
     },
   },
   {
-    title: 'keeps what was spent before a run that was not counted',
+    title: 'keeps the earlier attempt count after a run that does not count as an attempt',
     run: async ({ opened, afterCrash }) => {
       const store = await opened();
       await store.begin(A, { attempt: 3, alone: false });
@@ -90,7 +90,7 @@ export const attemptStoreCases: readonly AttemptStoreCase[] = [
     },
   },
   {
-    title: 'an end never lowers what was spent',
+    title: 'never lowers the attempt count when a run ends',
     run: async ({ opened }) => {
       const store = await opened();
       await store.begin(A, { attempt: 5, alone: false });
@@ -100,7 +100,7 @@ export const attemptStoreCases: readonly AttemptStoreCase[] = [
     },
   },
   {
-    title: 'a run waits no longer for the time it was put off to',
+    title: 'clears the earliest retry time when a run begins',
     run: async ({ opened }) => {
       const store = await opened();
       await store.end(A, { attempts: 1, notBeforeMs: 1_700_000_000_000 });
@@ -110,7 +110,7 @@ export const attemptStoreCases: readonly AttemptStoreCase[] = [
     },
   },
   {
-    title: 'forgets a message once it is acknowledged or a dead letter',
+    title: 'forgets a deleted key, even after a crash',
     run: async ({ opened, afterCrash }) => {
       const store = await opened();
       await store.begin(A, { attempt: 1, alone: false });
@@ -121,7 +121,7 @@ export const attemptStoreCases: readonly AttemptStoreCase[] = [
     },
   },
   {
-    title: 'deleting what it does not know is no error',
+    title: 'ignores the deletion of an unknown key',
     run: async ({ opened }) => {
       const store = await opened();
 
@@ -129,7 +129,7 @@ export const attemptStoreCases: readonly AttemptStoreCase[] = [
     },
   },
   {
-    title: 'what runs in this process is no suspect',
+    title: 'does not mark a message running in this process as a crash suspect',
     run: async ({ opened }) => {
       const store = await opened();
       await store.begin(A, { attempt: 1, alone: false });
@@ -138,7 +138,7 @@ export const attemptStoreCases: readonly AttemptStoreCase[] = [
     },
   },
   {
-    title: 'a death beside others makes suspects and spends nothing',
+    title: 'marks concurrent messages as suspects after a crash, without counting the attempt',
     run: async ({ opened, afterCrash }) => {
       const store = await opened();
       await store.begin(A, { attempt: 3, alone: false });
@@ -150,7 +150,7 @@ export const attemptStoreCases: readonly AttemptStoreCase[] = [
     },
   },
   {
-    title: 'a death alone spends that attempt, and each further one does',
+    title: 'counts an attempt for each crash while a message runs alone',
     run: async ({ opened, afterCrash }) => {
       const store = await opened();
       await store.begin(A, { attempt: 3, alone: true });
@@ -162,7 +162,7 @@ export const attemptStoreCases: readonly AttemptStoreCase[] = [
     },
   },
   {
-    title: 'a suspect stays one through deaths while it does not run',
+    title: 'keeps a message a crash suspect through later crashes while it is not running',
     run: async ({ machine, opened, afterCrash }) => {
       const store = await opened();
       await store.begin(A, { attempt: 1, alone: true });
@@ -173,7 +173,7 @@ export const attemptStoreCases: readonly AttemptStoreCase[] = [
     },
   },
   {
-    title: 'a suspect whose run ended by itself is none any more, its attempts stay',
+    title: 'clears a crash suspect whose run ends normally, and keeps its attempt count',
     run: async ({ opened, afterCrash }) => {
       const store = await opened();
       await store.begin(A, { attempt: 1, alone: true });
@@ -185,7 +185,7 @@ export const attemptStoreCases: readonly AttemptStoreCase[] = [
     },
   },
   {
-    title: 'says at opening how much it holds and how many are suspects',
+    title: 'reports the numbers of records and crash suspects when it opens',
     run: async ({ machine, opened }) => {
       const store = await opened();
       await store.begin(A, { attempt: 1, alone: false });
@@ -196,7 +196,7 @@ export const attemptStoreCases: readonly AttemptStoreCase[] = [
     },
   },
   {
-    title: 'a process that closes it leaves no suspects',
+    title: 'leaves no crash suspects after a clean close',
     run: async ({ opened }) => {
       const store = await opened();
       await store.begin(A, { attempt: 2, alone: false });
@@ -209,7 +209,7 @@ export const attemptStoreCases: readonly AttemptStoreCase[] = [
     },
   },
   {
-    title: 'steps of one key take effect in their order without being awaited',
+    title: 'applies the calls for one key in order, even when they are not awaited',
     run: async ({ opened, afterCrash }) => {
       const store = await opened();
       const steps = [
@@ -226,7 +226,7 @@ export const attemptStoreCases: readonly AttemptStoreCase[] = [
     },
   },
   {
-    title: 'keeps keys apart that differ only in odd characters',
+    title: 'distinguishes keys that differ only in special characters',
     run: async ({ opened, afterCrash }) => {
       const store = await opened();
       const keys = ['a b', 'a\nb', 'a"b', 'a\\nb', 'Ω', '\ud800', '', 'deleted "a b"', '__proto__'];
@@ -238,7 +238,7 @@ export const attemptStoreCases: readonly AttemptStoreCase[] = [
     },
   },
   {
-    title: 'refuses to be used before it is open and after it was closed',
+    title: 'rejects calls before open and after close',
     run: async ({ machine }) => {
       const store = machine.newStore();
       await expect(store.begin(A, { attempt: 1, alone: false })).rejects.toMatchObject({ code: 'ILLEGAL_STATE' });
@@ -252,7 +252,7 @@ export const attemptStoreCases: readonly AttemptStoreCase[] = [
     },
   },
   {
-    title: 'forgets the longest untouched beyond its limit, never what runs',
+    title: 'evicts the least recently used records at its limit, but never a running message',
     run: async ({ opened, afterCrash }) => {
       const store = await opened(3);
       await store.begin('runs', { attempt: 1, alone: false });
@@ -281,7 +281,7 @@ export const exclusiveAttemptStoreCases: readonly AttemptStoreCase[] = [
     },
   },
   {
-    title: 'runtimes that share it each open and close it; the last one lets go',
+    title: 'stays locked until every runtime that opened it has closed it',
     run: async ({ machine, opened }) => {
       const store = await opened();
       await store.begin(A, { attempt: 1, alone: false });

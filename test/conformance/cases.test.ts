@@ -1,5 +1,11 @@
 // The conformance suite as data: what it covers, and that each case says what it must.
-import { ConformanceFailure, conformanceCases, missingFor, type ConformanceCase } from 'pulsework/testing';
+import {
+  ConformanceFailure,
+  conformanceCases,
+  missingFor,
+  workflowStoreCases,
+  type ConformanceCase,
+} from 'pulsework/testing';
 import { expect, it } from 'vitest';
 import { sectionOf, tableRows } from '../architecture/markdown.js';
 import { textOf } from '../architecture/source-files.js';
@@ -27,7 +33,7 @@ const IN_USE = rulesIn(textOf(PAGE).replace(COVERAGE, ''));
 const numbersOfCase = ({ rules }: ConformanceCase): readonly string[] => rules.map((rule) => rule.slice(0, 4));
 const COVERED = new Set(conformanceCases.flatMap(numbersOfCase));
 
-it('covers each number, or says why no case can, and knows no other one', () => {
+it('every broker rule has a conformance case or a documented reason, and no case cites an unknown rule', () => {
   const named = [...COVERED, ...NOT_COVERED.keys()];
   expect(
     NUMBERS.filter((number) => !named.includes(number)),
@@ -43,7 +49,7 @@ it('covers each number, or says why no case can, and knows no other one', () => 
   ).toEqual([]);
 });
 
-it('names the test that checks what no case can; without one it is no rule of a client here', () => {
+it('every client rule without a conformance case names the test that checks it', () => {
   const elsewhere = [...NOT_COVERED].map(([number, row]) => ({ number, file: /`(test\/\S+)`/.exec(row)?.[1] }));
   const tested = elsewhere.filter(({ file }) => file !== undefined);
   expect(
@@ -61,33 +67,43 @@ it('names the test that checks what no case can; without one it is no rule of a 
   ).toEqual([]);
 });
 
-it('has at least 150 cases that bear a number, each with a title of its own', () => {
+it('at least 150 conformance cases cite a rule, and all titles are unique', () => {
   expect(conformanceCases.filter(({ rules }) => rules.length > 0).length).toBeGreaterThanOrEqual(150);
   const titles = conformanceCases.map(({ title }) => title);
   expect(new Set(titles).size).toBe(titles.length);
 });
 
-it('has a sentence beside each number', () => {
+it.each([
+  ['transport', conformanceCases],
+  ['workflow-store', workflowStoreCases],
+])('the %s suite keeps every released title, and its descriptions are unique', (suite, cases) => {
+  const titles = new Set(cases.map(({ title }) => title));
+  const released = textOf(`test/conformance/released-${suite}-titles.txt`).trim().split('\n');
+  expect(released.filter((title) => !titles.has(title))).toEqual([]);
+  expect(new Set(cases.map(({ description }) => description)).size).toBe(cases.length);
+});
+
+it('every rule that a conformance case cites has a description', () => {
   const bare = conformanceCases
     .flatMap(({ rules }) => rules)
     .filter((rule) => !/^[NADKYTSG]-\d{2}: \S.{10,}$/.test(rule));
   expect(bare).toEqual([]);
 });
 
-it('has cases for every type of subscription', () => {
+it('the conformance suite has cases for every subscription type', () => {
   for (const type of ['exclusive', 'failover', 'shared', 'key-shared']) {
     expect(conformanceCases.filter(({ title }) => title.includes(`${type}:`)).length, type).toBeGreaterThan(10);
   }
 });
 
-it('says why a case is not in the gate', () => {
+it('every conformance case that is skipped in real time gives a reason', () => {
   const elsewhere = conformanceCases.filter(({ realTime = 'gate' }) => realTime !== 'gate');
   expect(elsewhere.length).toBeGreaterThan(0);
   const silent = elsewhere.filter(({ realTime }) => typeof realTime === 'object' && !/\w+ \w+/.test(realTime.reason));
   expect(silent).toEqual([]);
 });
 
-it('names what a transport or its harness lacks', () => {
+it('missingFor lists the capabilities that a transport or its harness lacks', () => {
   const harness: Parameters<typeof missingFor>[2] = { statistics: () => Promise.reject(new Error()) };
   const conformanceCase = {
     title: 'needs much',
@@ -99,7 +115,7 @@ it('names what a transport or its harness lacks', () => {
   expect(missing).toBe('the transport or its harness lacks producer-batches, unload, grow, flow-pause');
 });
 
-it('compares bytes, lists and records by value', () => {
+it('expectEqual compares bytes, arrays and objects by value', () => {
   const equal = { name: 'a', bytes: Uint8Array.of(1, 2), list: [1, undefined] };
   expect(() => expectEqual(equal, { list: [1, undefined], bytes: Uint8Array.of(1, 2), name: 'a' }, 'x')).not.toThrow();
   expect(() => expectEqual([Uint8Array.of(1)], [[1]], 'the bytes')).toThrow(

@@ -26,9 +26,9 @@ function harnessOf({ broker, serviceUrl }: DevBroker): ConformanceHarness {
   };
 }
 
-describe.concurrent('wire on the development server', () => {
+describe.concurrent('the wire transport on the development server', () => {
   for (const conformanceCase of CASES) {
-    test(conformanceCase.title, async ({ skip }) => {
+    test(conformanceCase.description, async ({ skip }) => {
       const dev = await startDevBroker({ deduplication: conformanceCase.needs?.includes('deduplicate') });
       try {
         await runOnRealBroker(conformanceCase, harnessOf(dev), skip);

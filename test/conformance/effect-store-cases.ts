@@ -26,7 +26,7 @@ function begun(answer: EffectAnswer<object>): EffectTransaction<object> {
 
 export const EFFECT_STORE_CASES: readonly EffectStoreCase[] = [
   {
-    name: 'commits what was written together with the record, which a repeat finds',
+    name: "commits the handler's writes with the outcome, which a duplicate then finds",
     run: async ({ store, write, read }) => {
       const transaction = begun(await store.begin('k', TIMES));
       await write(transaction.tx, 'a');
@@ -37,7 +37,7 @@ export const EFFECT_STORE_CASES: readonly EffectStoreCase[] = [
     },
   },
   {
-    name: 'leaves nothing of what was rolled back, and the key is free at once',
+    name: 'discards rolled-back writes and frees the key immediately',
     run: async ({ store, write, read }) => {
       const first = begun(await store.begin('k', TIMES));
       await write(first.tx, 'a');
@@ -51,7 +51,7 @@ export const EFFECT_STORE_CASES: readonly EffectStoreCase[] = [
     },
   },
   {
-    name: 'of two transactions for one key one does the work, the other finds it done',
+    name: 'makes a concurrent transaction for the same key wait and return the recorded outcome',
     run: async ({ store, write, read }) => {
       const first = begun(await store.begin('k', TIMES));
       const second = store.begin('k', TIMES);
@@ -62,7 +62,7 @@ export const EFFECT_STORE_CASES: readonly EffectStoreCase[] = [
     },
   },
   {
-    name: 'of two transactions for one key the second begins when the first is rolled back',
+    name: 'begins a waiting transaction for the same key once the first rolls back',
     run: async ({ store, write, read }) => {
       const first = begun(await store.begin('k', TIMES));
       const waiting = store.begin('k', TIMES);
@@ -75,7 +75,7 @@ export const EFFECT_STORE_CASES: readonly EffectStoreCase[] = [
     },
   },
   {
-    name: 'waits for another transaction as long as it is told, then says busy and leaves that one alone',
+    name: 'returns busy after waitMs without disturbing the transaction that holds the key',
     run: async ({ store, write, read }) => {
       const first = begun(await store.begin('k', TIMES));
       await write(first.tx, 'a');
@@ -90,7 +90,7 @@ export const EFFECT_STORE_CASES: readonly EffectStoreCase[] = [
     },
   },
   {
-    name: "what waited in vain is in nobody's way",
+    name: 'lets a later waiter begin after earlier waiters have timed out',
     run: async ({ store }) => {
       const first = begun(await store.begin('k', TIMES));
       const impatient = [1, 2, 3].map((waitMs) => store.begin('k', { ...TIMES, waitMs }));
@@ -102,7 +102,7 @@ export const EFFECT_STORE_CASES: readonly EffectStoreCase[] = [
     },
   },
   {
-    name: 'keeps keys apart, whatever is in them',
+    name: 'distinguishes keys that differ in case or special characters',
     run: async ({ store }) => {
       for (const key of ['k', 'K', 'k\u0000', 'x'.repeat(1_024), '\ud800']) {
         await begun(await store.begin(key, TIMES)).commit(SKIPPED);
@@ -111,7 +111,7 @@ export const EFFECT_STORE_CASES: readonly EffectStoreCase[] = [
     },
   },
   {
-    name: 'opens again without a word',
+    name: 'can be opened again',
     run: async ({ store }) => {
       await Promise.all([store.open(), store.open()]);
     },

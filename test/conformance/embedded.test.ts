@@ -39,9 +39,9 @@ function embeddedHarness(isStock: boolean, deduplication: boolean): ConformanceH
 describe.each([
   ['default options', false],
   ["Pulsar's defaults", true],
-])('with %s', (_, isStock) => {
+])('the embedded transport with %s', (_, isStock) => {
   for (const conformanceCase of conformanceCases) {
-    test(conformanceCase.title, async ({ skip }) => {
+    test(conformanceCase.description, async ({ skip }) => {
       const harness = embeddedHarness(isStock, conformanceCase.needs?.includes('deduplicate') === true);
       const { capabilities } = await harness.newTransport();
       const missing = missingFor(conformanceCase, capabilities, harness);

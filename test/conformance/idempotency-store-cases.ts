@@ -20,7 +20,7 @@ const TTL = { ttlMs: 60_000 };
 
 export const idempotencyStoreCases: readonly IdempotencyStoreCase[] = [
   {
-    title: 'gives a free key to whoever claims it first, and tells the next how long to wait',
+    title: 'grants a free key to the first claim, and tells the next claim how long to wait',
     run: async (store) => {
       expect(await store.claim('k', 'one', { nowMs: 0, ...LEASE })).toEqual({ kind: 'claimed' });
       expect(await store.claim('k', 'two', { nowMs: 400, ...LEASE })).toEqual({ kind: 'busy', remainingMs: 600 });
@@ -28,7 +28,7 @@ export const idempotencyStoreCases: readonly IdempotencyStoreCase[] = [
     },
   },
   {
-    title: 'of many claims at once one gets the key',
+    title: 'grants a key to exactly one of many concurrent claims',
     run: async (store) => {
       const answers = await Promise.all(
         Array.from({ length: 50 }, (_, n) => store.claim('k', `owner-${n}`, { nowMs: 0, ...LEASE })),
@@ -39,7 +39,7 @@ export const idempotencyStoreCases: readonly IdempotencyStoreCase[] = [
     },
   },
   {
-    title: 'keeps a key from its own owner too',
+    title: 'reports a claimed key as busy even to its owner',
     run: async (store) => {
       await store.claim('k', 'one', { nowMs: 0, ...LEASE });
 
@@ -47,7 +47,7 @@ export const idempotencyStoreCases: readonly IdempotencyStoreCase[] = [
     },
   },
   {
-    title: 'gives a key away once its lease has ended, not a millisecond before',
+    title: 'grants a claimed key again exactly when its lease expires',
     run: async (store) => {
       await store.claim('k', 'one', { nowMs: 0, ...LEASE });
 
@@ -56,7 +56,7 @@ export const idempotencyStoreCases: readonly IdempotencyStoreCase[] = [
     },
   },
   {
-    title: 'a renewed lease counts from the renewal',
+    title: 'extends a lease from the time of its renewal',
     run: async (store) => {
       await store.claim('k', 'one', { nowMs: 0, ...LEASE });
 
@@ -65,7 +65,7 @@ export const idempotencyStoreCases: readonly IdempotencyStoreCase[] = [
     },
   },
   {
-    title: 'a lease that has ended can be renewed while nobody took the key',
+    title: 'renews an expired lease if no one else has claimed the key',
     run: async (store) => {
       await store.claim('k', 'one', { nowMs: 0, ...LEASE });
 
@@ -74,7 +74,7 @@ export const idempotencyStoreCases: readonly IdempotencyStoreCase[] = [
     },
   },
   {
-    title: 'answers with the recorded outcome until its time is over',
+    title: 'returns the recorded outcome until its TTL expires',
     run: async (store) => {
       await store.claim('k', 'one', { nowMs: 0, ...LEASE });
       expect(await store.record('k', 'one', DONE, { nowMs: 100, ...TTL })).toBe(true);
@@ -86,7 +86,7 @@ export const idempotencyStoreCases: readonly IdempotencyStoreCase[] = [
     },
   },
   {
-    title: 'records after the lease has ended while nobody took the key',
+    title: 'records an outcome after the lease expires if no one else has claimed the key',
     run: async (store) => {
       await store.claim('k', 'one', { nowMs: 0, ...LEASE });
 
@@ -94,7 +94,7 @@ export const idempotencyStoreCases: readonly IdempotencyStoreCase[] = [
     },
   },
   {
-    title: 'a repeated record of the same owner is no error, and changes nothing',
+    title: 'accepts a repeated record call from the same owner, and keeps the first outcome',
     run: async (store) => {
       await store.claim('k', 'one', { nowMs: 0, ...LEASE });
       await store.record('k', 'one', DONE, { nowMs: 0, ...TTL });
@@ -104,7 +104,7 @@ export const idempotencyStoreCases: readonly IdempotencyStoreCase[] = [
     },
   },
   {
-    title: 'whoever lost the claim can neither renew, record nor release',
+    title: 'ignores renew, record and release from an owner that lost its claim',
     run: async (store) => {
       await store.claim('k', 'one', { nowMs: 0, ...LEASE });
       await store.claim('k', 'two', { nowMs: 1_000, ...LEASE });
@@ -119,7 +119,7 @@ export const idempotencyStoreCases: readonly IdempotencyStoreCase[] = [
     },
   },
   {
-    title: 'a released key is free at once; a recorded one cannot be released',
+    title: 'frees a released key immediately, but does not release a recorded one',
     run: async (store) => {
       await store.claim('k', 'one', { nowMs: 0, ...LEASE });
       await store.release('k', 'one');
@@ -131,14 +131,14 @@ export const idempotencyStoreCases: readonly IdempotencyStoreCase[] = [
     },
   },
   {
-    title: 'what was never claimed can be neither renewed nor recorded',
+    title: 'rejects renew and record for an unclaimed key',
     run: async (store) => {
       expect(await store.renew('k', 'one', { nowMs: 0, ...LEASE })).toBe(false);
       expect(await store.record('k', 'one', DONE, { nowMs: 0, ...TTL })).toBe(false);
     },
   },
   {
-    title: 'keeps keys apart that differ only in odd characters or at their end, and gives outcomes back as they were',
+    title: 'distinguishes keys that differ only in special characters or in their last character',
     run: async (store) => {
       const long = 'Ω'.repeat(1_500);
       const keys = ['a', 'a ', 'A', 'a\0', 'a\0b', '\ud800', '\udfff', '\ufffd', '"a"', '__proto__', long, `${long}!`];
@@ -155,7 +155,7 @@ export const idempotencyStoreCases: readonly IdempotencyStoreCase[] = [
     },
   },
   {
-    title: 'gives a text of every kind back as it was',
+    title: 'round-trips an outcome with NUL, quote and lone surrogate characters',
     run: async (store) => {
       const properties = JSON.parse('{ "__proto__": "\\u0000", "\\ud800": "\\"" }') as Record<string, string>;
       const message = {

@@ -8,8 +8,7 @@ const SEQUENCE = /^\/ops\/7_1-(\d{20})$/;
 
 export const sequenceCases: readonly MetadataStoreCase[] = [
   {
-    title:
-      'T-32: numbers the entries of a sequence with 20 digits behind the last "-", in the order in which they come',
+    title: 'T-32: numbers appended entries in arrival order with a 20-digit suffix',
     run: async (store) => {
       const appended = await Promise.all(
         Array.from({ length: 12 }, (_, n) =>
@@ -25,7 +24,7 @@ export const sequenceCases: readonly MetadataStoreCase[] = [
     },
   },
   {
-    title: 'gives a number again neither after a delete nor where somebody put an entry under it',
+    title: 'never reuses a sequence number after a delete, nor overwrites an entry put under one',
     run: async (store) => {
       const { path: first } = await store.append('/ops/7_1', bytes('1'));
       await store.delete(first);
@@ -40,7 +39,7 @@ export const sequenceCases: readonly MetadataStoreCase[] = [
     },
   },
   {
-    title: 'tells whoever watches a sequence that there is something newer, which reads then see',
+    title: "notifies a sequence's watchers once an appended entry is readable",
     run: async (store) => {
       const told = heard<readonly string[]>();
       const watch = await store.watch('/events/s', () => {
@@ -53,7 +52,7 @@ export const sequenceCases: readonly MetadataStoreCase[] = [
     },
   },
   {
-    title: 'may tell of many at once, but always again after the last',
+    title: 'may merge notifications, but always notifies after the last append',
     run: async (store) => {
       let seen = 0;
       const all = heard<undefined>();
@@ -71,7 +70,7 @@ export const sequenceCases: readonly MetadataStoreCase[] = [
     },
   },
   {
-    title: 'tells nobody of other sequences, of puts, or after the watch was closed',
+    title: 'does not notify watchers of other sequences, of puts, or after they close',
     run: async (store) => {
       const calls: string[] = [];
       const watch = await store.watch('/events/a', () => calls.push('a'));
@@ -96,7 +95,7 @@ const WRONG_PATHS = ['', '/', 'a', '/a/', '//a', '/a//b', '/a\0', '/\ud800', `/$
 
 export const refusalCases: readonly MetadataStoreCase[] = [
   {
-    title: 'refuses what is no path, no name, no value or no range, and stores nothing of it',
+    title: 'rejects invalid paths, index names, values and ranges, and stores nothing',
     run: async (store) => {
       for (const path of WRONG_PATHS) {
         await expect(store.put(path, bytes('')), JSON.stringify(path)).rejects.toMatchObject(REFUSED);
@@ -116,7 +115,7 @@ export const refusalCases: readonly MetadataStoreCase[] = [
     },
   },
   {
-    title: 'after it was closed refuses every call by name; closing again is allowed, opening is not',
+    title: 'rejects every call after close except another close',
     run: async (store) => {
       await store.open();
       let calls = 0;

@@ -14,7 +14,7 @@ async function putAll(store: MetadataStore, ...all: readonly string[]): Promise<
 
 const entryCases: readonly MetadataStoreCase[] = [
   {
-    title: 'gives what was put, byte for byte, and nothing where nothing is',
+    title: 'returns the stored bytes, and undefined for a missing path',
     run: async (store) => {
       const value = Uint8Array.from({ length: 256 }, (_, at) => at);
       const version = await store.put('/a/b', value);
@@ -26,7 +26,7 @@ const entryCases: readonly MetadataStoreCase[] = [
     },
   },
   {
-    title: 'keeps no bytes as no bytes, and a part of a buffer as that part',
+    title: 'stores empty values and buffer views exactly',
     run: async (store) => {
       await store.put('/empty', new Uint8Array());
       await store.put('/part', Buffer.from('before part after').subarray(7, 11));
@@ -37,7 +37,7 @@ const entryCases: readonly MetadataStoreCase[] = [
     },
   },
   {
-    title: 'shares no bytes with those who write and read, in whatever kind of array',
+    title: 'copies values on write and on read',
     run: async (store) => {
       const written = Buffer.from('original');
       const putting = store.put('/a', written);
@@ -50,7 +50,7 @@ const entryCases: readonly MetadataStoreCase[] = [
     },
   },
   {
-    title: 'a version is never given twice, not to other entries nor after a delete',
+    title: 'never reuses a version, across entries or after a delete',
     run: async (store) => {
       const versions = [await store.put('/a', bytes('1')), await store.put('/b', bytes('1'))];
       versions.push(await store.put('/a', bytes('2')));
@@ -62,7 +62,7 @@ const entryCases: readonly MetadataStoreCase[] = [
     },
   },
   {
-    title: 'writes where the version is the expected one, and changes nothing where it is not',
+    title: 'writes only if the expected version matches',
     run: async (store) => {
       const indexes = [{ index: 'i', key: 'old' }];
       const first = await store.put('/a', bytes('1'), { expectedVersion: NO_ENTRY, indexes });
@@ -82,7 +82,7 @@ const entryCases: readonly MetadataStoreCase[] = [
     },
   },
   {
-    title: 'deletes, and says whether there was anything',
+    title: 'reports whether a delete removed an entry',
     run: async (store) => {
       await store.put('/a', bytes('1'));
 
@@ -93,7 +93,7 @@ const entryCases: readonly MetadataStoreCase[] = [
     },
   },
   {
-    title: 'of many who decide one entry from the same version one wins, and the others find its decision',
+    title: 'lets exactly one of many concurrent writes with the same expected version win',
     run: async (store) => {
       const open = await store.put('/header', bytes('OPEN'));
       const ends = await Promise.allSettled(
@@ -112,7 +112,7 @@ const entryCases: readonly MetadataStoreCase[] = [
     },
   },
   {
-    title: 'a counter that many raise by compare-and-set loses no step',
+    title: 'loses no increments of a counter updated concurrently by compare-and-set',
     run: async (store) => {
       await store.put('/counter', bytes('0'));
       const raise = async (): Promise<void> => {
@@ -126,7 +126,7 @@ const entryCases: readonly MetadataStoreCase[] = [
     },
   },
   {
-    title: 'writes of one entry take effect in their order without being awaited',
+    title: 'applies the writes to one entry in order, even when they are not awaited',
     run: async (store) => {
       const steps = Array.from({ length: 30 }, (_, n) => store.put('/a', bytes(String(n))));
       steps.push(
@@ -141,7 +141,7 @@ const entryCases: readonly MetadataStoreCase[] = [
     },
   },
   {
-    title: 'a write that is refused takes none of its neighbours with it',
+    title: 'applies concurrent writes even if one of them is rejected',
     run: async (store) => {
       const all = await Promise.allSettled([
         store.put('/a', bytes('1')),
@@ -157,7 +157,7 @@ const entryCases: readonly MetadataStoreCase[] = [
 
 const rangeCases: readonly MetadataStoreCase[] = [
   {
-    title: 'scans in the order of code points, from a bound that is in it to one that is not',
+    title: 'scans in code point order, from an inclusive to an exclusive bound',
     run: async (store) => {
       await putAll(store, '/a', '/a-1', '/a/x', '/a0', '/B', '/b', '/\u{1f600}', '/\uffee', '/é');
 
@@ -172,7 +172,7 @@ const rangeCases: readonly MetadataStoreCase[] = [
     },
   },
   {
-    title: 'scans in pieces that leave nothing out and give nothing twice',
+    title: 'scans page by page without gaps or duplicates',
     run: async (store) => {
       const all = Array.from({ length: 25 }, (_, n) => `/p/${String(n).padStart(2, '0')}`);
       await putAll(store, ...all.toReversed(), '/q');
@@ -186,7 +186,7 @@ const rangeCases: readonly MetadataStoreCase[] = [
     },
   },
   {
-    title: 'names what is directly below a path, also what only leads to entries, each once',
+    title: 'lists each direct child of a path once, including intermediate paths',
     run: async (store) => {
       await putAll(store, '/t/id/1', '/t/id/1/x', '/t/id/1-2', '/t/id/10', '/t/id/2/y/z', '/t/ids', '/t/id', '/u');
 
@@ -198,7 +198,7 @@ const rangeCases: readonly MetadataStoreCase[] = [
     },
   },
   {
-    title: 'a name that goes on with 0 is not lost behind a folder of the shorter name',
+    title: "lists a child whose name is a sibling folder's name followed by 0",
     run: async (store) => {
       await putAll(store, '/t/a/x', '/t/a0', '/t/a0/y');
 
@@ -209,7 +209,7 @@ const rangeCases: readonly MetadataStoreCase[] = [
 
 const indexCases: readonly MetadataStoreCase[] = [
   {
-    title: 'finds entries by the keys of an index, in the order of keys and then of paths',
+    title: 'scans an index in key order and then path order',
     run: async (store) => {
       await store.put('/b', bytes('b'), { indexes: [{ index: 'due', key: '0020' }] });
       await store.put('/a', bytes('a'), { indexes: [{ index: 'due', key: '0020' }] });
@@ -227,7 +227,7 @@ const indexCases: readonly MetadataStoreCase[] = [
     },
   },
   {
-    title: 'goes on in an index behind the last entry, also among equal keys',
+    title: 'resumes an index scan after a given entry, even among equal keys',
     run: async (store) => {
       for (const path of ['/a', '/b', '/c', '/d'])
         await store.put(path, bytes(''), { indexes: [{ index: 'i', key: path < '/d' ? 'k' : 'l' }] });
@@ -242,7 +242,7 @@ const indexCases: readonly MetadataStoreCase[] = [
     },
   },
   {
-    title: 'an entry has exactly the index keys of its last put, and none once it is deleted',
+    title: "replaces an entry's index keys on each put, and removes them on delete",
     run: async (store) => {
       await store.put('/a', bytes('1'), {
         indexes: [

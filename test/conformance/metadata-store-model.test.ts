@@ -111,7 +111,7 @@ async function compare(store: MetadataStore, model: ReadonlyMap<string, ModelEnt
 }
 
 describe.each(Object.entries(metadataPlaces))('random programs on a metadata store (%s)', (_name, newPlace) => {
-  it('leave what a plain map holds', async () => {
+  it('give the same results as a Map', async () => {
     const property = fc.asyncProperty(fc.array(step, { maxLength: 25 }), async (program) => {
       const place = newPlace();
       const store = place.newStore();

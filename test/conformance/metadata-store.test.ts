@@ -23,7 +23,7 @@ describe.each(Object.entries(metadataPlaces))('a metadata store (%s)', (_name, n
     await run(store);
   });
 
-  it('refuses to be used before it is open', async () => {
+  it('rejects calls before it is open', async () => {
     const notOpen = { code: 'ILLEGAL_STATE' };
 
     await expect(store.get('/a')).rejects.toMatchObject(notOpen);

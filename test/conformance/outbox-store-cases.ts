@@ -67,7 +67,7 @@ export const OUTBOX_STORE_CASES: readonly OutboxStoreCase[] = [
     },
   },
   {
-    name: 'gives what was committed, as it was, in order, and nothing that was rolled back',
+    name: 'returns committed rows unchanged and in order, and no rolled-back rows',
     run: async (place) => {
       const bytes = outboxRecord('bytes', {
         payload: new Uint8Array([0, 255, 1]),
@@ -97,7 +97,7 @@ export const OUTBOX_STORE_CASES: readonly OutboxStoreCase[] = [
     },
   },
   {
-    name: 'claims each row once, up to the limit, and gives numbers that rise and follow the clock',
+    name: 'claims each row once, up to the limit, with increasing clock-based sequence ids',
     run: async (place) => {
       await add(place, ['t'], ['t'], ['t']);
       const lead = await leadOf(place);
@@ -110,7 +110,7 @@ export const OUTBOX_STORE_CASES: readonly OutboxStoreCase[] = [
     },
   },
   {
-    name: 'claims nothing of the topics that are left out',
+    name: 'claims no rows of excluded topics',
     run: async (place) => {
       await add(place, ['a'], ['b'], ['a']);
       const lead = await leadOf(place);
@@ -119,7 +119,7 @@ export const OUTBOX_STORE_CASES: readonly OutboxStoreCase[] = [
     },
   },
   {
-    name: 'does not skip a lower id that is committed late, and gives it a higher number',
+    name: 'claims a lower row id that commits late, and gives it a higher sequence id',
     needsConcurrentTransactions: true,
     run: async (place) => {
       const late = await place.begin();
@@ -137,7 +137,7 @@ export const OUTBOX_STORE_CASES: readonly OutboxStoreCase[] = [
     },
   },
   {
-    name: 'gives what was claimed and not deleted to the next leader, with its numbers, and never gives a number again',
+    name: 'hands claimed rows to the next leader with their sequence ids, and never reuses one',
     run: async (place) => {
       await add(place, ['t', 'a'], ['t', 'b'], ['t', 'c']);
       const first = await leadOf(place);
@@ -157,7 +157,7 @@ export const OUTBOX_STORE_CASES: readonly OutboxStoreCase[] = [
     },
   },
   {
-    name: 'has one leader: another process leads when it ends or dies, and the former one changes nothing any more',
+    name: 'has one leader at a time, and rejects calls from a leader that has been replaced',
     run: async (place) => {
       await add(place, ['t']);
       const first = await leadOf(place);
@@ -175,7 +175,7 @@ export const OUTBOX_STORE_CASES: readonly OutboxStoreCase[] = [
     },
   },
   {
-    name: 'a refused row keeps its key from being claimed, and takes the numbers of those behind it',
+    name: "blocks later rows of a rejected row's key and clears their sequence ids",
     run: async (place) => {
       await add(place, ['t', 'a'], ['t', 'b'], ['t', 'a'], ['u', 'a'], ['t']);
       const lead = await leadOf(place);
@@ -194,7 +194,7 @@ export const OUTBOX_STORE_CASES: readonly OutboxStoreCase[] = [
     },
   },
   {
-    name: 'release makes a refused row and those behind it wait again, in order, with new numbers',
+    name: 'requeues a released row and the later rows of its key in order, with new sequence ids',
     run: async (place) => {
       await add(place, ['t', 'a'], ['t', 'a'], ['t', 'b']);
       const lead = await leadOf(place);
@@ -209,7 +209,7 @@ export const OUTBOX_STORE_CASES: readonly OutboxStoreCase[] = [
     },
   },
   {
-    name: 'skip deletes a refused row, and only that; a row without a key is refused alone',
+    name: 'deletes only a rejected row on skip, and a rejected row without a key blocks no others',
     run: async (place) => {
       await add(place, ['t'], ['t'], ['t', 'a'], ['t', 'a']);
       const lead = await leadOf(place);
@@ -224,7 +224,7 @@ export const OUTBOX_STORE_CASES: readonly OutboxStoreCase[] = [
     },
   },
   {
-    name: 'lists the first refused rows',
+    name: 'lists rejected rows up to a limit',
     run: async (place) => {
       await add(place, ['t'], ['t'], ['t']);
       const lead = await leadOf(place);
@@ -234,7 +234,7 @@ export const OUTBOX_STORE_CASES: readonly OutboxStoreCase[] = [
     },
   },
   {
-    name: 'tells the leader of what was committed',
+    name: 'notifies the leader of committed rows',
     run: async (place) => {
       const lead = await leadOf(place);
       const told = new Promise<void>((resolve) => lead.onNews(resolve));
@@ -245,7 +245,7 @@ export const OUTBOX_STORE_CASES: readonly OutboxStoreCase[] = [
     },
   },
   {
-    name: 'opens again without a word',
+    name: 'can be opened again',
     run: async ({ store }) => {
       await Promise.all([store.open(), store.open()]);
       await store.open();

@@ -7,61 +7,59 @@ import { test } from '../support/pulsar-client/addon-test.js';
 import type { SharedPulsar } from '../support/servers/real-pulsar/integration-test.js';
 import { realBrokerHarness, runOnRealBroker } from './real-broker-harness.js';
 
-const PREFETCH_0 = 'a queue of 0 would keep the rest of each producer batch, so a prefetch of 0 is refused';
-const LATE_ACKS = 'an acknowledgement is sent within 100 ms after its promise has resolved, and nobody is told when';
-const BATCH_SIZE = 'it does not tell how many messages a batch has';
-const REWINDS = 'what lies in it when everything is asked back comes first, and a second time';
-const QUEUED = 'what lies in its queue is handed on as it lies there, whatever is asked back meanwhile';
-const BYTES = 'keys and ordering keys are texts to it';
-const NULLS = 'a null value is no bytes to it';
+const PREFETCH_0 =
+  'a prefetch of 0 is rejected, because a zero-length receiver queue never delivers the rest of a batch';
+const LATE_ACKS = 'it sends an acknowledgement up to 100 ms after the promise resolves, without a receipt';
+const BATCH_SIZE = 'it does not report the size of a batch';
+const REWINDS = 'after a rewind it delivers its receiver queue first, and then the same messages again';
+const QUEUED = 'a nack does not affect messages in its receiver queue';
+const BYTES = 'it supports only string keys and ordering keys';
+const NULLS = 'it treats a null payload as an empty one';
 
 const CHUNKS = 'a chunked message is redelivered by reconnecting, which the broker does not count';
 
-/** By title: why no adapter can pass. */
-const BEYOND_THE_CLIENT: Readonly<Record<string, string>> = {
-  'a redelivery request counts for its own subscription only': PREFETCH_0,
-  'shared: an acknowledgement overtakes a redelivery that waits for permits': PREFETCH_0,
-  'key-shared: an acknowledgement overtakes a redelivery that waits for permits': PREFETCH_0,
-  'an id acknowledges its message also after the subscription was opened again': PREFETCH_0,
-  'shared: what comes again goes before what is new, smallest position first': PREFETCH_0,
-  'key-shared: what comes again goes before what is new, smallest position first': PREFETCH_0,
-  'a redelivery request lowers what the consumer holds': PREFETCH_0,
-  'of a batch that comes to a client with a prefetch of 0 the rest waits for who asks next': PREFETCH_0,
-  'with a prefetch of 0 nothing lies in a client that does not ask': PREFETCH_0,
-  'permits come back as messages are taken, acknowledged or not': PREFETCH_0,
-  'key-shared: a consumer without room holds up its own keys only': PREFETCH_0,
-  'exclusive: messages of a batch that were acknowledged do not come again': BATCH_SIZE,
-  'failover: messages of a batch that were acknowledged do not come again': BATCH_SIZE,
-  'shared: messages of a batch that were acknowledged do not come again': BATCH_SIZE,
-  'key-shared: messages of a batch that were acknowledged do not come again': BATCH_SIZE,
-  'a batch counts as one entry in the backlog and as its messages in what is unacknowledged': LATE_ACKS,
-  'a delayed message is in the backlog and unacknowledged for nobody': LATE_ACKS,
-  'shared: asking for one message of a batch brings all of the batch that is not acknowledged': LATE_ACKS,
-  'key-shared: asking for one message of a batch brings all of the batch that is not acknowledged': LATE_ACKS,
-  'shared: acknowledging one message of a batch resets the count of the batch': LATE_ACKS,
-  'key-shared: acknowledging one message of a batch resets the count of the batch': LATE_ACKS,
-  'exclusive: after an unload what is unacknowledged comes again, uncounted, and what is acknowledged does not':
-    LATE_ACKS,
-  'failover: after an unload what is unacknowledged comes again, uncounted, and what is acknowledged does not':
-    LATE_ACKS,
-  'shared: after an unload what is unacknowledged comes again, uncounted, and what is acknowledged does not': LATE_ACKS,
-  'key-shared: after an unload what is unacknowledged comes again, uncounted, and what is acknowledged does not':
-    LATE_ACKS,
-  'exclusive: what lay in the client before a rewind comes once, in its place': REWINDS,
-  'failover: what lay in the client before a rewind comes once, in its place': REWINDS,
-  'shared: asking for everything counts also what only lies in the client': QUEUED,
-  'key-shared: asking for everything counts also what only lies in the client': QUEUED,
-  'failover: the reported state says who is active': 'it does not tell which consumer is active',
-  'key-shared: a key in bytes belongs to the same consumer as the text of these bytes': BYTES,
-  'a key arrives as it was given, in text or in bytes, or not at all': BYTES,
-  'an ordering key arrives in bytes, beside the key': BYTES,
-  'runtime: a dead letter carries key bytes, ordering key, event time and properties of its original': BYTES,
-  'a null value and an empty payload arrive as what they are': NULLS,
-  'a null value in a batch arrives as one': NULLS,
-  'shared: a message in chunks is asked back as one, and counts one redelivery': CHUNKS,
-  'key-shared: a message in chunks is asked back as one, and counts one redelivery': CHUNKS,
-  'properties named like parts of an object are properties like any other':
-    'a property called __proto__ is lost in the array that it gives properties in',
+/** The reason why no adapter can pass a case, by the case's description. */
+const UNSUPPORTED: Readonly<Record<string, string>> = {
+  'a redelivery request affects only its own subscription': PREFETCH_0,
+  'shared: an acknowledgement cancels a redelivery that is waiting for permits': PREFETCH_0,
+  'key-shared: an acknowledgement cancels a redelivery that is waiting for permits': PREFETCH_0,
+  'a message id can be acknowledged after the subscription is reopened': PREFETCH_0,
+  'shared: redeliveries arrive before new messages, lowest position first': PREFETCH_0,
+  'key-shared: redeliveries arrive before new messages, lowest position first': PREFETCH_0,
+  "a redelivery request lowers the consumer's unacknowledged count": PREFETCH_0,
+  'with a prefetch of 0 the rest of a batch is held for the next receive': PREFETCH_0,
+  'an idle consumer with a prefetch of 0 buffers nothing': PREFETCH_0,
+  'permits are returned as messages are received, even without acknowledgements': PREFETCH_0,
+  'key-shared: a consumer without permits blocks only its own keys': PREFETCH_0,
+  'exclusive: acknowledged messages of a batch are not redelivered if the broker tracks batch indexes': BATCH_SIZE,
+  'failover: acknowledged messages of a batch are not redelivered if the broker tracks batch indexes': BATCH_SIZE,
+  'shared: acknowledged messages of a batch are not redelivered if the broker tracks batch indexes': BATCH_SIZE,
+  'key-shared: acknowledged messages of a batch are not redelivered if the broker tracks batch indexes': BATCH_SIZE,
+  'a batch counts as one backlog entry, and each of its messages counts as unacknowledged': LATE_ACKS,
+  'a delayed message counts in the backlog but not as unacknowledged': LATE_ACKS,
+  'shared: nacking one message of a batch redelivers all its unacknowledged messages': LATE_ACKS,
+  'key-shared: nacking one message of a batch redelivers all its unacknowledged messages': LATE_ACKS,
+  "shared: acknowledging one message of a batch resets the batch's redelivery count": LATE_ACKS,
+  "key-shared: acknowledging one message of a batch resets the batch's redelivery count": LATE_ACKS,
+  'exclusive: an unload redelivers only unacknowledged messages, with a redelivery count of 0': LATE_ACKS,
+  'failover: an unload redelivers only unacknowledged messages, with a redelivery count of 0': LATE_ACKS,
+  'shared: an unload redelivers only unacknowledged messages, with a redelivery count of 0': LATE_ACKS,
+  'key-shared: an unload redelivers only unacknowledged messages, with a redelivery count of 0': LATE_ACKS,
+  'exclusive: a rewind delivers prefetched messages once and in order': REWINDS,
+  'failover: a rewind delivers prefetched messages once and in order': REWINDS,
+  'shared: a nack also raises the redelivery count of messages still in the receiver queue': QUEUED,
+  'key-shared: a nack also raises the redelivery count of messages still in the receiver queue': QUEUED,
+  'failover: the subscription state shows which consumer is active': 'it does not report which consumer is active',
+  'key-shared: a binary key goes to the same consumer as the equal string key': BYTES,
+  'string, binary and absent keys arrive unchanged': BYTES,
+  'an ordering key arrives as bytes, separately from the key': BYTES,
+  "runtime: a dead letter keeps the original's binary key, ordering key, event time and properties": BYTES,
+  'a null payload and an empty payload arrive unchanged': NULLS,
+  'a null payload in a batch arrives as null': NULLS,
+  'shared: a nacked chunked message is redelivered whole and counts as one redelivery': CHUNKS,
+  'key-shared: a nacked chunked message is redelivered whole and counts as one redelivery': CHUNKS,
+  'properties named like Object members, such as __proto__, arrive unchanged':
+    'it returns properties in an array, which loses a property named __proto__',
 };
 
 async function run(
@@ -77,19 +75,20 @@ async function run(
   await runOnRealBroker(conformanceCase, realBrokerHarness(pulsar, newTransport, java), skip);
 }
 
-describe.concurrent('pulsar, on the real addon', () => {
+describe.concurrent('the pulsar transport on the real addon', () => {
   for (const conformanceCase of conformanceCases) {
-    const { title, needs = [], realTime = 'gate' } = conformanceCase;
-    const beyond = BEYOND_THE_CLIENT[title];
-    if (realTime !== 'gate') test(title, ({ skip }) => skip(`${realTime.only}: ${realTime.reason}`));
-    else if (beyond !== undefined) test(title, ({ skip }) => skip(`the official client cannot: ${beyond}`));
+    const { description, needs = [], realTime = 'gate' } = conformanceCase;
+    const reason = UNSUPPORTED[description];
+    if (realTime !== 'gate') test(description, ({ skip }) => skip(`${realTime.only}: ${realTime.reason}`));
+    else if (reason !== undefined)
+      test(description, ({ skip }) => skip(`not possible with the official client: ${reason}`));
     else if (needs.includes('producer-batches'))
-      test(title, ({ module, pulsar, java, skip }) => run(conformanceCase, { module, pulsar, java }, skip));
-    else test(title, ({ module, pulsar, skip }) => run(conformanceCase, { module, pulsar }, skip));
+      test(description, ({ module, pulsar, java, skip }) => run(conformanceCase, { module, pulsar, java }, skip));
+    else test(description, ({ module, pulsar, skip }) => run(conformanceCase, { module, pulsar }, skip));
   }
 });
 
-test('what is left out is in the suite', () => {
-  const titles = conformanceCases.map(({ title }) => title);
-  expect(Object.keys(BEYOND_THE_CLIENT).filter((title) => !titles.includes(title))).toEqual([]);
+test('every case skipped for the official client exists in the conformance suite', () => {
+  const descriptions = conformanceCases.map(({ description }) => description);
+  expect(Object.keys(UNSUPPORTED).filter((key) => !descriptions.includes(key))).toEqual([]);
 });

@@ -29,13 +29,13 @@ describe.each(Object.entries(newStores))('a workflow store (%s)', (_name, newSto
 
   afterEach(() => rmSync(folder, { recursive: true }));
 
-  it.each(workflowStoreCases)('$title', async ({ run }) => {
+  it.each(workflowStoreCases)('$description', async ({ run }) => {
     await store.open();
     await run(store);
     await store.close();
   });
 
-  it('refuses to be used before it is open and after its last close', async () => {
+  it('rejects calls before it is open and after its last close', async () => {
     const key = { name: 'a', id: 'b' };
 
     await expect(store.get(key)).rejects.toMatchObject({ code: 'ILLEGAL_STATE' });

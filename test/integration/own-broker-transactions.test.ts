@@ -232,13 +232,13 @@ describe('transactions', PATIENT, () => {
 
 describe.concurrent('transaction cases', PATIENT, () => {
   for (const conformanceCase of conformanceCases.filter(({ needs = [] }) => needs.includes('transactions'))) {
-    const { title, realTime = 'gate' } = conformanceCase;
-    if (realTime !== 'gate') test(title, ({ skip }) => skip(`${realTime.only}: ${realTime.reason}`));
+    const { description, realTime = 'gate' } = conformanceCase;
+    if (realTime !== 'gate') test(description, ({ skip }) => skip(`${realTime.only}: ${realTime.reason}`));
     else if (needsBatches(conformanceCase))
-      test(title, ({ broker, java, skip }) =>
+      test(description, ({ broker, java, skip }) =>
         runOnRealBroker(conformanceCase, wireHarness(asShared(broker), java), skip),
       );
-    else test(title, ({ broker, skip }) => runOnRealBroker(conformanceCase, wireHarness(asShared(broker)), skip));
+    else test(description, ({ broker, skip }) => runOnRealBroker(conformanceCase, wireHarness(asShared(broker)), skip));
   }
 });
 

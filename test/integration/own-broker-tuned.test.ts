@@ -41,9 +41,9 @@ describe('with batch index acknowledgement', PATIENT, () => {
 
 describe.concurrent('conformance with batch index acknowledgement and strict delays', PATIENT, () => {
   for (const conformanceCase of conformanceCases) {
-    const { title, needs = [], realTime = 'gate' } = conformanceCase;
+    const { description, needs = [], realTime = 'gate' } = conformanceCase;
     if (realTime !== 'gate' || !(needs.includes('producer-batches') || needs.includes('delayed-delivery'))) continue;
-    test(title, ({ broker, java, skip }) =>
+    test(description, ({ broker, java, skip }) =>
       runOnRealBroker(conformanceCase, wireHarness(new SharedPulsar(broker), java), skip),
     );
   }

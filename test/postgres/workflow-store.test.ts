@@ -49,8 +49,8 @@ async function holdRows({ pool, schema }: PostgresPlace): Promise<() => Promise<
 }
 
 describe('a workflow store (postgres)', () => {
-  for (const { title, run } of workflowStoreCases)
-    test(title, async ({ postgres }) => {
+  for (const { description, run } of workflowStoreCases)
+    test(description, async ({ postgres }) => {
       const store = await storeOf(postgres);
       await run(store);
       await store.close();

@@ -46,7 +46,7 @@ class ConformanceCampaign implements Campaign {
       const begunMs = performance.now();
       const violated = await this.#violated(conformanceCase);
       this.#seconds.push(((performance.now() - begunMs) / 1_000).toFixed(1));
-      if (violated !== undefined) violations.push(`${conformanceCase.title}: ${violated}`);
+      if (violated !== undefined) violations.push(`${conformanceCase.description}: ${violated}`);
     }
     return violations;
   }

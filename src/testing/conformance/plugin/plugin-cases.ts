@@ -33,10 +33,10 @@ const ERRORS: Readonly<Record<string, Behaviour>> = {
 };
 
 export const pluginCases: readonly PluginCase[] = [
-  { title: 'a handler gives outcomes of every kind', run: (world) => behave(world, OUTCOMES) },
+  { title: 'a handler returns every kind of outcome', run: (world) => behave(world, OUTCOMES) },
   { title: 'a handler throws and rejects', run: (world) => behave(world, ERRORS) },
   {
-    title: 'a payload cannot be read',
+    title: 'a payload cannot be decoded',
     async run(world) {
       await world.start();
       await world.publishBytes(Uint8Array.of(0xff));
@@ -65,7 +65,7 @@ export const pluginCases: readonly PluginCase[] = [
     },
   },
   {
-    title: 'four runs go on at a time',
+    title: 'four handler runs are concurrent',
     async run(world) {
       let [inside, most] = [0, 0];
       const handle = async (): Promise<Outcome> => {
@@ -82,7 +82,7 @@ export const pluginCases: readonly PluginCase[] = [
     },
   },
   {
-    title: 'a batch handler gives an outcome for each delivery',
+    title: 'a batch handler returns an outcome for each delivery',
     async run(world) {
       const outcomeFor = (delivery: Delivery<string>): Outcome =>
         delivery.payload === 'bad'
@@ -110,7 +110,7 @@ export const pluginCases: readonly PluginCase[] = [
     },
   },
   {
-    title: 'a drain waits for a run',
+    title: 'a graceful shutdown waits for a handler',
     async run(world) {
       let begun = false;
       const handle = (): Promise<Outcome> => ((begun = true), world.pass(5_000).then(() => success()));
@@ -122,7 +122,7 @@ export const pluginCases: readonly PluginCase[] = [
     },
   },
   {
-    title: 'a drain is past its deadline',
+    title: 'a graceful shutdown passes its deadline',
     async run(world) {
       let begun = false;
       const untilAborted = ({ signal }: Delivery<string>): Promise<Outcome> => {
@@ -141,14 +141,14 @@ export const pluginCases: readonly PluginCase[] = [
     },
   },
   {
-    title: 'the start fails at a later plugin',
+    title: 'a later plugin fails to start',
     async run(world) {
       const failing = { name: 'fails-to-start', onStart: () => Promise.reject(new Error('no licence')) };
       await world.start({}, [failing]).catch(() => undefined);
     },
   },
   {
-    title: 'a runtime closes at once',
+    title: 'the runtime closes immediately after starting',
     async run(world) {
       const runtime = await world.start();
       await world.until(runtime.close(), 'closing');

@@ -1,7 +1,7 @@
 // Cases for producer access modes: rejection, waiting and fencing.
 import type { AccessMode } from '../../../core/message/access-mode.js';
 import type { Publisher } from '../../../ports/transport.js';
-import type { ConformanceCase, ConformanceRule } from './conformance-case.js';
+import type { TransportCase, ConformanceRule } from './conformance-case.js';
 import type { ConformanceWorld } from './conformance-world.js';
 import { expectEqual, expectRefused, expectTrue, textsOf } from './expectations.js';
 
@@ -52,9 +52,10 @@ async function expectStored(world: ConformanceWorld, topic: string, texts: reado
   await subscription.expectQuiet();
 }
 
-const refusals: readonly ConformanceCase[] = [
+const refusals: readonly TransportCase[] = [
   {
-    title:
+    description: 'an exclusive publisher is rejected until the shared publisher closes',
+    releasedTitle:
       'a publisher that wants the topic for itself is refused beside a shared one, and has it once that has closed',
     rules: [ALONE],
     needs: ['access-modes'],
@@ -77,7 +78,9 @@ const refusals: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'a shared publisher is not let in while another has the topic for itself, and is once that has closed',
+    description: 'a shared publisher is rejected until the exclusive publisher closes',
+    releasedTitle:
+      'a shared publisher is not let in while another has the topic for itself, and is once that has closed',
     rules: [ALONE],
     needs: ['access-modes'],
     async run(world) {
@@ -93,7 +96,8 @@ const refusals: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'on a partitioned topic a publisher has all partitions for itself, or is refused',
+    description: 'an exclusive publisher gets all partitions of a topic or is rejected',
+    releasedTitle: 'on a partitioned topic a publisher has all partitions for itself, or is refused',
     rules: [ALONE],
     needs: ['access-modes'],
     async run(world) {
@@ -115,9 +119,10 @@ const refusals: readonly ConformanceCase[] = [
   },
 ];
 
-const lines: readonly ConformanceCase[] = [
+const lines: readonly TransportCase[] = [
   {
-    title: 'who waits for the topic where nobody is has it at once',
+    description: 'a wait-for-exclusive publisher opens immediately on an unused topic',
+    releasedTitle: 'who waits for the topic where nobody is has it at once',
     rules: [LINE],
     needs: ['access-modes'],
     async run(world) {
@@ -132,7 +137,8 @@ const lines: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'those who wait for the topic have it one after the other, who came first first',
+    description: 'waiting publishers get exclusive access in arrival order',
+    releasedTitle: 'those who wait for the topic have it one after the other, who came first first',
     rules: [LINE],
     needs: ['access-modes'],
     async run(world) {
@@ -153,7 +159,8 @@ const lines: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'who left the line is passed over',
+    description: 'a waiting publisher that closes is skipped',
+    releasedTitle: 'who left the line is passed over',
     rules: [LINE],
     needs: ['access-modes'],
     async run(world) {
@@ -178,7 +185,8 @@ const lines: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'over an unload the owner keeps the topic and who waits for it waits on',
+    description: 'the exclusive publisher keeps the topic across an unload, and the waiting publisher keeps waiting',
+    releasedTitle: 'over an unload the owner keeps the topic and who waits for it waits on',
     rules: [LINE],
     needs: ['access-modes', 'unload'],
     realTime: {
@@ -204,9 +212,10 @@ const lines: readonly ConformanceCase[] = [
   },
 ];
 
-const fencing: readonly ConformanceCase[] = [
+const fencing: readonly TransportCase[] = [
   {
-    title: 'fencing shuts out the owner and who waits in line, for good',
+    description: 'a fencing publisher permanently fences the exclusive publisher and those waiting',
+    releasedTitle: 'fencing shuts out the owner and who waits in line, for good',
     rules: [FENCING],
     needs: ['access-modes'],
     async run(world) {
@@ -238,7 +247,8 @@ const fencing: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'a fencing publisher shuts out one that fenced before it',
+    description: 'a fencing publisher fences an earlier fencing publisher',
+    releasedTitle: 'a fencing publisher shuts out one that fenced before it',
     rules: [FENCING],
     needs: ['access-modes'],
     async run(world) {
@@ -255,7 +265,8 @@ const fencing: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'a shared publisher that fencing cut off stores nothing until the topic is free',
+    description: 'a shared publisher disconnected by fencing stores nothing until the fencing publisher closes',
+    releasedTitle: 'a shared publisher that fencing cut off stores nothing until the topic is free',
     rules: [FENCING],
     needs: ['access-modes'],
     async run(world) {
@@ -278,4 +289,4 @@ const fencing: readonly ConformanceCase[] = [
   },
 ];
 
-export const accessModeCases: readonly ConformanceCase[] = [...refusals, ...lines, ...fencing];
+export const accessModeCases: readonly TransportCase[] = [...refusals, ...lines, ...fencing];

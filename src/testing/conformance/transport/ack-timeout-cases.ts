@@ -3,7 +3,7 @@ import { fixedBackoff } from '../../../core/outcome/backoff.js';
 import type { Delivery } from '../../../core/handler/delivery.js';
 import type { ReceivedMessage } from '../../../core/message/message.js';
 import { success, type Outcome } from '../../../core/outcome/outcome.js';
-import { forTypes, type ConformanceCase } from './conformance-case.js';
+import { forTypes, type TransportCase } from './conformance-case.js';
 import type { ConformanceWorld } from './conformance-world.js';
 import { expectEqual, expectTrue, textsOf } from './expectations.js';
 import {
@@ -68,9 +68,10 @@ async function reclaim(
   return { taken, afterMs };
 }
 
-const asked: readonly ConformanceCase[] = [
+const asked: readonly TransportCase[] = [
   {
-    title: 'runtime, shared: what runs longer than the ack timeout goes to another consumer, and not before',
+    description: 'runtime, shared: a message goes to another consumer after its ack timeout, and not before',
+    releasedTitle: 'runtime, shared: what runs longer than the ack timeout goes to another consumer, and not before',
     rules: [
       'A-01: there is no ack timeout unless asked for; it is at least 1 s',
       'A-02: the ack timeout is never early',
@@ -89,7 +90,8 @@ const asked: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'runtime, shared: the backoff of the ack timeout is added to it',
+    description: 'runtime, shared: ackTimeoutBackoff extends the ack timeout',
+    releasedTitle: 'runtime, shared: the backoff of the ack timeout is added to it',
     rules: ['A-06: the backoff of the ack timeout is added to it, by redelivery count'],
     needs: ['redelivery-count'],
     async run(world) {
@@ -103,10 +105,11 @@ const asked: readonly ConformanceCase[] = [
   },
 ];
 
-const notAsked: readonly ConformanceCase[] = forTypes(
+const notAsked: readonly TransportCase[] = forTypes(
   MULTI,
   (type) => ({
-    title: `runtime, ${type}: what waits behind a slow run has no ack timeout yet`,
+    description: `runtime, ${type}: the ack timeout does not run while a message waits behind a slow handler`,
+    releasedTitle: `runtime, ${type}: what waits behind a slow run has no ack timeout yet`,
     rules: ['A-03: the ack timeout runs from the moment a message is handed on; one that lies in the client has none'],
     needs: ['redelivery-count'],
     async run(world) {
@@ -126,7 +129,8 @@ const notAsked: readonly ConformanceCase[] = forTypes(
     },
   }),
   (type) => ({
-    title: `runtime, ${type}: an acknowledged message is not asked back when its ack timeout is over`,
+    description: `runtime, ${type}: an acknowledged message is not redelivered after its ack timeout`,
+    releasedTitle: `runtime, ${type}: an acknowledged message is not asked back when its ack timeout is over`,
     rules: ['A-07: an acknowledgement ends the ack timeout'],
     async run(world) {
       const topic = await world.newTopic();
@@ -141,9 +145,9 @@ const notAsked: readonly ConformanceCase[] = forTypes(
   }),
 );
 
-const batches: readonly ConformanceCase[] = [
+const batches: readonly TransportCase[] = [
   {
-    title: 'runtime, shared: a hanging message of a producer batch is dead-lettered without repeating the others',
+    description: 'runtime, shared: a hanging message of a producer batch is dead-lettered without repeating the others',
     rules: ['A-07: of a batch the last message that is acknowledged ends the ack timeout'],
     needs: ['producer-batches', 'redelivery-count'],
     async run(world) {
@@ -162,4 +166,4 @@ const batches: readonly ConformanceCase[] = [
   },
 ];
 
-export const ackTimeoutCases: readonly ConformanceCase[] = [...asked, ...notAsked, ...batches];
+export const ackTimeoutCases: readonly TransportCase[] = [...asked, ...notAsked, ...batches];

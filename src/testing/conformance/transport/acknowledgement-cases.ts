@@ -1,16 +1,17 @@
 // Acknowledgement of single messages, one by one and cumulative.
 import { SUBSCRIPTION_TYPES } from '../../../core/message/subscription-spec.js';
-import { forTypes, type ConformanceCase } from './conformance-case.js';
+import { forTypes, type TransportCase } from './conformance-case.js';
 import { expectEqual, expectRefused, textsOf } from './expectations.js';
 import { takeFromAny } from './test-subscription.js';
 
 const SINGLE_ACTIVE = ['exclusive', 'failover'] as const;
 const MULTI = ['shared', 'key-shared'] as const;
 
-const forEachType: readonly ConformanceCase[] = forTypes(
+const forEachType: readonly TransportCase[] = forTypes(
   SUBSCRIPTION_TYPES,
   (type) => ({
-    title: `${type}: what was acknowledged does not come again`,
+    description: `${type}: an acknowledged message is not redelivered`,
+    releasedTitle: `${type}: what was acknowledged does not come again`,
     rules: ['S-25: acknowledged entries are passed over'],
     async run(world) {
       const topic = await world.newTopic();
@@ -23,7 +24,8 @@ const forEachType: readonly ConformanceCase[] = forTypes(
     },
   }),
   (type) => ({
-    title: `${type}: acknowledgements beyond a gap are kept one by one`,
+    description: `${type}: individual acknowledgements after a gap are remembered`,
+    releasedTitle: `${type}: acknowledgements beyond a gap are kept one by one`,
     rules: ['S-25: beyond the mark-delete position acknowledgements are kept one by one'],
     async run(world) {
       const topic = await world.newTopic();
@@ -38,7 +40,8 @@ const forEachType: readonly ConformanceCase[] = forTypes(
     },
   }),
   (type) => ({
-    title: `${type}: acknowledging again is no error`,
+    description: `${type}: a repeated acknowledgement succeeds`,
+    releasedTitle: `${type}: acknowledging again is no error`,
     rules: ['A-15: acknowledging again is no error for the client'],
     async run(world) {
       const topic = await world.newTopic();
@@ -52,10 +55,10 @@ const forEachType: readonly ConformanceCase[] = forTypes(
   }),
 );
 
-const cumulative: readonly ConformanceCase[] = forTypes(
+const cumulative: readonly TransportCase[] = forTypes(
   SINGLE_ACTIVE,
   (type) => ({
-    title: `${type}: a cumulative acknowledgement covers everything up to its message`,
+    description: `${type}: a cumulative acknowledgement covers everything up to its message`,
     rules: ['S-25: a cumulative acknowledgement moves the mark-delete position'],
     needs: ['cumulative-ack'],
     async run(world) {
@@ -71,7 +74,8 @@ const cumulative: readonly ConformanceCase[] = forTypes(
     },
   }),
   (type) => ({
-    title: `${type}: a cumulative acknowledgement takes in what was acknowledged beyond it`,
+    description: `${type}: a cumulative acknowledgement keeps later individual acknowledgements`,
+    releasedTitle: `${type}: a cumulative acknowledgement takes in what was acknowledged beyond it`,
     rules: ['S-25: the mark-delete position is the end of the first unbroken run of acknowledged entries'],
     needs: ['cumulative-ack'],
     async run(world) {
@@ -88,7 +92,8 @@ const cumulative: readonly ConformanceCase[] = forTypes(
     },
   }),
   (type) => ({
-    title: `${type}: a cumulative acknowledgement of an earlier message takes nothing back`,
+    description: `${type}: a cumulative acknowledgement of an earlier message does not move the cursor back`,
+    releasedTitle: `${type}: a cumulative acknowledgement of an earlier message takes nothing back`,
     rules: ['A-15: acknowledging again is no error for the client'],
     needs: ['cumulative-ack'],
     async run(world) {
@@ -105,10 +110,11 @@ const cumulative: readonly ConformanceCase[] = forTypes(
   }),
 );
 
-const multi: readonly ConformanceCase[] = forTypes(
+const multi: readonly TransportCase[] = forTypes(
   MULTI,
   (type) => ({
-    title: `${type}: cumulative acknowledgement is refused and acknowledges nothing`,
+    description: `${type}: a cumulative acknowledgement is rejected and acknowledges nothing`,
+    releasedTitle: `${type}: cumulative acknowledgement is refused and acknowledges nothing`,
     rules: ['A-13: cumulative acknowledgement belongs to Exclusive and Failover only'],
     async run(world) {
       const topic = await world.newTopic();
@@ -122,7 +128,8 @@ const multi: readonly ConformanceCase[] = forTypes(
     },
   }),
   (type) => ({
-    title: `${type}: a consumer may acknowledge what another one holds`,
+    description: `${type}: a consumer may acknowledge another consumer's messages`,
+    releasedTitle: `${type}: a consumer may acknowledge what another one holds`,
     rules: ['A-14: any consumer may acknowledge a message that another one holds'],
     async run(world) {
       const topic = await world.newTopic();
@@ -139,7 +146,8 @@ const multi: readonly ConformanceCase[] = forTypes(
     },
   }),
   (type) => ({
-    title: `${type}: an acknowledgement overtakes a redelivery that waits for permits`,
+    description: `${type}: an acknowledgement cancels a redelivery that is waiting for permits`,
+    releasedTitle: `${type}: an acknowledgement overtakes a redelivery that waits for permits`,
     rules: ['S-21: replay passes over what was acknowledged meanwhile'],
     async run(world) {
       const topic = await world.newTopic();
@@ -154,9 +162,10 @@ const multi: readonly ConformanceCase[] = forTypes(
   }),
 );
 
-const others: readonly ConformanceCase[] = [
+const others: readonly TransportCase[] = [
   {
-    title: 'an id acknowledges its message also after the subscription was opened again',
+    description: 'a message id can be acknowledged after the subscription is reopened',
+    releasedTitle: 'an id acknowledges its message also after the subscription was opened again',
     rules: ['A-15: an acknowledgement needs no pending delivery'],
     async run(world) {
       const topic = await world.newTopic();
@@ -171,7 +180,8 @@ const others: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'a list of ids with one of a foreign topic fails before anything is acknowledged',
+    description: 'a list of ids with one from another topic is rejected and acknowledges nothing',
+    releasedTitle: 'a list of ids with one of a foreign topic fails before anything is acknowledged',
     rules: ['G-04: a list of ids with one that cannot be meant fails before anything is acknowledged'],
     async run(world) {
       const topic = await world.newTopic();
@@ -190,7 +200,8 @@ const others: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'what is no list, no message id and no signal is refused by name, and nothing is acknowledged',
+    description: 'invalid id lists, ids and signals are rejected with a code and acknowledge nothing',
+    releasedTitle: 'what is no list, no message id and no signal is refused by name, and nothing is acknowledged',
     rules: ['G-04: a list of ids with one that cannot be meant fails before anything is acknowledged'],
     async run(world) {
       const topic = await world.newTopic();
@@ -208,7 +219,7 @@ const others: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'many messages are acknowledged by one call',
+    description: 'many messages are acknowledged by one call',
     rules: [],
     async run(world) {
       const topic = await world.newTopic();
@@ -223,7 +234,8 @@ const others: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'acknowledgements made at the same time are all kept',
+    description: 'concurrent acknowledgements all take effect',
+    releasedTitle: 'acknowledgements made at the same time are all kept',
     rules: [],
     async run(world) {
       const topic = await world.newTopic();
@@ -237,7 +249,7 @@ const others: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'the broker has an acknowledgement once its promise has resolved',
+    description: 'the broker has an acknowledgement once its promise has resolved',
     rules: ['A-09: an acknowledgement is sent at once, and its promise resolves when the broker has it'],
     needs: ['ack-receipts', 'statistics'],
     async run(world) {
@@ -251,4 +263,4 @@ const others: readonly ConformanceCase[] = [
   },
 ];
 
-export const acknowledgementCases: readonly ConformanceCase[] = [...forEachType, ...cumulative, ...multi, ...others];
+export const acknowledgementCases: readonly TransportCase[] = [...forEachType, ...cumulative, ...multi, ...others];

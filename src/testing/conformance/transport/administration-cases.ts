@@ -1,7 +1,7 @@
 // Cases for topic administration: termination, added partitions, expiry and deduplication.
 import type { EncodedMessage } from '../../../core/message/message.js';
 import { compareMessageIds, type MessageId } from '../../../core/message/message-id.js';
-import { forTypes, type ConformanceCase } from './conformance-case.js';
+import { forTypes, type TransportCase } from './conformance-case.js';
 import type { ConformanceWorld } from './conformance-world.js';
 import { expectEqual, expectRefused, expectTrue, textsOf } from './expectations.js';
 import type { TestSubscription } from './test-subscription.js';
@@ -11,9 +11,10 @@ const GROWTH_SEEN_MS = 70_000;
 const encoder = new TextEncoder();
 const message = (text: string): EncodedMessage => ({ payload: encoder.encode(text), properties: {} });
 
-const termination: readonly ConformanceCase[] = [
+const termination: readonly TransportCase[] = [
   {
-    title: 'a terminated topic takes nothing more, for good, and says its last id however often it is asked',
+    description: 'a terminated topic rejects publishes permanently, and terminating it again returns the same last id',
+    releasedTitle: 'a terminated topic takes nothing more, for good, and says its last id however often it is asked',
     rules: ['G-13: termination may be repeated and gives the last id; after one failed send all later ones fail'],
     needs: ['terminate'],
     async run(world) {
@@ -35,7 +36,8 @@ const termination: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'what a terminated topic holds is delivered, asked back and acknowledged as before',
+    description: 'the backlog of a terminated topic can still be delivered, redelivered and acknowledged',
+    releasedTitle: 'what a terminated topic holds is delivered, asked back and acknowledged as before',
     rules: ['G-13: the end comes only after the last acknowledgement'],
     needs: ['terminate', 'statistics'],
     async run(world) {
@@ -55,9 +57,10 @@ const termination: readonly ConformanceCase[] = [
   },
 ];
 
-const growth: readonly ConformanceCase[] = [
+const growth: readonly TransportCase[] = [
   {
-    title: 'messages of partitions that a topic gets later arrive, from the first one on',
+    description: 'added partitions are consumed from their first message',
+    releasedTitle: 'messages of partitions that a topic gets later arrive, from the first one on',
     rules: ['S-43: more partitions of a topic are found within a minute'],
     needs: ['grow'],
     realTime: { only: 'campaign', reason: 'clients look for new partitions once a minute' },
@@ -88,9 +91,10 @@ const growth: readonly ConformanceCase[] = [
 const TIME_TO_LIVE_MS = 1_000;
 const EXPIRED_MS = 1_200;
 
-const expiry: readonly ConformanceCase[] = [
+const expiry: readonly TransportCase[] = [
   {
-    title: 'what has expired is gone for the subscription, held or not, and cannot be asked back',
+    description: "expired messages leave the subscription's backlog and cannot be redelivered",
+    releasedTitle: 'what has expired is gone for the subscription, held or not, and cannot be asked back',
     rules: [
       'S-29: the time to live takes what was published before it, acknowledged or not, and tells no consumer',
       'A-17: the count grows only of what is after the mark-delete position',
@@ -112,8 +116,9 @@ const expiry: readonly ConformanceCase[] = [
       await other.expectTexts('a', 'b', 'c', 'd', 'new');
     },
   },
-  ...forTypes(['shared', 'key-shared'], (type): ConformanceCase => ({
-    title: `${type}: what consumers hold of what has expired is nothing any more: asked back or acknowledged, it changes nothing`,
+  ...forTypes(['shared', 'key-shared'], (type): TransportCase => ({
+    description: `${type}: acknowledging or nacking an expired message has no effect`,
+    releasedTitle: `${type}: what consumers hold of what has expired is nothing any more: asked back or acknowledged, it changes nothing`,
     rules: ['S-26: what is waiting or held at or before the mark-delete position is dropped at the next read'],
     needs: ['expire', 'statistics', 'redelivery-count'],
     async run(world) {
@@ -135,7 +140,8 @@ const expiry: readonly ConformanceCase[] = [
     },
   })),
   {
-    title: 'a message that waits for its time expires by its publish time',
+    description: 'a delayed message expires by its publish time',
+    releasedTitle: 'a message that waits for its time expires by its publish time',
     rules: ['Y-09: the time to live counts from publishing and takes what waits for its time too'],
     needs: ['expire', 'statistics', 'delayed-delivery'],
     async run(world) {
@@ -179,9 +185,9 @@ async function deduplicating(
   return { topic, subscription, start };
 }
 
-const repetitions: readonly ConformanceCase[] = [
+const repetitions: readonly TransportCase[] = [
   {
-    title: 'a topic that does not deduplicate stores a repeated sequence id again',
+    description: 'a topic that does not deduplicate stores a repeated sequence id again',
     rules: ['S-45: without deduplication a repeated sequence id is stored twice'],
     async run(world) {
       const topic = await world.newTopic();
@@ -197,7 +203,8 @@ const repetitions: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'a topic that deduplicates confirms a repetition and does not store it; gaps are fine',
+    description: 'a deduplicating topic confirms a duplicate without storing it, and allows gaps in sequence ids',
+    releasedTitle: 'a topic that deduplicates confirms a repetition and does not store it; gaps are fine',
     rules: [
       'S-44: a sequence id at or below the highest stored one of its producer is confirmed with the id -1:-1, and not stored',
     ],
@@ -217,7 +224,8 @@ const repetitions: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'a repetition that is published among fresh messages takes none of them with it',
+    description: 'deduplicating one message does not drop the new messages published with it',
+    releasedTitle: 'a repetition that is published among fresh messages takes none of them with it',
     rules: [
       'G-01: a repetition never shares a batch with fresh messages, which a broker that deduplicates would drop with it',
       'S-44: deduplication compares with the highest sequence id of its producer',
@@ -241,9 +249,10 @@ const repetitions: readonly ConformanceCase[] = [
   },
 ];
 
-const deletion: readonly ConformanceCase[] = [
+const deletion: readonly TransportCase[] = [
   {
-    title: 'a subscription with a consumer is not deleted; without one it is, and begins anew',
+    description: 'a subscription can be deleted only without consumers, and then starts afresh',
+    releasedTitle: 'a subscription with a consumer is not deleted; without one it is, and begins anew',
     rules: ['S-30: a subscription is not taken away from others that are connected to it'],
     needs: ['delete-subscription'],
     async run(world) {
@@ -266,7 +275,8 @@ const deletion: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'a topic that is deleted under its publisher and consumer comes again with them, empty',
+    description: 'a force-deleted topic is recreated empty by its publisher and consumer',
+    releasedTitle: 'a topic that is deleted under its publisher and consumer comes again with them, empty',
     rules: [],
     needs: ['delete-topic'],
     async run(world) {
@@ -286,7 +296,7 @@ const deletion: readonly ConformanceCase[] = [
 /** Promise handlers for a call that fails while the client is disconnected. */
 const isConnected = [() => true, () => false] as const;
 
-export const administrationCases: readonly ConformanceCase[] = [
+export const administrationCases: readonly TransportCase[] = [
   ...termination,
   ...growth,
   ...expiry,

@@ -1,14 +1,15 @@
 // Producer batches: several messages in one entry, acknowledged one by one, redelivered together.
 import { SUBSCRIPTION_TYPES } from '../../../core/message/subscription-spec.js';
-import { forTypes, type ConformanceCase } from './conformance-case.js';
+import { forTypes, type TransportCase } from './conformance-case.js';
 import { countsOf, expectEqual } from './expectations.js';
 
 const TEXTS = ['0', '1', '2', '3', '4', '5', '6', '7', '8', '9'] as const;
 
-const forEachType: readonly ConformanceCase[] = forTypes(
+const forEachType: readonly TransportCase[] = forTypes(
   SUBSCRIPTION_TYPES,
   (type) => ({
-    title: `${type}: messages of a batch that were acknowledged do not come again`,
+    description: `${type}: acknowledged messages of a batch are not redelivered if the broker tracks batch indexes`,
+    releasedTitle: `${type}: messages of a batch that were acknowledged do not come again`,
     rules: ['A-11: in an ack set a bit that is set means still unacknowledged'],
     needs: ['producer-batches'],
     async run(world) {
@@ -30,7 +31,8 @@ const forEachType: readonly ConformanceCase[] = forTypes(
     },
   }),
   (type) => ({
-    title: `${type}: a batch is done when all of its messages are acknowledged`,
+    description: `${type}: a batch is not redelivered once all its messages are acknowledged`,
+    releasedTitle: `${type}: a batch is done when all of its messages are acknowledged`,
     rules: ['A-11: the entry goes when none is left'],
     needs: ['producer-batches'],
     async run(world) {
@@ -48,8 +50,8 @@ const forEachType: readonly ConformanceCase[] = forTypes(
   }),
 );
 
-const cumulative: readonly ConformanceCase[] = forTypes(['exclusive', 'failover'], (type) => ({
-  title: `${type}: a cumulative acknowledgement inside a batch covers its messages up to that one`,
+const cumulative: readonly TransportCase[] = forTypes(['exclusive', 'failover'], (type) => ({
+  description: `${type}: a cumulative acknowledgement inside a batch covers its messages up to that one`,
   rules: [
     'A-11: the broker combines sets by AND',
     'A-12: a cumulative acknowledgement inside a batch covers that batch up to its message, and what lies before it',
@@ -69,10 +71,11 @@ const cumulative: readonly ConformanceCase[] = forTypes(['exclusive', 'failover'
   },
 }));
 
-const redelivery: readonly ConformanceCase[] = forTypes(
+const redelivery: readonly TransportCase[] = forTypes(
   ['shared', 'key-shared'],
   (type) => ({
-    title: `${type}: asking for one message of a batch brings all of the batch that is not acknowledged`,
+    description: `${type}: nacking one message of a batch redelivers all its unacknowledged messages`,
+    releasedTitle: `${type}: asking for one message of a batch brings all of the batch that is not acknowledged`,
     rules: ['N-22: the unit of redelivery is the entry; a batch index cannot be asked back alone'],
     needs: ['producer-batches', 'redelivery-count'],
     async run(world) {
@@ -87,7 +90,8 @@ const redelivery: readonly ConformanceCase[] = forTypes(
     },
   }),
   (type) => ({
-    title: `${type}: asking for all messages of a batch at once counts once`,
+    description: `${type}: nacking all messages of a batch together raises the redelivery count by one`,
+    releasedTitle: `${type}: asking for all messages of a batch at once counts once`,
     rules: ['A-17: the count of an entry grows by one per redelivery request'],
     needs: ['producer-batches', 'redelivery-count'],
     async run(world) {
@@ -99,7 +103,8 @@ const redelivery: readonly ConformanceCase[] = forTypes(
     },
   }),
   (type) => ({
-    title: `${type}: acknowledging one message of a batch resets the count of the batch`,
+    description: `${type}: acknowledging one message of a batch resets the batch's redelivery count`,
+    releasedTitle: `${type}: acknowledging one message of a batch resets the count of the batch`,
     rules: ["A-19: an acknowledgement, also of one message of a batch, resets the entry's count"],
     needs: ['producer-batches', 'redelivery-count'],
     async run(world) {
@@ -115,9 +120,10 @@ const redelivery: readonly ConformanceCase[] = forTypes(
   }),
 );
 
-const others: readonly ConformanceCase[] = [
+const others: readonly TransportCase[] = [
   {
-    title: 'messages of a batch have ids of their own, in order',
+    description: 'messages of a batch have distinct ids with consecutive batch indexes',
+    releasedTitle: 'messages of a batch have ids of their own, in order',
     rules: ['S-46: all four numbers of a message id make it equal'],
     needs: ['producer-batches'],
     async run(world) {
@@ -136,7 +142,8 @@ const others: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'a message that is alone in its entry has no batch index',
+    description: 'an unbatched message has no batch index',
+    releasedTitle: 'a message that is alone in its entry has no batch index',
     rules: ['S-46: all four numbers of a message id make it equal'],
     async run(world) {
       const topic = await world.newTopic();
@@ -146,7 +153,7 @@ const others: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'an id without a batch index acknowledges the whole batch',
+    description: 'an id without a batch index acknowledges the whole batch',
     rules: ['A-11: the entry goes when none is left'],
     needs: ['producer-batches'],
     async run(world) {
@@ -161,7 +168,7 @@ const others: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'each message of a batch has its own key, properties and event time',
+    description: 'each message of a batch has its own key, properties and event time',
     rules: [],
     needs: ['producer-batches'],
     async run(world) {
@@ -183,7 +190,8 @@ const others: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'a batch arrives whole where there is room for one message, and permits recover after it',
+    description: 'a batch arrives whole with a prefetch of 1, and delivery continues after it',
+    releasedTitle: 'a batch arrives whole where there is room for one message, and permits recover after it',
     rules: ['S-11: permits count messages, dispatch is by entry: a batch may take them below zero'],
     needs: ['producer-batches'],
     async run(world) {
@@ -196,7 +204,8 @@ const others: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'of a batch that comes to a client with a prefetch of 0 the rest waits for who asks next',
+    description: 'with a prefetch of 0 the rest of a batch is held for the next receive',
+    releasedTitle: 'of a batch that comes to a client with a prefetch of 0 the rest waits for who asks next',
     rules: [
       'G-11: a client that has no room for more than it asked for holds the rest of a batch for the next receive',
     ],
@@ -215,7 +224,8 @@ const others: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'a batch counts as one entry in the backlog and as its messages in what is unacknowledged',
+    description: 'a batch counts as one backlog entry, and each of its messages counts as unacknowledged',
+    releasedTitle: 'a batch counts as one entry in the backlog and as its messages in what is unacknowledged',
     rules: ['S-11: permits count messages, dispatch is by entry'],
     needs: ['producer-batches', 'statistics'],
     async run(world) {
@@ -236,4 +246,4 @@ const others: readonly ConformanceCase[] = [
   },
 ];
 
-export const batchCases: readonly ConformanceCase[] = [...forEachType, ...cumulative, ...redelivery, ...others];
+export const batchCases: readonly TransportCase[] = [...forEachType, ...cumulative, ...redelivery, ...others];

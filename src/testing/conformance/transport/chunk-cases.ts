@@ -4,7 +4,7 @@ import type { EncodedMessage } from '../../../core/message/message.js';
 import { sameMessageId, type MessageId } from '../../../core/message/message-id.js';
 import { poison, retry, success } from '../../../core/outcome/outcome.js';
 import { SUBSCRIPTION_TYPES, type SubscriptionType } from '../../../core/message/subscription-spec.js';
-import { forTypes, type ConformanceCase } from './conformance-case.js';
+import { forTypes, type TransportCase } from './conformance-case.js';
 import type { ConformanceWorld } from './conformance-world.js';
 import { countsOf, expectEqual, expectTrue, textOf, textsOf } from './expectations.js';
 import { takeFromAny } from './test-subscription.js';
@@ -35,10 +35,11 @@ async function backlogIs(world: ConformanceWorld, topic: string, entries: number
   await world.eventually(isSo, `the backlog is ${entries}`);
 }
 
-const forEachType: readonly ConformanceCase[] = forTypes(
+const forEachType: readonly TransportCase[] = forTypes(
   SUBSCRIPTION_TYPES,
   (type) => ({
-    title: `${type}: a message in chunks arrives as one, with the id of its last one`,
+    description: `${type}: a chunked message arrives as one message with the id of its last chunk`,
+    releasedTitle: `${type}: a message in chunks arrives as one, with the id of its last one`,
     rules: [],
     needs: ['producer-chunks', 'statistics'],
     async run(world) {
@@ -61,7 +62,8 @@ const forEachType: readonly ConformanceCase[] = forTypes(
     },
   }),
   (type) => ({
-    title: `${type}: acknowledging a message in chunks acknowledges every one of them`,
+    description: `${type}: acknowledging a chunked message acknowledges all its chunks`,
+    releasedTitle: `${type}: acknowledging a message in chunks acknowledges every one of them`,
     rules: [],
     needs: ['producer-chunks', 'statistics'],
     async run(world) {
@@ -79,7 +81,8 @@ const forEachType: readonly ConformanceCase[] = forTypes(
     },
   }),
   (type) => ({
-    title: `${type}: after an unload a message in chunks comes again as one, and is acknowledged as one`,
+    description: `${type}: a chunked message is redelivered whole after an unload, and one ack clears its chunks`,
+    releasedTitle: `${type}: after an unload a message in chunks comes again as one, and is acknowledged as one`,
     rules: ['A-18: a lost connection does not count as a redelivery'],
     needs: ['producer-chunks', 'unload', 'statistics'],
     async run(world) {
@@ -96,7 +99,8 @@ const forEachType: readonly ConformanceCase[] = forTypes(
     },
   }),
   (type) => ({
-    title: `${type}: a seek to a message in chunks begins with its first one`,
+    description: `${type}: a seek to a chunked message starts at its first chunk`,
+    releasedTitle: `${type}: a seek to a message in chunks begins with its first one`,
     rules: ['S-28: the sought message is the first that the broker sends'],
     needs: ['producer-chunks'],
     async run(world) {
@@ -113,9 +117,10 @@ const forEachType: readonly ConformanceCase[] = forTypes(
   }),
 );
 
-const redelivery: readonly ConformanceCase[] = [
+const redelivery: readonly TransportCase[] = [
   ...forTypes(['shared', 'key-shared'], (type) => ({
-    title: `${type}: a message in chunks is asked back as one, and counts one redelivery`,
+    description: `${type}: a nacked chunked message is redelivered whole and counts as one redelivery`,
+    releasedTitle: `${type}: a message in chunks is asked back as one, and counts one redelivery`,
     rules: ['A-17: the count of an entry grows by one per redelivery request'],
     needs: ['producer-chunks', 'redelivery-count', 'statistics'],
     async run(world) {
@@ -131,7 +136,8 @@ const redelivery: readonly ConformanceCase[] = [
     },
   })),
   ...forTypes(['exclusive', 'failover'], (type) => ({
-    title: `${type}: a message in chunks comes again as one when everything is asked back`,
+    description: `${type}: a chunked message is redelivered whole when the subscription rewinds`,
+    releasedTitle: `${type}: a message in chunks comes again as one when everything is asked back`,
     rules: ['S-23: on Exclusive and Failover everything that is unacknowledged is sent again'],
     needs: ['producer-chunks'],
     async run(world) {
@@ -147,7 +153,8 @@ const redelivery: readonly ConformanceCase[] = [
     },
   })),
   ...forTypes(['exclusive', 'failover'], (type) => ({
-    title: `${type}: a cumulative acknowledgement of a message in chunks covers every one of them`,
+    description: `${type}: a cumulative acknowledgement of a chunked message covers all its chunks`,
+    releasedTitle: `${type}: a cumulative acknowledgement of a message in chunks covers every one of them`,
     rules: [],
     needs: ['producer-chunks', 'cumulative-ack', 'statistics'],
     async run(world) {
@@ -163,9 +170,10 @@ const redelivery: readonly ConformanceCase[] = [
   })),
 ];
 
-const shared: readonly ConformanceCase[] = [
+const shared: readonly TransportCase[] = [
   {
-    title: 'the id of a message in chunks says where it begins, and so does its receipt',
+    description: 'the id and the receipt of a chunked message include its first chunk',
+    releasedTitle: 'the id of a message in chunks says where it begins, and so does its receipt',
     rules: [],
     needs: ['producer-chunks'],
     async run(world) {
@@ -177,7 +185,8 @@ const shared: readonly ConformanceCase[] = [
     },
   },
   ...forTypes(['shared', 'key-shared'], (type) => ({
-    title: `${type}: of two consumers one gets all chunks of a message, and each message comes once`,
+    description: `${type}: two consumers receive each chunked message whole and exactly once`,
+    releasedTitle: `${type}: of two consumers one gets all chunks of a message, and each message comes once`,
     rules: ['G-10: all chunks of a message go to one consumer'],
     needs: ['producer-chunks', 'statistics'],
     async run(world) {
@@ -192,7 +201,8 @@ const shared: readonly ConformanceCase[] = [
     },
   })),
   {
-    title: 'shared: a chunk waits for the consumer that has the first one, and what is new waits behind it',
+    description: 'shared: a chunk waits for the consumer that has the first chunk, and blocks newer messages',
+    releasedTitle: 'shared: a chunk waits for the consumer that has the first one, and what is new waits behind it',
     rules: [
       'G-10: chunks for which their consumer has no permits are sent to it later, not to another one',
       'S-20: nothing new is read while something waits to be delivered again',
@@ -216,7 +226,8 @@ const shared: readonly ConformanceCase[] = [
     },
   },
   {
-    title:
+    description: 'key-shared: a partly delivered chunked message whose key moves waits until its first consumer leaves',
+    releasedTitle:
       'key-shared: a message in chunks whose key moves between them waits until the consumer with the first leaves',
     rules: ['K-10: what is new of a hash that moved waits until its holder holds nothing of it'],
     needs: ['producer-chunks', 'flow-pause', 'statistics'],
@@ -232,7 +243,8 @@ const shared: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'shared: a message in chunks that a consumer leaves behind comes to another one as a whole',
+    description: "shared: a closed consumer's chunked message is redelivered whole to another consumer",
+    releasedTitle: 'shared: a message in chunks that a consumer leaves behind comes to another one as a whole',
     rules: ['S-24: what a consumer holds goes back when it leaves, uncounted'],
     needs: ['producer-chunks'],
     async run(world) {
@@ -259,9 +271,10 @@ async function withTwoChunks(world: ConformanceWorld, topic: string, type: Subsc
   return first;
 }
 
-const runtimes: readonly ConformanceCase[] = [
+const runtimes: readonly TransportCase[] = [
   ...forTypes(SUBSCRIPTION_TYPES, (type) => ({
-    title: `${type}: runtime: a message in chunks is one delivery, run again as one, and settled with all of them`,
+    description: `${type}: runtime: a chunked message is handled, retried and acknowledged as one delivery`,
+    releasedTitle: `${type}: runtime: a message in chunks is one delivery, run again as one, and settled with all of them`,
     rules: [],
     needs: ['producer-chunks', 'statistics'],
     async run(world) {
@@ -281,7 +294,8 @@ const runtimes: readonly ConformanceCase[] = [
     },
   })),
   {
-    title: 'runtime: the dead letter of a message in chunks is one message',
+    description: 'runtime: a chunked message becomes one unchunked dead letter',
+    releasedTitle: 'runtime: the dead letter of a message in chunks is one message',
     rules: [],
     needs: ['producer-chunks', 'statistics'],
     async run(world) {
@@ -298,4 +312,4 @@ const runtimes: readonly ConformanceCase[] = [
   },
 ];
 
-export const chunkCases: readonly ConformanceCase[] = [...forEachType, ...redelivery, ...shared, ...runtimes];
+export const chunkCases: readonly TransportCase[] = [...forEachType, ...redelivery, ...shared, ...runtimes];

@@ -2,7 +2,7 @@
 import { retry, success } from '../../../core/outcome/outcome.js';
 import { SUBSCRIPTION_TYPES, type SubscriptionType } from '../../../core/message/subscription-spec.js';
 import type { EncodedMessage } from '../../../core/message/message.js';
-import { forTypes, type ConformanceCase } from './conformance-case.js';
+import { forTypes, type TransportCase } from './conformance-case.js';
 import { expectEqual, expectTrue } from './expectations.js';
 import { SUBSCRIPTION, WatchedHandler, expectSettled, json } from './watched-handler.js';
 
@@ -17,10 +17,11 @@ function delayed(text: string, deliverAtMs: number, key = text): Partial<Encoded
 
 const options = (type: SubscriptionType) => ({ type, delayedDelivery: 'client', concurrency: 4 }) as const;
 
-const forEachType: readonly ConformanceCase[] = forTypes(
+const forEachType: readonly TransportCase[] = forTypes(
   SUBSCRIPTION_TYPES,
   (type) => ({
-    title: `runtime, ${type}: the client keeps a message until its time, which spends no attempt`,
+    description: `runtime, ${type}: a client-side delay holds a message until it is due and does not count as an attempt`,
+    releasedTitle: `runtime, ${type}: the client keeps a message until its time, which spends no attempt`,
     rules: [
       'Y-20: a message that is not due yet is not handed on before its time',
       'Y-22: waiting for a time uses up no attempt, so a limit of 1 does not give it up unseen',
@@ -41,7 +42,8 @@ const forEachType: readonly ConformanceCase[] = forTypes(
     },
   }),
   (type) => ({
-    title: `runtime, ${type}: a failure after a delay by the client is the first one`,
+    description: `runtime, ${type}: the first failure after a client-side delay counts as attempt 1`,
+    releasedTitle: `runtime, ${type}: a failure after a delay by the client is the first one`,
     rules: ['Y-22: requests that were made for a delay are taken off the count'],
     async run(world) {
       const topic = await world.newTopic();
@@ -55,7 +57,8 @@ const forEachType: readonly ConformanceCase[] = forTypes(
     },
   }),
   (type) => ({
-    title: `runtime, ${type}: messages with smaller delays by the client, or none, pass`,
+    description: `runtime, ${type}: messages with a shorter client-side delay, or none, overtake a delayed message`,
+    releasedTitle: `runtime, ${type}: messages with smaller delays by the client, or none, pass`,
     rules: [
       'Y-26: a message that waits gives its permit back, so that others keep coming',
       'Y-23: what waits holds back nothing, of its own key either',
@@ -79,7 +82,8 @@ const forEachType: readonly ConformanceCase[] = forTypes(
     },
   }),
   (type) => ({
-    title: `runtime, ${type}: a message that the client keeps goes to the next consumer at once, and waits there`,
+    description: `runtime, ${type}: a message with a client-side delay moves to the next consumer on shutdown and does not run early`,
+    releasedTitle: `runtime, ${type}: a message that the client keeps goes to the next consumer at once, and waits there`,
     rules: ['Y-24: what waits returns to the broker when its client goes; the next one waits again, and is not early'],
     async run(world) {
       const topic = await world.newTopic();
@@ -103,8 +107,9 @@ const forEachType: readonly ConformanceCase[] = forTypes(
   }),
 );
 
-const onSingleActive: readonly ConformanceCase[] = forTypes(['exclusive', 'failover'], (type) => ({
-  title: `runtime, ${type}: a delivery time that the broker does not honour is kept by the client without being asked`,
+const onSingleActive: readonly TransportCase[] = forTypes(['exclusive', 'failover'], (type) => ({
+  description: `runtime, ${type}: the client enforces a delivery time that the broker ignores`,
+  releasedTitle: `runtime, ${type}: a delivery time that the broker does not honour is kept by the client without being asked`,
   rules: ['Y-02: only Shared and Key_Shared honour it', 'Y-23: on Exclusive and Failover it waits in place'],
   async run(world) {
     const topic = await world.newTopic();
@@ -128,8 +133,8 @@ const onSingleActive: readonly ConformanceCase[] = forTypes(['exclusive', 'failo
   },
 }));
 
-const onMulti: readonly ConformanceCase[] = forTypes(['shared', 'key-shared'], (type) => ({
-  title: `runtime, ${type}: a message that the broker releases early does not run before its delivery time`,
+const onMulti: readonly TransportCase[] = forTypes(['shared', 'key-shared'], (type) => ({
+  description: `runtime, ${type}: a message that the broker releases early does not run before its delivery time`,
   rules: ['Y-20: a message that is not due yet is not handed on before its time'],
   needs: ['delayed-delivery'],
   async run(world) {
@@ -149,4 +154,4 @@ const onMulti: readonly ConformanceCase[] = forTypes(['shared', 'key-shared'], (
   },
 }));
 
-export const clientDelayCases: readonly ConformanceCase[] = [...forEachType, ...onSingleActive, ...onMulti];
+export const clientDelayCases: readonly TransportCase[] = [...forEachType, ...onSingleActive, ...onMulti];

@@ -1,6 +1,7 @@
 // Conformance cases and their requirements. A case needs no test runner: it passes when its promise resolves.
 import type { SubscriptionType } from '../../../core/message/subscription-spec.js';
 import type { Capability } from '../../../ports/transport.js';
+import type { CaseNames } from '../case-titles.js';
 import type { ConformanceWorld } from './conformance-world.js';
 import { MEMBER_OF, type ConformanceHarness, type HarnessAbility, type OptionalMember } from './conformance-harness.js';
 
@@ -8,17 +9,22 @@ import { MEMBER_OF, type ConformanceHarness, type HarnessAbility, type OptionalM
 export type ConformanceRule = `${'N' | 'A' | 'D' | 'K' | 'Y' | 'T' | 'S' | 'G'}-${number}: ${string}`;
 
 export interface ConformanceCase {
-  /** A sentence about behaviour; unique in the suite. */
+  /** A unique identifier that stays the same between releases. Use it to select or skip the case. */
   readonly title: string;
+  /** The behaviour that the case checks. Use it as the test's name. */
+  readonly description?: string | undefined;
   /** The rules that the case checks. Empty if it checks only the `Transport` contract. */
   readonly rules: readonly ConformanceRule[];
   /** Required capabilities and abilities. The case is skipped without them. @default none */
   readonly needs?: readonly (Capability | HarnessAbility)[] | undefined;
   /** Where it runs against a broker in real time. On virtual time every case runs. @default 'gate' */
   readonly realTime?: RealTimeLimit | undefined;
-  /** Rejects when the transport does not do what the title says. */
+  /** Rejects when the transport does not behave as described. */
   run(world: ConformanceWorld): Promise<void>;
 }
+
+/** A case as written in this folder. */
+export type TransportCase = Omit<ConformanceCase, 'title'> & CaseNames;
 
 /** `gate` means that the case takes a few seconds at most. Other values say where it runs instead, and why. */
 export type RealTimeLimit = 'gate' | { readonly only: 'campaign' | 'never'; readonly reason: string };
@@ -26,8 +32,8 @@ export type RealTimeLimit = 'gate' | { readonly only: 'campaign' | 'never'; read
 /** The same cases for each type of subscription. */
 export function forTypes<T extends SubscriptionType>(
   types: readonly T[],
-  ...cases: readonly ((type: T) => ConformanceCase)[]
-): readonly ConformanceCase[] {
+  ...cases: readonly ((type: T) => TransportCase)[]
+): readonly TransportCase[] {
   return types.flatMap((type) => cases.map((caseFor) => caseFor(type)));
 }
 

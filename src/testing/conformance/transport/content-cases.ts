@@ -1,14 +1,14 @@
 // Cases for message payloads, metadata and their validation.
 import { compareMessageIds, sameMessageId } from '../../../core/message/message-id.js';
-import type { ConformanceCase } from './conformance-case.js';
+import type { TransportCase } from './conformance-case.js';
 import { expectEqual, expectRefused, expectTrue } from './expectations.js';
 
 const bytes = (...values: readonly number[]): Uint8Array => Uint8Array.from(values);
 const textBytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 
-const payloads: readonly ConformanceCase[] = [
+const payloads: readonly TransportCase[] = [
   {
-    title: 'every byte value of a payload arrives',
+    description: 'every byte value of a payload arrives',
     rules: [],
     async run(world) {
       const topic = await world.newTopic();
@@ -19,7 +19,8 @@ const payloads: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'a null value and an empty payload arrive as what they are',
+    description: 'a null payload and an empty payload arrive unchanged',
+    releasedTitle: 'a null value and an empty payload arrive as what they are',
     rules: [],
     async run(world) {
       const topic = await world.newTopic();
@@ -33,7 +34,8 @@ const payloads: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'a null value in a batch arrives as one',
+    description: 'a null payload in a batch arrives as null',
+    releasedTitle: 'a null value in a batch arrives as one',
     rules: [],
     needs: ['producer-batches'],
     async run(world) {
@@ -48,7 +50,7 @@ const payloads: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'a message of a megabyte arrives whole',
+    description: 'a message of a megabyte arrives whole',
     rules: [],
     async run(world) {
       const topic = await world.newTopic();
@@ -61,7 +63,8 @@ const payloads: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'a message above the limit is refused for good, and the publisher goes on',
+    description: 'an oversized message is rejected permanently, and the publisher keeps working',
+    releasedTitle: 'a message above the limit is refused for good, and the publisher goes on',
     rules: [],
     async run(world) {
       const topic = await world.newTopic();
@@ -83,7 +86,8 @@ const payloads: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'properties count against the limit',
+    description: 'properties count towards the message size limit',
+    releasedTitle: 'properties count against the limit',
     rules: [],
     async run(world) {
       const topic = await world.newTopic();
@@ -96,7 +100,8 @@ const payloads: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'what the caller does to its bytes after publishing changes nothing',
+    description: 'changing the payload or properties after calling publish does not change the message',
+    releasedTitle: 'what the caller does to its bytes after publishing changes nothing',
     rules: [],
     async run(world) {
       const topic = await world.newTopic();
@@ -112,7 +117,8 @@ const payloads: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'what a handler does to the bytes of a delivery does not change what comes again',
+    description: 'changing a delivered payload does not change its redelivery',
+    releasedTitle: 'what a handler does to the bytes of a delivery does not change what comes again',
     rules: [],
     async run(world) {
       const topic = await world.newTopic();
@@ -126,9 +132,10 @@ const payloads: readonly ConformanceCase[] = [
   },
 ];
 
-const properties: readonly ConformanceCase[] = [
+const properties: readonly TransportCase[] = [
   {
-    title: 'properties named like parts of an object are properties like any other',
+    description: 'properties named like Object members, such as __proto__, arrive unchanged',
+    releasedTitle: 'properties named like parts of an object are properties like any other',
     rules: [],
     async run(world) {
       const topic = await world.newTopic();
@@ -146,7 +153,8 @@ const properties: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'properties keep any text, and there may be many',
+    description: 'many properties, with empty and non-ASCII strings, arrive unchanged',
+    releasedTitle: 'properties keep any text, and there may be many',
     rules: [],
     async run(world) {
       const topic = await world.newTopic();
@@ -158,7 +166,8 @@ const properties: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'a message without properties has an empty set of them',
+    description: 'a message without properties arrives with an empty properties object',
+    releasedTitle: 'a message without properties has an empty set of them',
     rules: [],
     async run(world) {
       const topic = await world.newTopic();
@@ -167,7 +176,8 @@ const properties: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'a key arrives as it was given, in text or in bytes, or not at all',
+    description: 'string, binary and absent keys arrive unchanged',
+    releasedTitle: 'a key arrives as it was given, in text or in bytes, or not at all',
     rules: [],
     async run(world) {
       const topic = await world.newTopic();
@@ -181,7 +191,8 @@ const properties: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'an ordering key arrives in bytes, beside the key',
+    description: 'an ordering key arrives as bytes, separately from the key',
+    releasedTitle: 'an ordering key arrives in bytes, beside the key',
     rules: [],
     async run(world) {
       const topic = await world.newTopic();
@@ -199,7 +210,7 @@ const properties: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'the event time arrives as it was set',
+    description: 'the event time arrives as it was set',
     rules: [],
     async run(world) {
       const topic = await world.newTopic();
@@ -213,7 +224,8 @@ const properties: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'publish time and producer come with each message',
+    description: 'each message has a publish time and a producer name',
+    releasedTitle: 'publish time and producer come with each message',
     rules: [],
     async run(world) {
       const topic = await world.newTopic();
@@ -230,9 +242,10 @@ const properties: readonly ConformanceCase[] = [
   },
 ];
 
-const receipts: readonly ConformanceCase[] = [
+const receipts: readonly TransportCase[] = [
   {
-    title: 'a receipt names the message that arrives',
+    description: 'a receipt has the id of the delivered message',
+    releasedTitle: 'a receipt names the message that arrives',
     rules: ['S-46: all four numbers of a message id make it equal'],
     async run(world) {
       const topic = await world.newTopic();
@@ -246,7 +259,7 @@ const receipts: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'later messages have greater ids',
+    description: 'later messages have greater ids',
     rules: ['S-46: message ids have an order'],
     async run(world) {
       const topic = await world.newTopic();
@@ -256,7 +269,8 @@ const receipts: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'publishing at the same time keeps the order of the calls',
+    description: 'concurrent publishes are stored in call order',
+    releasedTitle: 'publishing at the same time keeps the order of the calls',
     rules: [],
     async run(world) {
       const topic = await world.newTopic();
@@ -275,7 +289,8 @@ const receipts: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'sequence ids rise, and only whole numbers are taken',
+    description: 'sequence ids increase, and must be non-negative integers',
+    releasedTitle: 'sequence ids rise, and only whole numbers are taken',
     rules: [],
     async run(world) {
       const publisher = await world.publisher(await world.newTopic());
@@ -289,4 +304,4 @@ const receipts: readonly ConformanceCase[] = [
   },
 ];
 
-export const contentCases: readonly ConformanceCase[] = [...payloads, ...properties, ...receipts];
+export const contentCases: readonly TransportCase[] = [...payloads, ...properties, ...receipts];

@@ -2,16 +2,17 @@
 import { formatMessageId } from '../../../core/message/message-id.js';
 import { poison, retry, success } from '../../../core/outcome/outcome.js';
 import { deadLetterTopicName } from '../../../core/message/topic-name.js';
-import { forTypes, type ConformanceCase } from './conformance-case.js';
+import { forTypes, type TransportCase } from './conformance-case.js';
 import { expectEqual, textOf, textsOf } from './expectations.js';
 import { WatchedCalls } from './watched-calls.js';
 import { SUBSCRIPTION, WatchedHandler, expectSettled, json } from './watched-handler.js';
 
 const encoder = new TextEncoder();
 
-const letters: readonly ConformanceCase[] = [
+const letters: readonly TransportCase[] = [
   {
-    title: 'runtime: a dead letter carries key bytes, ordering key, event time and properties of its original',
+    description: "runtime: a dead letter keeps the original's binary key, ordering key, event time and properties",
+    releasedTitle: 'runtime: a dead letter carries key bytes, ordering key, event time and properties of its original',
     rules: ['D-14: key, ordering key, payload and event time are copied', 'G-18: the dead letter carries the original'],
     async run(world) {
       const topic = await world.newTopic();
@@ -27,7 +28,8 @@ const letters: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'runtime: a message that was a dead letter before keeps its first origin',
+    description: 'runtime: a message that is dead-lettered again keeps its first origin',
+    releasedTitle: 'runtime: a message that was a dead letter before keeps its first origin',
     rules: ['D-11: REAL_TOPIC and ORIGIN_MESSAGE_ID are set once and kept by later copies'],
     async run(world) {
       const topic = await world.newTopic();
@@ -42,7 +44,8 @@ const letters: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'runtime: the origin id of a message of a batch on a partition names partition and index',
+    description: 'runtime: the origin id of a batched message includes its partition and batch index',
+    releasedTitle: 'runtime: the origin id of a message of a batch on a partition names partition and index',
     rules: [
       'D-12: the origin id is written as ledger:entry:partition:index',
       'D-13: REAL_TOPIC is the full topic name without a partition',
@@ -66,7 +69,7 @@ const letters: readonly ConformanceCase[] = [
     },
   },
   ...forTypes(['shared', 'exclusive'], (type) => ({
-    title: `runtime, ${type}: the original is acknowledged after the receipt of its dead letter, and not before`,
+    description: `runtime, ${type}: the original is acknowledged after the receipt of its dead letter, and not before`,
     rules: [
       'D-17: the dead letter is published, then the original acknowledged',
       'D-18: a dead letter that cannot be published now leaves its original, and is published later',
@@ -92,9 +95,10 @@ const letters: readonly ConformanceCase[] = [
   })),
 ];
 
-const limits: readonly ConformanceCase[] = [
+const limits: readonly TransportCase[] = [
   ...forTypes(['shared', 'key-shared', 'exclusive', 'failover'], (type) => ({
-    title: `runtime, ${type}: a limit of 1 means one call, then the dead letter`,
+    description: `runtime, ${type}: maxDeliveries of 1 runs the handler once before dead-lettering`,
+    releasedTitle: `runtime, ${type}: a limit of 1 means one call, then the dead letter`,
     rules: ['D-01: the limit counts deliveries to the handler, the first one included'],
     async run(world) {
       const topic = await world.newTopic();
@@ -116,7 +120,8 @@ const limits: readonly ConformanceCase[] = [
     },
   })),
   ...forTypes(['shared', 'key-shared'], (type) => ({
-    title: `runtime, ${type}: what the broker has counted past the limit already is still handled once`,
+    description: `runtime, ${type}: a message whose redelivery count already exceeds the limit is still handled once`,
+    releasedTitle: `runtime, ${type}: what the broker has counted past the limit already is still handled once`,
     rules: [
       'D-02: nothing is given up on its arrival, unseen by the handler',
       'A-18: a consumer that leaves gives its messages to others with their counts',
@@ -140,9 +145,10 @@ const limits: readonly ConformanceCase[] = [
   })),
 ];
 
-const kept: readonly ConformanceCase[] = [
-  ...[0, 2].map((partitions): ConformanceCase => ({
-    title: `what is published is kept for the initial subscription of its publisher, ${partitions} partitions`,
+const kept: readonly TransportCase[] = [
+  ...[0, 2].map((partitions): TransportCase => ({
+    description: `a publisher's initial subscription retains its messages, with ${partitions} partitions`,
+    releasedTitle: `what is published is kept for the initial subscription of its publisher, ${partitions} partitions`,
     rules: ['D-19: the initial subscription is made with the producer, at the earliest message'],
     async run(world) {
       const topic = await world.newTopic(partitions);
@@ -159,7 +165,8 @@ const kept: readonly ConformanceCase[] = [
     },
   })),
   {
-    title: 'an initial subscription that is there already stays as it is',
+    description: 'a publisher does not reset an initial subscription that already exists',
+    releasedTitle: 'an initial subscription that is there already stays as it is',
     rules: ['D-19: only a subscription that does not exist is made'],
     async run(world) {
       const topic = await world.newTopic();
@@ -174,7 +181,8 @@ const kept: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'runtime: a dead letter is kept for who reads it later, from the first one on',
+    description: 'runtime: deadLetterSubscription retains dead letters for a later consumer',
+    releasedTitle: 'runtime: a dead letter is kept for who reads it later, from the first one on',
     rules: ['D-19: dead letters are kept for a subscription that is made with their producer'],
     async run(world) {
       const topic = await world.newTopic();
@@ -193,4 +201,4 @@ const kept: readonly ConformanceCase[] = [
   },
 ];
 
-export const deadLetterCases: readonly ConformanceCase[] = [...letters, ...limits, ...kept];
+export const deadLetterCases: readonly TransportCase[] = [...letters, ...limits, ...kept];

@@ -1,15 +1,16 @@
 // Delayed delivery by the broker.
-import { forTypes, type ConformanceCase } from './conformance-case.js';
+import { forTypes, type TransportCase } from './conformance-case.js';
 import { countsOf, expectEqual, textOf } from './expectations.js';
 
 const DELAY_MS = 1_500;
 /** Outlasts the case, so that the order of arrival does not depend on the speed of the machine. */
 const FOREVER_MS = 600_000;
 
-const onMulti: readonly ConformanceCase[] = forTypes(
+const onMulti: readonly TransportCase[] = forTypes(
   ['shared', 'key-shared'],
   (type) => ({
-    title: `${type}: a delayed message is not delivered before its time, and its count stays 0`,
+    description: `${type}: a delayed message is not delivered early, and its redelivery count stays 0`,
+    releasedTitle: `${type}: a delayed message is not delivered before its time, and its count stays 0`,
     rules: ['Y-01: the delivery time is absolute', 'A-18: delayed delivery does not count'],
     needs: ['delayed-delivery'],
     async run(world) {
@@ -23,7 +24,8 @@ const onMulti: readonly ConformanceCase[] = forTypes(
     },
   }),
   (type) => ({
-    title: `${type}: other messages pass a delayed one, which uses no permit`,
+    description: `${type}: other messages overtake a delayed message, which uses no permit`,
+    releasedTitle: `${type}: other messages pass a delayed one, which uses no permit`,
     rules: ['Y-05: a parked message uses no permit'],
     needs: ['delayed-delivery'],
     async run(world) {
@@ -40,7 +42,8 @@ const onMulti: readonly ConformanceCase[] = forTypes(
     },
   }),
   (type) => ({
-    title: `${type}: delayed messages come by their times, not by their places`,
+    description: `${type}: delayed messages published out of due order all arrive, and none early`,
+    releasedTitle: `${type}: delayed messages come by their times, not by their places`,
     rules: ['Y-01: the delivery time is absolute'],
     needs: ['delayed-delivery'],
     async run(world) {
@@ -64,7 +67,8 @@ const onMulti: readonly ConformanceCase[] = forTypes(
     },
   }),
   (type) => ({
-    title: `${type}: a delivery time in the past means at once`,
+    description: `${type}: a message with a past delivery time is delivered immediately`,
+    releasedTitle: `${type}: a delivery time in the past means at once`,
     rules: ['Y-06: a delivery time in the past means at once'],
     needs: ['delayed-delivery'],
     async run(world) {
@@ -76,7 +80,8 @@ const onMulti: readonly ConformanceCase[] = forTypes(
     },
   }),
   (type) => ({
-    title: `${type}: a message that was due once is not delayed again`,
+    description: `${type}: a delayed message is not delayed again when it is redelivered`,
+    releasedTitle: `${type}: a message that was due once is not delayed again`,
     rules: ['Y-06: an entry that was due once is not delayed again'],
     needs: ['delayed-delivery', 'redelivery-count'],
     async run(world) {
@@ -90,7 +95,8 @@ const onMulti: readonly ConformanceCase[] = forTypes(
     },
   }),
   (type) => ({
-    title: `${type}: the delay holds when the subscription is opened again`,
+    description: `${type}: a delay still applies after the subscription is reopened`,
+    releasedTitle: `${type}: the delay holds when the subscription is opened again`,
     rules: ['Y-08: what is parked belongs to one subscription and lives in memory'],
     needs: ['delayed-delivery'],
     async run(world) {
@@ -108,8 +114,9 @@ const onMulti: readonly ConformanceCase[] = forTypes(
   }),
 );
 
-const onSingleActive: readonly ConformanceCase[] = forTypes(['exclusive', 'failover'], (type) => ({
-  title: `${type}: a delivery time is not honoured`,
+const onSingleActive: readonly TransportCase[] = forTypes(['exclusive', 'failover'], (type) => ({
+  description: `${type}: the broker ignores a delivery time`,
+  releasedTitle: `${type}: a delivery time is not honoured`,
   rules: ['Y-02: only Shared and Key_Shared honour it'],
   needs: ['delayed-delivery'],
   async run(world) {
@@ -122,9 +129,10 @@ const onSingleActive: readonly ConformanceCase[] = forTypes(['exclusive', 'failo
   },
 }));
 
-const others: readonly ConformanceCase[] = [
+const others: readonly TransportCase[] = [
   ...forTypes(['shared', 'key-shared'], (type) => ({
-    title: `${type}: messages that are due at the same time come in the order in which they were published`,
+    description: `${type}: messages that are due at the same time arrive in publish order`,
+    releasedTitle: `${type}: messages that are due at the same time come in the order in which they were published`,
     rules: [
       'Y-05: released messages go out in position order',
       'G-08: an earlier due time does not wait for a later one',
@@ -147,7 +155,8 @@ const others: readonly ConformanceCase[] = [
     },
   })),
   {
-    title: 'a delayed message is in the backlog and unacknowledged for nobody',
+    description: 'a delayed message counts in the backlog but not as unacknowledged',
+    releasedTitle: 'a delayed message is in the backlog and unacknowledged for nobody',
     rules: ['Y-05: a parked message uses no permit and counts as unacknowledged for nobody'],
     needs: ['delayed-delivery', 'statistics'],
     async run(world) {
@@ -160,7 +169,8 @@ const others: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'a delay holds back a message on one subscription while another one has it',
+    description: 'a delayed message waits on a Shared subscription but not on an Exclusive one',
+    releasedTitle: 'a delay holds back a message on one subscription while another one has it',
     rules: ['Y-08: what is parked belongs to one subscription', 'Y-02: only Shared and Key_Shared honour it'],
     needs: ['delayed-delivery'],
     async run(world) {
@@ -176,4 +186,4 @@ const others: readonly ConformanceCase[] = [
   },
 ];
 
-export const delayedDeliveryCases: readonly ConformanceCase[] = [...onMulti, ...onSingleActive, ...others];
+export const delayedDeliveryCases: readonly TransportCase[] = [...onMulti, ...onSingleActive, ...others];

@@ -1,13 +1,14 @@
 // Cases for flow control: permits, pausing and ending a pending `receive`.
-import type { ConformanceCase } from './conformance-case.js';
+import type { TransportCase } from './conformance-case.js';
 import { expectEqual, expectTrue, textsOf } from './expectations.js';
 import { takeFromAny } from './test-subscription.js';
 
 const numbers = (count: number): string[] => Array.from({ length: count }, (_, i) => String(i));
 
-const bounds: readonly ConformanceCase[] = [
+const bounds: readonly TransportCase[] = [
   {
-    title: 'no more than the prefetch lies in a client that takes nothing',
+    description: 'an idle consumer buffers at most its prefetch',
+    releasedTitle: 'no more than the prefetch lies in a client that takes nothing',
     rules: ['S-10: without permits nothing is sent'],
     async run(world) {
       const topic = await world.newTopic();
@@ -21,7 +22,8 @@ const bounds: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'with a prefetch of 0 nothing lies in a client that does not ask',
+    description: 'an idle consumer with a prefetch of 0 buffers nothing',
+    releasedTitle: 'with a prefetch of 0 nothing lies in a client that does not ask',
     rules: ['S-10: without permits nothing is sent'],
     async run(world) {
       const topic = await world.newTopic();
@@ -33,7 +35,8 @@ const bounds: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'permits come back as messages are taken, acknowledged or not',
+    description: 'permits are returned as messages are received, even without acknowledgements',
+    releasedTitle: 'permits come back as messages are taken, acknowledged or not',
     rules: ['S-10: a client grants permits in lots of half its queue'],
     async run(world) {
       const topic = await world.newTopic();
@@ -45,7 +48,8 @@ const bounds: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'shared: two consumers get all messages, each one once',
+    description: 'shared: two consumers together receive each message exactly once',
+    releasedTitle: 'shared: two consumers get all messages, each one once',
     rules: ['S-04: Shared goes round its consumers'],
     async run(world) {
       const topic = await world.newTopic();
@@ -62,7 +66,8 @@ const bounds: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'what a consumer may still get is its prefetch less what lies in it',
+    description: "a consumer's permits equal its prefetch minus its buffered messages",
+    releasedTitle: 'what a consumer may still get is its prefetch less what lies in it',
     rules: ['S-11: permits count messages'],
     needs: ['statistics'],
     async run(world) {
@@ -80,7 +85,7 @@ const bounds: readonly ConformanceCase[] = [
     },
   },
   {
-    title: '50,000 unacknowledged messages block a consumer until half of them are acknowledged',
+    description: '50,000 unacknowledged messages block a consumer until half of them are acknowledged',
     rules: ['S-12: 50,000 unacknowledged messages block a consumer; half of it unblocks'],
     needs: ['producer-batches'],
     realTime: { only: 'campaign', reason: 'publishes and holds 50,000 messages' },
@@ -99,9 +104,10 @@ const bounds: readonly ConformanceCase[] = [
   },
 ];
 
-const pauses: readonly ConformanceCase[] = [
+const pauses: readonly TransportCase[] = [
   {
-    title: 'a paused subscription gets nothing beyond what it was granted, and goes on when resumed',
+    description: 'a paused subscription receives only the messages already requested, and continues on resume',
+    releasedTitle: 'a paused subscription gets nothing beyond what it was granted, and goes on when resumed',
     rules: ['S-10: without permits nothing is sent'],
     needs: ['flow-pause'],
     async run(world) {
@@ -118,7 +124,8 @@ const pauses: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'a subscription that is paused from the start gets nothing, and everything when resumed',
+    description: 'a subscription paused from the start receives nothing until it resumes',
+    releasedTitle: 'a subscription that is paused from the start gets nothing, and everything when resumed',
     rules: ['S-10: without permits nothing is sent'],
     needs: ['flow-pause'],
     async run(world) {
@@ -132,7 +139,7 @@ const pauses: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'a paused consumer leaves the messages to the others',
+    description: 'a paused consumer leaves the messages to the others',
     rules: ['S-10: without permits nothing is sent'],
     needs: ['flow-pause'],
     async run(world) {
@@ -145,7 +152,8 @@ const pauses: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'pausing and resuming again and again grants nothing twice',
+    description: 'repeated pause and resume calls grant no extra permits',
+    releasedTitle: 'pausing and resuming again and again grants nothing twice',
     rules: ['S-11: permits count messages'],
     needs: ['flow-pause', 'statistics'],
     async run(world) {
@@ -162,9 +170,10 @@ const pauses: readonly ConformanceCase[] = [
   },
 ];
 
-const endings: readonly ConformanceCase[] = [
+const endings: readonly TransportCase[] = [
   {
-    title: 'an aborted receive gives undefined and takes no message with it',
+    description: 'an aborted receive resolves to undefined and loses no message',
+    releasedTitle: 'an aborted receive gives undefined and takes no message with it',
     rules: [],
     async run(world) {
       const topic = await world.newTopic();
@@ -180,7 +189,8 @@ const endings: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'a waiting receive gives undefined when the subscription closes',
+    description: 'a pending receive resolves to undefined when the subscription closes',
+    releasedTitle: 'a waiting receive gives undefined when the subscription closes',
     rules: [],
     async run(world) {
       const topic = await world.newTopic();
@@ -192,4 +202,4 @@ const endings: readonly ConformanceCase[] = [
   },
 ];
 
-export const flowCases: readonly ConformanceCase[] = [...bounds, ...pauses, ...endings];
+export const flowCases: readonly TransportCase[] = [...bounds, ...pauses, ...endings];

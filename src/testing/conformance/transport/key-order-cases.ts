@@ -1,5 +1,5 @@
 // Key_Shared edge cases: slot collisions, queued messages and look-ahead limits.
-import type { ConformanceCase } from './conformance-case.js';
+import type { TransportCase } from './conformance-case.js';
 import { expectEqual, expectTrue, textsOf } from './expectations.js';
 import { openKeyShared, publishRounds } from './key-shared-cases.js';
 
@@ -8,9 +8,10 @@ const BEYOND_LOOK_AHEAD = 4_100;
 /** Keys that move to c2 when it joins c1. */
 const MOVING = ['A', 'B', 'k1', 'k2', 'key2', 'key01'];
 
-export const keyOrderCases: readonly ConformanceCase[] = [
+export const keyOrderCases: readonly TransportCase[] = [
   {
-    title: 'key-shared: two keys of one slot are one to the broker: while one drains, the other waits',
+    description: 'key-shared: a key waits while another key with the same hash is draining',
+    releasedTitle: 'key-shared: two keys of one slot are one to the broker: while one drains, the other waits',
     rules: [
       'K-04: the keys key-107 and key-411 have the same slot',
       'K-10: a draining hash goes to nobody but its old owner until that owner holds nothing of it',
@@ -31,7 +32,8 @@ export const keyOrderCases: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'key-shared: what comes new does not pass what was put aside of its key',
+    description: 'key-shared: a new message does not overtake messages of its key in the replay queue',
+    releasedTitle: 'key-shared: what comes new does not pass what was put aside of its key',
     rules: ['K-11: new messages of a hash that has some put aside wait with them'],
     async run(world) {
       const topic = await world.newTopic();
@@ -50,7 +52,9 @@ export const keyOrderCases: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'key-shared: what a consumer that left had goes first to the next one of its keys, new messages after it',
+    description: "key-shared: a closed consumer's messages reach the key's next owner before newer messages",
+    releasedTitle:
+      'key-shared: what a consumer that left had goes first to the next one of its keys, new messages after it',
     rules: ['K-11: what comes back when a consumer leaves holds back new messages of its hash'],
     async run(world) {
       const topic = await world.newTopic();
@@ -69,7 +73,9 @@ export const keyOrderCases: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'key-shared: it reads ahead of what it put aside up to 2,000 messages for each consumer, and no further',
+    description: 'key-shared: the broker reads ahead at most 2,000 blocked messages per consumer',
+    releasedTitle:
+      'key-shared: it reads ahead of what it put aside up to 2,000 messages for each consumer, and no further',
     rules: ['K-14: new entries are read ahead only up to 2,000 waiting ones per consumer'],
     realTime: { only: 'campaign', reason: 'publishes 4,100 messages one by one' },
     async run(world) {
@@ -92,7 +98,9 @@ export const keyOrderCases: readonly ConformanceCase[] = [
     },
   },
   {
-    title:
+    description:
+      'key-shared: draining keys wait for their old consumer, and block all other keys at the look-ahead limit',
+    releasedTitle:
       'key-shared: keys that moved wait while their old consumer holds them, and beyond the look-ahead all others too',
     rules: [
       'K-10: a draining hash goes to nobody but its old owner until that owner holds nothing of it',

@@ -1,6 +1,6 @@
 // Key_Shared: one consumer per key at a time, in order, also while consumers come and go.
 import type { ReceivedMessage } from '../../../core/message/message.js';
-import type { ConformanceCase } from './conformance-case.js';
+import type { TransportCase } from './conformance-case.js';
 import type { ConformanceWorld } from './conformance-world.js';
 import { countsOf, expectEqual, expectTrue, textOf, textsOf } from './expectations.js';
 import { takeFromAny, type TestSubscription } from './test-subscription.js';
@@ -53,9 +53,9 @@ function expectInOrder(messages: readonly ReceivedMessage[]): void {
   }
 }
 
-const steady: readonly ConformanceCase[] = [
+const steady: readonly TransportCase[] = [
   {
-    title: 'key-shared: each key goes to one consumer, in order, and every message arrives',
+    description: 'key-shared: each key goes to one consumer, in order, and every message arrives',
     rules: ['K-08: messages of one key are unacknowledged at one consumer only'],
     async run(world) {
       const topic = await world.newTopic();
@@ -74,7 +74,8 @@ const steady: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'key-shared: known keys go to the consumer that the ring of hashes names',
+    description: 'key-shared: known keys go to the consumer that the consistent hash ring selects',
+    releasedTitle: 'key-shared: known keys go to the consumer that the ring of hashes names',
     rules: [
       'K-05: each consumer has 100 points on the ring, placed by its name; a slot belongs to the next point at or above it',
       'K-02: keys are hashed by Murmur3',
@@ -93,7 +94,8 @@ const steady: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'key-shared: the ordering key decides before the key',
+    description: 'key-shared: the ordering key takes precedence over the key',
+    releasedTitle: 'key-shared: the ordering key decides before the key',
     rules: ['K-01: the key that decides is the ordering key, else the key'],
     async run(world) {
       const topic = await world.newTopic();
@@ -107,7 +109,8 @@ const steady: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'key-shared: a key in bytes belongs to the same consumer as the text of these bytes',
+    description: 'key-shared: a binary key goes to the same consumer as the equal string key',
+    releasedTitle: 'key-shared: a key in bytes belongs to the same consumer as the text of these bytes',
     rules: ['K-01: the key that decides is the ordering key, else the key'],
     async run(world) {
       const topic = await world.newTopic();
@@ -120,7 +123,8 @@ const steady: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'key-shared: messages without a key are spread and none is lost',
+    description: 'key-shared: messages without a key are spread over the consumers and none is lost',
+    releasedTitle: 'key-shared: messages without a key are spread and none is lost',
     rules: ['K-01: without a key the producer and the sequence id decide'],
     async run(world) {
       const topic = await world.newTopic();
@@ -136,7 +140,8 @@ const steady: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'key-shared: what was asked back returns to the consumer of its key',
+    description: 'key-shared: a nacked message is redelivered to the consumer that owns its key',
+    releasedTitle: 'key-shared: what was asked back returns to the consumer of its key',
     rules: ['K-08: messages of one key are unacknowledged at one consumer only'],
     needs: ['redelivery-count'],
     async run(world) {
@@ -156,7 +161,8 @@ const steady: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'key-shared: a consumer without room holds up its own keys only',
+    description: 'key-shared: a consumer without permits blocks only its own keys',
+    releasedTitle: 'key-shared: a consumer without room holds up its own keys only',
     rules: ['K-12: once an entry is held back, later ones of its hash are held back too'],
     async run(world) {
       const topic = await world.newTopic();
@@ -170,7 +176,7 @@ const steady: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'key-shared: acknowledging in any order keeps the order of each key',
+    description: 'key-shared: acknowledging in any order keeps the order of each key',
     rules: ['K-12: replay is in position order'],
     async run(world) {
       const topic = await world.newTopic();
@@ -187,9 +193,10 @@ const steady: readonly ConformanceCase[] = [
   },
 ];
 
-const changes: readonly ConformanceCase[] = [
+const changes: readonly TransportCase[] = [
   {
-    title: 'key-shared: a key that moves waits until its old consumer holds none of it',
+    description: 'key-shared: a key that moves waits until its old consumer has acknowledged its messages',
+    releasedTitle: 'key-shared: a key that moves waits until its old consumer holds none of it',
     rules: [
       'K-09: a hash that moves while its old owner still holds entries is draining',
       'K-10: a draining hash goes to nobody but its old owner until that owner holds nothing of it',
@@ -216,7 +223,8 @@ const changes: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'key-shared: a key that nobody holds moves at once',
+    description: 'key-shared: a key with no unacknowledged messages moves immediately',
+    releasedTitle: 'key-shared: a key that nobody holds moves at once',
     rules: ['K-09: only a hash whose old owner still holds entries is draining'],
     async run(world) {
       const topic = await world.newTopic();
@@ -234,7 +242,8 @@ const changes: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'key-shared: each acknowledged key is free by itself',
+    description: 'key-shared: each draining key is released as soon as its own messages are acknowledged',
+    releasedTitle: 'key-shared: each acknowledged key is free by itself',
     rules: ['K-10: a draining hash is free once its old owner holds nothing of it'],
     async run(world) {
       const topic = await world.newTopic();
@@ -253,7 +262,8 @@ const changes: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'key-shared: what is asked back of a moving key goes to its new consumer',
+    description: "key-shared: a nacked message of a draining key goes to the key's new consumer",
+    releasedTitle: 'key-shared: what is asked back of a moving key goes to its new consumer',
     rules: [
       'K-10: a draining hash is free once its old owner holds nothing of it',
       'K-13: an entry that was asked back does not hold back later ones of its key',
@@ -274,7 +284,7 @@ const changes: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'key-shared: when a consumer leaves, its keys go to the others in order',
+    description: 'key-shared: when a consumer leaves, its keys go to the others in order',
     rules: ['S-24: a consumer that leaves gives its entries to the others'],
     async run(world) {
       const topic = await world.newTopic();
@@ -290,7 +300,8 @@ const changes: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'key-shared: a key that comes back to its consumer before it was drained goes on there',
+    description: 'key-shared: a draining key that returns to its old consumer continues immediately',
+    releasedTitle: 'key-shared: a key that comes back to its consumer before it was drained goes on there',
     rules: ['K-10: a draining hash that is its owner’s again is free at once'],
     async run(world) {
       const topic = await world.newTopic();
@@ -306,4 +317,4 @@ const changes: readonly ConformanceCase[] = [
   },
 ];
 
-export const keySharedCases: readonly ConformanceCase[] = [...steady, ...changes];
+export const keySharedCases: readonly TransportCase[] = [...steady, ...changes];

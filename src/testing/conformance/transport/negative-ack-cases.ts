@@ -2,7 +2,7 @@
 import { exponentialBackoff, fixedBackoff } from '../../../core/outcome/backoff.js';
 import { retry, retryAfter, success } from '../../../core/outcome/outcome.js';
 import { SUBSCRIPTION_TYPES } from '../../../core/message/subscription-spec.js';
-import { forTypes, type ConformanceCase } from './conformance-case.js';
+import { forTypes, type TransportCase } from './conformance-case.js';
 import { countsOf, expectEqual, expectTrue } from './expectations.js';
 import { SUBSCRIPTION, WatchedHandler, expectSettled, json } from './watched-handler.js';
 
@@ -11,10 +11,11 @@ const FOREVER_MS = 600_000;
 /** Just above the limit of one request. A larger replay can delay a real broker's other topics for many seconds. */
 const MANY = 1_050;
 
-const forEachType: readonly ConformanceCase[] = forTypes(
+const forEachType: readonly TransportCase[] = forTypes(
   SUBSCRIPTION_TYPES,
   (type) => ({
-    title: `runtime, ${type}: a steady stream of failures does not put off what is due`,
+    description: `runtime, ${type}: a steady stream of failures does not postpone retries that are due`,
+    releasedTitle: `runtime, ${type}: a steady stream of failures does not put off what is due`,
     rules: ['N-20: a steady stream of negative acknowledgements never postpones what is due'],
     async run(world) {
       const topic = await world.newTopic();
@@ -37,7 +38,8 @@ const forEachType: readonly ConformanceCase[] = forTypes(
     },
   }),
   (type) => ({
-    title: `runtime, ${type}: the first failure waits the minimum of the backoff, the next ones more`,
+    description: `runtime, ${type}: the first retry waits for the minimum backoff, and later retries wait longer`,
+    releasedTitle: `runtime, ${type}: the first failure waits the minimum of the backoff, the next ones more`,
     rules: [
       'N-09: the backoff is asked with the number of redeliveries so far, so the first failure waits the minimum',
     ],
@@ -67,7 +69,8 @@ const forEachType: readonly ConformanceCase[] = forTypes(
     },
   }),
   (type) => ({
-    title: `runtime, ${type}: no message runs again before its time, whatever the others wait`,
+    description: `runtime, ${type}: no message is retried early when messages have different delays`,
+    releasedTitle: `runtime, ${type}: no message runs again before its time, whatever the others wait`,
     rules: ['N-17: due times are kept to the millisecond; nothing is asked back early'],
     async run(world) {
       const topic = await world.newTopic();
@@ -89,7 +92,8 @@ const forEachType: readonly ConformanceCase[] = forTypes(
     },
   }),
   (type) => ({
-    title: `runtime, ${type}: a short wait does not stand behind a long one`,
+    description: `runtime, ${type}: a short retry delay is not blocked by an earlier, longer one`,
+    releasedTitle: `runtime, ${type}: a short wait does not stand behind a long one`,
     rules: ['N-18: an earlier due time moves the timer forward'],
     async run(world) {
       const topic = await world.newTopic();
@@ -106,7 +110,8 @@ const forEachType: readonly ConformanceCase[] = forTypes(
     },
   }),
   (type) => ({
-    title: `runtime, ${type}: what waits goes back at once when its consumer closes, uncounted`,
+    description: `runtime, ${type}: a message waiting for a retry returns to the broker on shutdown without a higher redelivery count`,
+    releasedTitle: `runtime, ${type}: what waits goes back at once when its consumer closes, uncounted`,
     rules: ['N-16: a consumer that goes away gives its messages back at once', 'A-18: closing does not count'],
     async run(world) {
       const topic = await world.newTopic();
@@ -120,10 +125,11 @@ const forEachType: readonly ConformanceCase[] = forTypes(
   }),
 );
 
-const onMulti: readonly ConformanceCase[] = forTypes(
+const onMulti: readonly TransportCase[] = forTypes(
   ['shared', 'key-shared'],
   (type) => ({
-    title: `runtime, ${type}: a wait of 0 means at once`,
+    description: `runtime, ${type}: a backoff of 0 retries immediately`,
+    releasedTitle: `runtime, ${type}: a wait of 0 means at once`,
     rules: ['N-11: an explicit delay of 0 asks for redelivery at once'],
     async run(world) {
       const topic = await world.newTopic();
@@ -138,7 +144,8 @@ const onMulti: readonly ConformanceCase[] = forTypes(
     },
   }),
   (type) => ({
-    title: `runtime, ${type}: a failed run has no ack timeout while it waits`,
+    description: `runtime, ${type}: the ack timeout does not run while a failed message waits for its retry`,
+    releasedTitle: `runtime, ${type}: a failed run has no ack timeout while it waits`,
     rules: ['N-25: a negative acknowledgement ends the ack timeout of its message at once'],
     async run(world) {
       const topic = await world.newTopic();
@@ -155,7 +162,8 @@ const onMulti: readonly ConformanceCase[] = forTypes(
     },
   }),
   (type) => ({
-    title: `${type}: ${MANY} ids are asked back in one call`,
+    description: `${type}: one call requests redelivery of ${MANY} ids`,
+    releasedTitle: `${type}: ${MANY} ids are asked back in one call`,
     rules: ['N-21: one request carries at most 1,000 ids; a client splits longer lists'],
     needs: ['redelivery-count'],
     async run(world) {
@@ -178,4 +186,4 @@ const onMulti: readonly ConformanceCase[] = forTypes(
   }),
 );
 
-export const negativeAckCases: readonly ConformanceCase[] = [...forEachType, ...onMulti];
+export const negativeAckCases: readonly TransportCase[] = [...forEachType, ...onMulti];

@@ -1,12 +1,13 @@
 // Cases for initial positions, consumer admission and retention without consumers.
 import { SUBSCRIPTION_TYPES } from '../../../core/message/subscription-spec.js';
-import { forTypes, type ConformanceCase } from './conformance-case.js';
+import { forTypes, type TransportCase } from './conformance-case.js';
 import { countsOf, expectRefused, expectTrue } from './expectations.js';
 
-const forEachType: readonly ConformanceCase[] = forTypes(
+const forEachType: readonly TransportCase[] = forTypes(
   SUBSCRIPTION_TYPES,
   (type) => ({
-    title: `${type}: a new subscription at earliest gets what was published before it`,
+    description: `${type}: a new subscription at earliest receives earlier messages`,
+    releasedTitle: `${type}: a new subscription at earliest gets what was published before it`,
     rules: ['S-27: a new subscription begins at earliest or latest'],
     async run(world) {
       const topic = await world.newTopic();
@@ -16,7 +17,8 @@ const forEachType: readonly ConformanceCase[] = forTypes(
     },
   }),
   (type) => ({
-    title: `${type}: a new subscription at latest gets only what is published after it is open`,
+    description: `${type}: a new subscription at latest receives only later messages`,
+    releasedTitle: `${type}: a new subscription at latest gets only what is published after it is open`,
     rules: ['S-27: a new subscription begins at earliest or latest'],
     async run(world) {
       const topic = await world.newTopic();
@@ -28,7 +30,8 @@ const forEachType: readonly ConformanceCase[] = forTypes(
     },
   }),
   (type) => ({
-    title: `${type}: what was not acknowledged comes again to the next consumer, in order and uncounted`,
+    description: `${type}: unacknowledged messages go to the next consumer in order, with a redelivery count of 0`,
+    releasedTitle: `${type}: what was not acknowledged comes again to the next consumer, in order and uncounted`,
     rules: [
       'S-24: when the last consumer leaves nothing is acknowledged and delivery begins again later',
       'A-18: closing does not count as a redelivery',
@@ -49,9 +52,10 @@ const forEachType: readonly ConformanceCase[] = forTypes(
   }),
 );
 
-const forExclusive: readonly ConformanceCase[] = [
+const forExclusive: readonly TransportCase[] = [
   {
-    title: 'exclusive: a second consumer is refused, the first goes on',
+    description: 'exclusive: a second consumer is rejected, and the first keeps receiving',
+    releasedTitle: 'exclusive: a second consumer is refused, the first goes on',
     rules: ['S-01: Exclusive takes one consumer; a second is refused'],
     async run(world) {
       const topic = await world.newTopic();
@@ -71,7 +75,7 @@ const forExclusive: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'exclusive: when the consumer has closed, another one may connect',
+    description: 'exclusive: when the consumer has closed, another one may connect',
     rules: ['S-01: Exclusive takes one consumer; a second is refused'],
     async run(world) {
       const topic = await world.newTopic();
@@ -84,13 +88,14 @@ const forExclusive: readonly ConformanceCase[] = [
   },
 ];
 
-const forMixedTypes: readonly ConformanceCase[] = [
+const forMixedTypes: readonly TransportCase[] = [
   ['shared', 'exclusive'] as const,
   ['exclusive', 'shared'] as const,
   ['failover', 'exclusive'] as const,
   ['key-shared', 'shared'] as const,
 ].map(([connected, other]) => ({
-  title: `a ${other} consumer is refused while a ${connected} one is connected`,
+  description: `a ${other} consumer is rejected while a ${connected} consumer is connected`,
+  releasedTitle: `a ${other} consumer is refused while a ${connected} one is connected`,
   rules: ['K-07: a second consumer must ask for the same type, else the subscription is busy'],
   async run(world) {
     const topic = await world.newTopic();
@@ -103,9 +108,10 @@ const forMixedTypes: readonly ConformanceCase[] = [
   },
 }));
 
-const others: readonly ConformanceCase[] = [
+const others: readonly TransportCase[] = [
   {
-    title: 'the type of a subscription may change while nobody is connected',
+    description: 'the type of a subscription may change while no consumer is connected',
+    releasedTitle: 'the type of a subscription may change while nobody is connected',
     rules: ['S-05: the type may change while nobody is connected'],
     async run(world) {
       const topic = await world.newTopic();
@@ -119,7 +125,7 @@ const others: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'an existing subscription ignores the initial position',
+    description: 'an existing subscription ignores the initial position',
     rules: ['S-27: an existing subscription ignores the setting'],
     async run(world) {
       const topic = await world.newTopic();
@@ -131,7 +137,8 @@ const others: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'messages wait for a subscription while nobody is connected',
+    description: 'a subscription retains messages while no consumer is connected',
+    releasedTitle: 'messages wait for a subscription while nobody is connected',
     rules: ['S-24: delivery begins again when someone connects'],
     async run(world) {
       const topic = await world.newTopic();
@@ -143,7 +150,8 @@ const others: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'a short name stands for a topic of the default namespace',
+    description: 'a short topic name refers to the same topic as its full name',
+    releasedTitle: 'a short name stands for a topic of the default namespace',
     rules: ['S-41: `t` and `tenant/namespace/t` are short for `persistent://...`'],
     async run(world) {
       const topic = await world.newTopic();
@@ -163,7 +171,8 @@ const others: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'a name of another number of parts is refused',
+    description: 'a malformed topic name is rejected',
+    releasedTitle: 'a name of another number of parts is refused',
     rules: ['S-41: other numbers of parts are errors'],
     async run(world) {
       const transport = await world.transport();
@@ -174,7 +183,7 @@ const others: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'each subscription of a topic gets every message',
+    description: 'each subscription of a topic gets every message',
     rules: [],
     async run(world) {
       const topic = await world.newTopic();
@@ -186,7 +195,8 @@ const others: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'an acknowledgement counts for its own subscription only',
+    description: 'an acknowledgement affects only its own subscription',
+    releasedTitle: 'an acknowledgement counts for its own subscription only',
     rules: [],
     async run(world) {
       const topic = await world.newTopic();
@@ -201,7 +211,8 @@ const others: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'a redelivery request counts for its own subscription only',
+    description: 'a redelivery request affects only its own subscription',
+    releasedTitle: 'a redelivery request counts for its own subscription only',
     rules: ['A-16: counts belong to a subscription'],
     needs: ['redelivery-count'],
     async run(world) {
@@ -217,4 +228,4 @@ const others: readonly ConformanceCase[] = [
   },
 ];
 
-export const openingCases: readonly ConformanceCase[] = [...forEachType, ...forExclusive, ...forMixedTypes, ...others];
+export const openingCases: readonly TransportCase[] = [...forEachType, ...forExclusive, ...forMixedTypes, ...others];

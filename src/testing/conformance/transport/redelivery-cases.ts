@@ -1,12 +1,13 @@
 // Redelivery of single messages on Shared and Key_Shared: order, counts when they grow and when they reset.
-import { forTypes, type ConformanceCase } from './conformance-case.js';
+import { forTypes, type TransportCase } from './conformance-case.js';
 import { countsOf, expectEqual, expectTrue, textOf, textsOf } from './expectations.js';
 import { takeFromAny } from './test-subscription.js';
 
-const forEachType: readonly ConformanceCase[] = forTypes(
+const forEachType: readonly TransportCase[] = forTypes(
   ['shared', 'key-shared'],
   (type) => ({
-    title: `${type}: each request for redelivery counts one`,
+    description: `${type}: each redelivery request raises the redelivery count by one`,
+    releasedTitle: `${type}: each request for redelivery counts one`,
     rules: ['A-17: the count of an entry grows by one per redelivery request, whatever its reason'],
     needs: ['redelivery-count'],
     async run(world) {
@@ -21,7 +22,8 @@ const forEachType: readonly ConformanceCase[] = forTypes(
     },
   }),
   (type) => ({
-    title: `${type}: only what was asked for comes again, and only its count grows`,
+    description: `${type}: only the nacked message is redelivered, and only its redelivery count rises`,
+    releasedTitle: `${type}: only what was asked for comes again, and only its count grows`,
     rules: ['A-17: the count of an entry grows by one per redelivery request, whatever its reason'],
     needs: ['redelivery-count'],
     async run(world) {
@@ -37,7 +39,8 @@ const forEachType: readonly ConformanceCase[] = forTypes(
     },
   }),
   (type) => ({
-    title: `${type}: what comes again goes before what is new, smallest position first`,
+    description: `${type}: redeliveries arrive before new messages, lowest position first`,
+    releasedTitle: `${type}: what comes again goes before what is new, smallest position first`,
     rules: ['S-20: what must be delivered again goes out before anything new, smallest position first'],
     async run(world) {
       const topic = await world.newTopic();
@@ -49,7 +52,8 @@ const forEachType: readonly ConformanceCase[] = forTypes(
     },
   }),
   (type) => ({
-    title: `${type}: an id that is not pending at the asking consumer is ignored and not counted`,
+    description: `${type}: a nack of another consumer's message is ignored`,
+    releasedTitle: `${type}: an id that is not pending at the asking consumer is ignored and not counted`,
     rules: ['S-22: ids that are not pending at the asking consumer are ignored'],
     needs: ['redelivery-count'],
     async run(world) {
@@ -71,7 +75,8 @@ const forEachType: readonly ConformanceCase[] = forTypes(
     },
   }),
   (type) => ({
-    title: `${type}: an acknowledged message is not asked back`,
+    description: `${type}: a nack of an acknowledged message is ignored`,
+    releasedTitle: `${type}: an acknowledged message is not asked back`,
     rules: [
       'S-22: ids that are not pending at the asking consumer are ignored',
       'N-26: a request for what is acknowledged meanwhile is harmless',
@@ -87,7 +92,8 @@ const forEachType: readonly ConformanceCase[] = forTypes(
     },
   }),
   (type) => ({
-    title: `${type}: an id that is listed twice is asked for once`,
+    description: `${type}: an id listed twice in a request is redelivered once`,
+    releasedTitle: `${type}: an id that is listed twice is asked for once`,
     rules: ['A-17: the count of an entry grows by one per redelivery request'],
     needs: ['redelivery-count'],
     async run(world) {
@@ -101,7 +107,8 @@ const forEachType: readonly ConformanceCase[] = forTypes(
     },
   }),
   (type) => ({
-    title: `${type}: the last consumer leaving resets the counts`,
+    description: `${type}: redelivery counts reset when the last consumer leaves`,
+    releasedTitle: `${type}: the last consumer leaving resets the counts`,
     rules: ['A-19: the last consumer leaving resets the counts'],
     needs: ['redelivery-count'],
     async run(world) {
@@ -116,7 +123,8 @@ const forEachType: readonly ConformanceCase[] = forTypes(
     },
   }),
   (type) => ({
-    title: `${type}: a consumer that leaves gives its messages to the others, counts unchanged`,
+    description: `${type}: a closed consumer's messages go to other consumers with unchanged redelivery counts`,
+    releasedTitle: `${type}: a consumer that leaves gives its messages to the others, counts unchanged`,
     rules: [
       'S-24: a consumer that leaves gives its entries to the others',
       'A-18: closing does not count as a redelivery',
@@ -137,7 +145,8 @@ const forEachType: readonly ConformanceCase[] = forTypes(
     },
   }),
   (type) => ({
-    title: `${type}: a message that still lies in the client when it is asked back is handed on once`,
+    description: `${type}: a message nacked while still in the receiver queue is delivered once`,
+    releasedTitle: `${type}: a message that still lies in the client when it is asked back is handed on once`,
     rules: ['N-33: copies that lie in the client leave it before the request is made'],
     needs: ['redelivery-count'],
     async run(world) {
@@ -153,7 +162,8 @@ const forEachType: readonly ConformanceCase[] = forTypes(
     },
   }),
   (type) => ({
-    title: `${type}: a message whose acknowledgement is under way does not come again for a request made after it`,
+    description: `${type}: a nack does not redeliver a message whose acknowledgement is in flight`,
+    releasedTitle: `${type}: a message whose acknowledgement is under way does not come again for a request made after it`,
     rules: ['A-10: a message is not handed on again while its acknowledgement is on its way'],
     async run(world) {
       const topic = await world.newTopic();
@@ -166,7 +176,8 @@ const forEachType: readonly ConformanceCase[] = forTypes(
     },
   }),
   (type) => ({
-    title: `${type}: asking for everything counts also what only lies in the client`,
+    description: `${type}: a nack also raises the redelivery count of messages still in the receiver queue`,
+    releasedTitle: `${type}: asking for everything counts also what only lies in the client`,
     rules: ["A-20: asking for everything back counts also what only lay in the client's queue"],
     needs: ['redelivery-count', 'statistics'],
     async run(world) {
@@ -184,7 +195,8 @@ const forEachType: readonly ConformanceCase[] = forTypes(
     },
   }),
   (type) => ({
-    title: `${type}: the first consumer after a time without any finds what is left once, whatever was asked back`,
+    description: `${type}: a new first consumer receives each unacknowledged message once, despite earlier nacks`,
+    releasedTitle: `${type}: the first consumer after a time without any finds what is left once, whatever was asked back`,
     rules: ['S-06: the first consumer of an empty subscription finds a fresh state: nothing replayed twice'],
     needs: ['redelivery-count', 'statistics'],
     async run(world) {
@@ -206,7 +218,8 @@ const forEachType: readonly ConformanceCase[] = forTypes(
     },
   }),
   (type) => ({
-    title: `${type}: a steady stream of redelivery requests starves neither the old nor the new`,
+    description: `${type}: a steady stream of redelivery requests starves neither old nor new messages`,
+    releasedTitle: `${type}: a steady stream of redelivery requests starves neither the old nor the new`,
     rules: ['S-20: what must be delivered again goes out before anything new', 'S-10: a client grants permits again'],
     needs: ['redelivery-count'],
     async run(world) {
@@ -228,7 +241,8 @@ const forEachType: readonly ConformanceCase[] = forTypes(
     },
   }),
   (type) => ({
-    title: `${type}: asking back without end leaves the permits right`,
+    description: `${type}: repeated redelivery requests leak no permits`,
+    releasedTitle: `${type}: asking back without end leaves the permits right`,
     rules: ['G-12: whatever the client drops gives its permit back', 'A-21: a request lowers what is unacknowledged'],
     async run(world) {
       const topic = await world.newTopic();
@@ -252,9 +266,10 @@ const forEachType: readonly ConformanceCase[] = forTypes(
   }),
 );
 
-const others: readonly ConformanceCase[] = [
+const others: readonly TransportCase[] = [
   {
-    title: 'shared: what one consumer gave back may go to another one',
+    description: 'shared: a nacked message may be redelivered to another consumer',
+    releasedTitle: 'shared: what one consumer gave back may go to another one',
     rules: ['S-20: what must be delivered again goes to anyone'],
     needs: ['flow-pause'],
     async run(world) {
@@ -268,7 +283,8 @@ const others: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'an empty list of ids asks for nothing',
+    description: 'an empty list of ids redelivers nothing',
+    releasedTitle: 'an empty list of ids asks for nothing',
     rules: [],
     async run(world) {
       const topic = await world.newTopic();
@@ -281,7 +297,8 @@ const others: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'a redelivery request lowers what the consumer holds',
+    description: "a redelivery request lowers the consumer's unacknowledged count",
+    releasedTitle: 'a redelivery request lowers what the consumer holds',
     rules: ["A-21: a redelivery request lowers the consumer's unacknowledged count"],
     needs: ['statistics'],
     async run(world) {
@@ -298,4 +315,4 @@ const others: readonly ConformanceCase[] = [
   },
 ];
 
-export const redeliveryCases: readonly ConformanceCase[] = [...forEachType, ...others];
+export const redeliveryCases: readonly TransportCase[] = [...forEachType, ...others];

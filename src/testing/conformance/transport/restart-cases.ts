@@ -1,14 +1,15 @@
 // Cases for broker restarts.
 import { SUBSCRIPTION_TYPES } from '../../../core/message/subscription-spec.js';
-import { forTypes, type ConformanceCase, type RealTimeLimit } from './conformance-case.js';
+import { forTypes, type TransportCase, type RealTimeLimit } from './conformance-case.js';
 import { countsOf, expectEqual, expectTrue, textsOf } from './expectations.js';
 
 const realTime: RealTimeLimit = { only: 'campaign', reason: 'restarts the broker that other cases share' };
 /** Longer than a broker takes to start. */
 const LATE_MS = 40_000;
 
-const subscriptions: readonly ConformanceCase[] = forTypes(SUBSCRIPTION_TYPES, (type) => ({
-  title: `${type}: after a restart of the broker what is unacknowledged comes again, uncounted, on each topic`,
+const subscriptions: readonly TransportCase[] = forTypes(SUBSCRIPTION_TYPES, (type) => ({
+  description: `${type}: a broker restart redelivers each topic's unacknowledged messages with a redelivery count of 0`,
+  releasedTitle: `${type}: after a restart of the broker what is unacknowledged comes again, uncounted, on each topic`,
   rules: [
     'A-18: a lost connection does not count as a redelivery',
     'S-24: a consumer that leaves acknowledges nothing by that',
@@ -35,9 +36,10 @@ const subscriptions: readonly ConformanceCase[] = forTypes(SUBSCRIPTION_TYPES, (
   },
 }));
 
-const others: readonly ConformanceCase[] = [
+const others: readonly TransportCase[] = [
   {
-    title: 'a restart of the broker resets the counts',
+    description: 'a broker restart resets redelivery counts',
+    releasedTitle: 'a restart of the broker resets the counts',
     rules: ['A-19: an unload loses all counts'],
     needs: ['restart', 'redelivery-count'],
     realTime,
@@ -52,7 +54,8 @@ const others: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'a publisher goes on over a restart of the broker, in a new ledger',
+    description: 'a publisher continues in a new ledger after a broker restart',
+    releasedTitle: 'a publisher goes on over a restart of the broker, in a new ledger',
     rules: [],
     needs: ['restart'],
     realTime,
@@ -68,7 +71,8 @@ const others: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'a delayed message is not early after a restart of the broker',
+    description: 'a delayed message is not delivered early after a broker restart',
+    releasedTitle: 'a delayed message is not early after a restart of the broker',
     rules: ['Y-08: what is parked lives in memory', 'Y-01: the delivery time is absolute'],
     needs: ['restart', 'delayed-delivery'],
     realTime,
@@ -85,7 +89,8 @@ const others: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'over a restart of the broker who has a topic for itself keeps it',
+    description: 'an exclusive publisher keeps its topic across a broker restart',
+    releasedTitle: 'over a restart of the broker who has a topic for itself keeps it',
     rules: ['G-14: who has a topic for itself keeps it over an unload'],
     needs: ['restart', 'access-modes'],
     realTime,
@@ -99,4 +104,4 @@ const others: readonly ConformanceCase[] = [
   },
 ];
 
-export const restartCases: readonly ConformanceCase[] = [...subscriptions, ...others];
+export const restartCases: readonly TransportCase[] = [...subscriptions, ...others];

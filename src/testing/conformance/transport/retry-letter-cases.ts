@@ -3,7 +3,7 @@ import { fixedBackoff } from '../../../core/outcome/backoff.js';
 import { formatMessageId } from '../../../core/message/message-id.js';
 import { retry, success, type Outcome } from '../../../core/outcome/outcome.js';
 import { retryTopicName } from '../../../core/message/topic-name.js';
-import { forTypes, type ConformanceCase } from './conformance-case.js';
+import { forTypes, type TransportCase } from './conformance-case.js';
 import type { ConformanceWorld } from './conformance-world.js';
 import { expectEqual, expectTrue, textOf, textsOf } from './expectations.js';
 import { WatchedCalls } from './watched-calls.js';
@@ -23,10 +23,11 @@ function startWithRetryTopic(
 
 const failTwice: Handle = ({ attempt }): Outcome => (attempt < 3 ? retry('not yet') : success());
 
-const cases: readonly ConformanceCase[] = forTypes(
+const cases: readonly TransportCase[] = forTypes(
   ['shared', 'key-shared'],
   (type) => ({
-    title: `runtime, ${type}: what is published again comes back when due, as the original with the attempt carried`,
+    description: `runtime, ${type}: a message on the retry topic runs when due, as the original with the next attempt number`,
+    releasedTitle: `runtime, ${type}: what is published again comes back when due, as the original with the attempt carried`,
     rules: [
       'D-20: the retry letter topic is read on a Shared subscription beside the own one',
       'D-22: a letter is a new message to the broker, whose count begins at 0: only the properties carry the history',
@@ -57,7 +58,8 @@ const cases: readonly ConformanceCase[] = forTypes(
     },
   }),
   (type) => ({
-    title: `runtime, ${type}: a retry letter says where it came from, how often and how long it waits, as Java writes it`,
+    description: `runtime, ${type}: a retry topic message has the Java client's origin, count and delay properties`,
+    releasedTitle: `runtime, ${type}: a retry letter says where it came from, how often and how long it waits, as Java writes it`,
     rules: [
       'D-21: RECONSUMETIMES is one more than before, DELAY_TIME the wait in milliseconds',
       'D-11: REAL_TOPIC and ORIGIN_MESSAGE_ID are set',
@@ -88,7 +90,8 @@ const cases: readonly ConformanceCase[] = forTypes(
     },
   }),
   (type) => ({
-    title: `runtime, ${type}: a letter of another client goes on with its count, and dies with its first origin`,
+    description: `runtime, ${type}: another client's retry topic message keeps its count, and its origin when dead-lettered`,
+    releasedTitle: `runtime, ${type}: a letter of another client goes on with its count, and dies with its first origin`,
     rules: [
       'D-21: RECONSUMETIMES carries how often the message was published again',
       'D-11: REAL_TOPIC and ORIGIN_MESSAGE_ID are set once and kept by later copies',
@@ -109,7 +112,8 @@ const cases: readonly ConformanceCase[] = forTypes(
     },
   }),
   (type) => ({
-    title: `runtime, ${type}: a message goes only after the receipt of its retry letter`,
+    description: `runtime, ${type}: the original is acknowledged only after its retry topic message is confirmed`,
+    releasedTitle: `runtime, ${type}: a message goes only after the receipt of its retry letter`,
     rules: ['D-22: when the letter cannot be published the original stays', 'D-17: publish, then acknowledge'],
     needs: ['delayed-delivery'],
     async run(world) {
@@ -131,7 +135,8 @@ const cases: readonly ConformanceCase[] = forTypes(
     },
   }),
   (type) => ({
-    title: `runtime, ${type}: what was published again to the end is one dead letter`,
+    description: `runtime, ${type}: a message that exhausts its attempts through the retry topic becomes one dead letter`,
+    releasedTitle: `runtime, ${type}: what was published again to the end is one dead letter`,
     rules: [
       'D-21: past the limit the message is a dead letter',
       'G-20: a limit of 3 means 3 calls, then one dead letter',
@@ -152,4 +157,4 @@ const cases: readonly ConformanceCase[] = forTypes(
   }),
 );
 
-export const retryLetterCases: readonly ConformanceCase[] = cases;
+export const retryLetterCases: readonly TransportCase[] = cases;

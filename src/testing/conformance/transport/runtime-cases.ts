@@ -4,14 +4,15 @@ import type { Delivery } from '../../../core/handler/delivery.js';
 import { defer, poison, retry, success, type Outcome } from '../../../core/outcome/outcome.js';
 import { SUBSCRIPTION_TYPES } from '../../../core/message/subscription-spec.js';
 import { topic as declareTopic } from '../../../core/message/topic.js';
-import { forTypes, type ConformanceCase } from './conformance-case.js';
+import { forTypes, type TransportCase } from './conformance-case.js';
 import { expectEqual, expectTrue, textsOf } from './expectations.js';
 import { drain, expectSettled, json, startHandler } from './watched-handler.js';
 
-const forEachType: readonly ConformanceCase[] = forTypes(
+const forEachType: readonly TransportCase[] = forTypes(
   SUBSCRIPTION_TYPES,
   (type) => ({
-    title: `runtime, ${type}: a handler is asked again until it succeeds, and attempts are counted truly`,
+    description: `runtime, ${type}: a handler is retried until it succeeds, with correct attempt numbers`,
+    releasedTitle: `runtime, ${type}: a handler is asked again until it succeeds, and attempts are counted truly`,
     rules: ['G-20: attempt 1 on the first delivery, one more per failed one'],
     async run(world) {
       const topic = await world.newTopic();
@@ -29,7 +30,8 @@ const forEachType: readonly ConformanceCase[] = forTypes(
     },
   }),
   (type) => ({
-    title: `runtime, ${type}: what never succeeds becomes a dead letter that says why, and its original goes`,
+    description: `runtime, ${type}: a message that always fails is dead-lettered with the reason, and the original is acknowledged`,
+    releasedTitle: `runtime, ${type}: what never succeeds becomes a dead letter that says why, and its original goes`,
     rules: [
       'D-11: REAL_TOPIC and ORIGIN_MESSAGE_ID are set',
       'D-12: the origin id is written as ledger:entry:partition',
@@ -66,9 +68,9 @@ const forEachType: readonly ConformanceCase[] = forTypes(
   }),
 );
 
-const others: readonly ConformanceCase[] = [
+const others: readonly TransportCase[] = [
   {
-    title: 'runtime: the dead letter topic of a partitioned topic has no partition in its name',
+    description: 'runtime: the dead letter topic of a partitioned topic has no partition in its name',
     rules: [
       'D-08: the dead letter topic is `<topic>-<subscription>-DLQ`',
       'D-09: the partitions of a topic share one dead letter topic, without a partition in its name',
@@ -91,7 +93,8 @@ const others: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'runtime: a payload that cannot be read becomes a dead letter with its bytes',
+    description: 'runtime: an undecodable payload is dead-lettered with its original bytes',
+    releasedTitle: 'runtime: a payload that cannot be read becomes a dead letter with its bytes',
     rules: ['G-18: the dead letter carries the original bytes'],
     async run(world) {
       const topic = await world.newTopic();
@@ -111,7 +114,8 @@ const others: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'runtime: what follows from a message is published with an id that is the same on each repeat',
+    description: 'runtime: an outgoing message gets a stable id derived from the incoming message',
+    releasedTitle: 'runtime: what follows from a message is published with an id that is the same on each repeat',
     rules: [],
     async run(world) {
       const [orders, receipts] = [await world.newTopic(), await world.newTopic()];
@@ -133,7 +137,7 @@ const others: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'runtime: each attempt sees the original properties',
+    description: 'runtime: each attempt sees the original properties',
     rules: ['G-18: every attempt sees the original properties and bytes'],
     async run(world) {
       const topic = await world.newTopic();
@@ -151,7 +155,8 @@ const others: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'runtime: a message put off spends no attempt',
+    description: 'runtime: deferring a message does not count as an attempt',
+    releasedTitle: 'runtime: a message put off spends no attempt',
     rules: ['Y-22: waiting for a time uses up no attempt'],
     async run(world) {
       const topic = await world.newTopic();
@@ -169,7 +174,8 @@ const others: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'runtime: a failing key waits, the other keys go on',
+    description: 'runtime: a failing key waits while other keys continue',
+    releasedTitle: 'runtime: a failing key waits, the other keys go on',
     rules: ['K-08: messages of one key are unacknowledged at one consumer only'],
     async run(world) {
       const topic = await world.newTopic();
@@ -192,7 +198,9 @@ const others: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'runtime: a drain finishes what runs and gives the rest back uncounted',
+    description:
+      'runtime: a graceful shutdown finishes running handlers and returns other messages without raising their redelivery count',
+    releasedTitle: 'runtime: a drain finishes what runs and gives the rest back uncounted',
     rules: ['A-18: closing does not count as a redelivery', 'G-17: without passing the deadline handlers finish'],
     async run(world) {
       const topic = await world.newTopic();
@@ -227,7 +235,8 @@ const others: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'runtime: messages of a batch have a fate of their own',
+    description: 'runtime: each message of a producer batch is acknowledged, retried or dead-lettered on its own',
+    releasedTitle: 'runtime: messages of a batch have a fate of their own',
     rules: [
       'N-22: the unit of redelivery is the entry',
       'N-27: acknowledging one message of a batch does not cancel what waits for another',
@@ -255,4 +264,4 @@ const others: readonly ConformanceCase[] = [
   },
 ];
 
-export const runtimeCases: readonly ConformanceCase[] = [...forEachType, ...others];
+export const runtimeCases: readonly TransportCase[] = [...forEachType, ...others];

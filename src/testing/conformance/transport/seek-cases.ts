@@ -1,13 +1,14 @@
 // Seek: by id, by time, to both ends, with several consumers and on several topics.
 import { SUBSCRIPTION_TYPES } from '../../../core/message/subscription-spec.js';
-import { forTypes, type ConformanceCase } from './conformance-case.js';
+import { forTypes, type TransportCase } from './conformance-case.js';
 import { countsOf, expectEqual, expectRefused, textsOf } from './expectations.js';
 import { takeFromAny } from './test-subscription.js';
 
-const forEachType: readonly ConformanceCase[] = forTypes(
+const forEachType: readonly TransportCase[] = forTypes(
   SUBSCRIPTION_TYPES,
   (type) => ({
-    title: `${type}: after a seek to earliest everything comes again, acknowledged or not`,
+    description: `${type}: a seek to earliest redelivers all messages, including acknowledged ones`,
+    releasedTitle: `${type}: after a seek to earliest everything comes again, acknowledged or not`,
     rules: ['S-28: seek moves the subscription; everything acknowledged or pending after the target is forgotten'],
     async run(world) {
       const topic = await world.newTopic();
@@ -21,7 +22,8 @@ const forEachType: readonly ConformanceCase[] = forTypes(
     },
   }),
   (type) => ({
-    title: `${type}: after a seek to an id that message comes first`,
+    description: `${type}: a seek to an id delivers that message first`,
+    releasedTitle: `${type}: after a seek to an id that message comes first`,
     rules: ['S-28: seek moves the subscription to the target, which is delivered'],
     async run(world) {
       const topic = await world.newTopic();
@@ -35,7 +37,8 @@ const forEachType: readonly ConformanceCase[] = forTypes(
     },
   }),
   (type) => ({
-    title: `${type}: after a seek to latest only what is published later comes`,
+    description: `${type}: a seek to latest delivers only later messages`,
+    releasedTitle: `${type}: after a seek to latest only what is published later comes`,
     rules: ['S-28: seek moves the subscription to the target'],
     async run(world) {
       const topic = await world.newTopic();
@@ -50,9 +53,10 @@ const forEachType: readonly ConformanceCase[] = forTypes(
   }),
 );
 
-const targets: readonly ConformanceCase[] = [
+const targets: readonly TransportCase[] = [
   {
-    title: 'after a seek to a time the first message from then on comes first',
+    description: 'a seek to a time starts at the first message published at or after it',
+    releasedTitle: 'after a seek to a time the first message from then on comes first',
     rules: ['S-28: by time, the first entry with that publish time or a later one'],
     async run(world) {
       const topic = await world.newTopic();
@@ -68,7 +72,8 @@ const targets: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'a seek to a time before the first message begins there',
+    description: 'a seek to a time before the first message starts at the first message',
+    releasedTitle: 'a seek to a time before the first message begins there',
     rules: ['S-28: by time, where no entry is earlier, the first one'],
     async run(world) {
       const topic = await world.newTopic();
@@ -80,7 +85,7 @@ const targets: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'a seek to a time after the last message waits for the next one',
+    description: 'a seek to a time after the last message waits for the next one',
     rules: ['S-28: an id or time after the last entry means the end'],
     async run(world) {
       const topic = await world.newTopic();
@@ -93,7 +98,7 @@ const targets: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'a seek into a batch begins at that message',
+    description: 'a seek into a batch begins at that message',
     rules: ['S-28: a seek into a batch starts at that index'],
     needs: ['producer-batches'],
     async run(world) {
@@ -109,7 +114,8 @@ const targets: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'a seek to what is no id, time or end is refused',
+    description: 'a seek to an invalid target is rejected',
+    releasedTitle: 'a seek to what is no id, time or end is refused',
     rules: [],
     async run(world) {
       const { port } = await world.subscribe(await world.newTopic());
@@ -119,9 +125,10 @@ const targets: readonly ConformanceCase[] = [
   },
 ];
 
-const effects: readonly ConformanceCase[] = [
+const effects: readonly TransportCase[] = [
   {
-    title: 'a seek forgets redelivery counts',
+    description: 'a seek resets redelivery counts',
+    releasedTitle: 'a seek forgets redelivery counts',
     rules: ['S-28: everything pending after the target is forgotten', 'A-19: the counts are reset'],
     needs: ['redelivery-count'],
     async run(world) {
@@ -135,7 +142,8 @@ const effects: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'after a seek the connection number of messages has grown',
+    description: 'messages after a seek have a higher connection number',
+    releasedTitle: 'after a seek the connection number of messages has grown',
     rules: ['S-28: consumers are disconnected and connect again'],
     async run(world) {
       const topic = await world.newTopic();
@@ -148,7 +156,8 @@ const effects: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'what lay in the client before a seek is not handed on after it',
+    description: 'a seek discards the receiver queue',
+    releasedTitle: 'what lay in the client before a seek is not handed on after it',
     rules: ['S-28: everything pending is forgotten'],
     async run(world) {
       const topic = await world.newTopic();
@@ -162,7 +171,8 @@ const effects: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'acknowledgements made after a seek count from there',
+    description: 'a seek undoes earlier acknowledgements, and later ones take effect',
+    releasedTitle: 'acknowledgements made after a seek count from there',
     rules: ['S-28: everything acknowledged after the target is forgotten'],
     async run(world) {
       const topic = await world.newTopic();
@@ -178,7 +188,8 @@ const effects: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'shared: after the seek of one consumer the others connect again and share what comes',
+    description: 'shared: after one consumer seeks, all consumers reconnect and share the messages',
+    releasedTitle: 'shared: after the seek of one consumer the others connect again and share what comes',
     rules: ['S-28: on Shared and Key_Shared all consumers are disconnected and connect again'],
     async run(world) {
       const topic = await world.newTopic();
@@ -195,7 +206,8 @@ const effects: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'a seek past it forgets what waits for its time and what was asked back',
+    description: 'a seek to latest skips delayed and nacked messages',
+    releasedTitle: 'a seek past it forgets what waits for its time and what was asked back',
     rules: ['G-07: what skips messages drops the ones that wait for their time or for their redelivery, too'],
     needs: ['delayed-delivery', 'redelivery-count'],
     async run(world) {
@@ -212,7 +224,8 @@ const effects: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'a seek to an end moves all partitions',
+    description: 'a seek to earliest moves all partitions',
+    releasedTitle: 'a seek to an end moves all partitions',
     rules: ['S-28: seek moves the subscription to the target'],
     async run(world) {
       const topic = await world.newTopic(3);
@@ -224,7 +237,8 @@ const effects: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'a seek to an id moves the partition that the id names',
+    description: "a seek to an id moves only that id's partition",
+    releasedTitle: 'a seek to an id moves the partition that the id names',
     rules: ['G-03: seek on several topics needs an id that names its topic'],
     async run(world) {
       const topic = await world.newTopic(2);
@@ -245,7 +259,8 @@ const effects: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'a seek on several topics to an id that names none of them is refused and moves nothing',
+    description: 'a seek on several topics rejects an id without a topic and moves nothing',
+    releasedTitle: 'a seek on several topics to an id that names none of them is refused and moves nothing',
     rules: ['G-03: seek on several topics needs an id that names its topic'],
     async run(world) {
       const topics = [await world.newTopic(), await world.newTopic()];
@@ -258,4 +273,4 @@ const effects: readonly ConformanceCase[] = [
   },
 ];
 
-export const seekCases: readonly ConformanceCase[] = [...forEachType, ...targets, ...effects];
+export const seekCases: readonly TransportCase[] = [...forEachType, ...targets, ...effects];

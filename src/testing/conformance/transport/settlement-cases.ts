@@ -7,17 +7,18 @@ import { deadLetterTopicName } from '../../../core/message/topic-name.js';
 import { topic as declareTopic } from '../../../core/message/topic.js';
 import type { IdempotencyStore } from '../../../ports/idempotency-store.js';
 import { idempotent } from '../../../runtime/effects/idempotent.js';
-import { forTypes, type ConformanceCase } from './conformance-case.js';
+import { forTypes, type TransportCase } from './conformance-case.js';
 import { expectEqual, expectRefused, expectTrue, textsOf } from './expectations.js';
 import { WatchedCalls } from './watched-calls.js';
 import { SUBSCRIPTION, WatchedHandler, expectSettled, json, startHandler } from './watched-handler.js';
 
 const PUT_OFF_MS = 700;
 
-const endings: readonly ConformanceCase[] = forTypes(
+const endings: readonly TransportCase[] = forTypes(
   ['shared', 'exclusive'],
   (type) => ({
-    title: `runtime, ${type}: a run that throws, rejects, returns nothing or is cut off by its time limit is a failed one`,
+    description: `runtime, ${type}: a handler that throws, rejects, returns nothing or times out is retried`,
+    releasedTitle: `runtime, ${type}: a run that throws, rejects, returns nothing or is cut off by its time limit is a failed one`,
     rules: ['G-16: whatever way a handler ends that is no outcome, its run failed and its message is not lost'],
     async run(world) {
       const topic = await world.newTopic();
@@ -43,7 +44,8 @@ const endings: readonly ConformanceCase[] = forTypes(
     },
   }),
   (type) => ({
-    title: `runtime, ${type}: a message goes only after the receipt of what follows from it`,
+    description: `runtime, ${type}: a message is acknowledged only after its outgoing messages are confirmed`,
+    releasedTitle: `runtime, ${type}: a message goes only after the receipt of what follows from it`,
     rules: [
       'G-16: the acknowledgement comes after the receipts; a publish that fails in passing is repeated, without another run',
     ],
@@ -67,7 +69,8 @@ const endings: readonly ConformanceCase[] = forTypes(
     },
   }),
   (type) => ({
-    title: `runtime, ${type}: a time to try again is a floor`,
+    description: `runtime, ${type}: a retry never runs before its requested delay`,
+    releasedTitle: `runtime, ${type}: a time to try again is a floor`,
     rules: ['G-21: a retry after a time is not early; here it is at most some seconds late on an idle machine'],
     async run(world) {
       const topic = await world.newTopic();
@@ -87,9 +90,10 @@ const endings: readonly ConformanceCase[] = forTypes(
   }),
 );
 
-const once: readonly ConformanceCase[] = [
+const once: readonly TransportCase[] = [
   {
-    title: 'runtime: dead letters of one topic have one producer, also while their publishes fail',
+    description: 'runtime: a dead letter topic has one producer, even while publishes fail',
+    releasedTitle: 'runtime: dead letters of one topic have one producer, also while their publishes fail',
     rules: ['G-06: at most one dead letter producer per topic, also while publishes fail'],
     async run(world) {
       const topic = await world.newTopic();
@@ -114,7 +118,8 @@ const once: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'runtime: a repeat of what was done is not run again, and what followed from it is published again',
+    description: 'runtime: a duplicate skips an idempotent handler and republishes its outgoing messages',
+    releasedTitle: 'runtime: a repeat of what was done is not run again, and what followed from it is published again',
     rules: ['G-22: a repeated id does not run the handler; what its run had to publish goes out'],
     async run(world) {
       const [orders, receipts] = [await world.newTopic(), await world.newTopic()];
@@ -136,19 +141,20 @@ const once: readonly ConformanceCase[] = [
 ];
 
 /** Combinations that a broker or the runtime could not honour. */
-const REFUSED: readonly (readonly [rule: ConformanceCase['rules'][number], options: HandlerOptions, named: string])[] =
-  [
-    ['D-06: a limit of 0 deliveries is refused', { redelivery: { maxDeliveries: 0 } }, 'maxDeliveries'],
-    ['A-01: the ack timeout is at least 1 s', { ackTimeoutMs: 999 }, 'ackTimeoutMs'],
-    ['G-19: an ack timeout must be above the time limit', { ackTimeoutMs: 2_000, timeoutMs: 2_000 }, 'ackTimeoutMs'],
-    ['G-19: Failover keeps messages in place', { type: 'failover', ackTimeoutMs: 2_000 }, 'ackTimeoutMs'],
-    ['G-19: Exclusive keeps messages in place', { type: 'exclusive', retryTopic: true }, 'retryTopic'],
-    ['G-19: Shared cannot keep the order of keys', { type: 'shared', ordering: 'key' }, 'ordering'],
-  ];
+const REFUSED: readonly (readonly [rule: TransportCase['rules'][number], options: HandlerOptions, named: string])[] = [
+  ['D-06: a limit of 0 deliveries is refused', { redelivery: { maxDeliveries: 0 } }, 'maxDeliveries'],
+  ['A-01: the ack timeout is at least 1 s', { ackTimeoutMs: 999 }, 'ackTimeoutMs'],
+  ['G-19: an ack timeout must be above the time limit', { ackTimeoutMs: 2_000, timeoutMs: 2_000 }, 'ackTimeoutMs'],
+  ['G-19: Failover keeps messages in place', { type: 'failover', ackTimeoutMs: 2_000 }, 'ackTimeoutMs'],
+  ['G-19: Exclusive keeps messages in place', { type: 'exclusive', retryTopic: true }, 'retryTopic'],
+  ['G-19: Shared cannot keep the order of keys', { type: 'shared', ordering: 'key' }, 'ordering'],
+];
 
-const refused: readonly ConformanceCase[] = [
+const refused: readonly TransportCase[] = [
   {
-    title: 'runtime: what could not be honoured is refused at start, by the name of its option, and opens nothing',
+    description: 'runtime: an unsupported option fails at start with its name, and opens no subscription',
+    releasedTitle:
+      'runtime: what could not be honoured is refused at start, by the name of its option, and opens nothing',
     rules: REFUSED.map(([rule]) => rule),
     async run(world) {
       const topic = await world.newTopic();
@@ -186,4 +192,4 @@ class RecordedKeys implements IdempotencyStore {
   async release(): Promise<void> {}
 }
 
-export const settlementCases: readonly ConformanceCase[] = [...endings, ...once, ...refused];
+export const settlementCases: readonly TransportCase[] = [...endings, ...once, ...refused];

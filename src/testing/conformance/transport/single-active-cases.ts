@@ -1,14 +1,15 @@
 // Exclusive and Failover: redelivery is a rewind, nothing is counted, and on Failover others stand by.
 import type { SubscriptionState } from '../../../ports/transport.js';
-import { forTypes, type ConformanceCase } from './conformance-case.js';
+import { forTypes, type TransportCase } from './conformance-case.js';
 import type { ConformanceWorld } from './conformance-world.js';
 import { countsOf, expectEqual, textsOf } from './expectations.js';
 import { takeFromAny, type TestSubscription } from './test-subscription.js';
 
-const rewinds: readonly ConformanceCase[] = forTypes(
+const rewinds: readonly TransportCase[] = forTypes(
   ['exclusive', 'failover'],
   (type) => ({
-    title: `${type}: asking for one message sends everything unacknowledged again, in order and uncounted`,
+    description: `${type}: one nack redelivers all unacknowledged messages in order, with a redelivery count of 0`,
+    releasedTitle: `${type}: asking for one message sends everything unacknowledged again, in order and uncounted`,
     rules: [
       'N-31: on Exclusive and Failover a request for redelivery sends everything unacknowledged again',
       'A-16: on Exclusive and Failover counts are always 0',
@@ -25,7 +26,8 @@ const rewinds: readonly ConformanceCase[] = forTypes(
     },
   }),
   (type) => ({
-    title: `${type}: a rewind passes over what was acknowledged one by one`,
+    description: `${type}: a rewind skips individually acknowledged messages`,
+    releasedTitle: `${type}: a rewind passes over what was acknowledged one by one`,
     rules: ['S-23: on Exclusive and Failover redelivery rewinds; entries acknowledged one by one are not sent again'],
     async run(world) {
       const topic = await world.newTopic();
@@ -40,7 +42,8 @@ const rewinds: readonly ConformanceCase[] = forTypes(
     },
   }),
   (type) => ({
-    title: `${type}: a rewind begins after what was acknowledged cumulatively`,
+    description: `${type}: a rewind starts after the last cumulative acknowledgement`,
+    releasedTitle: `${type}: a rewind begins after what was acknowledged cumulatively`,
     rules: ['S-23: redelivery begins after the mark-delete position'],
     needs: ['cumulative-ack'],
     async run(world) {
@@ -56,7 +59,8 @@ const rewinds: readonly ConformanceCase[] = forTypes(
     },
   }),
   (type) => ({
-    title: `${type}: what lay in the client before a rewind comes once, in its place`,
+    description: `${type}: a rewind delivers prefetched messages once and in order`,
+    releasedTitle: `${type}: what lay in the client before a rewind comes once, in its place`,
     rules: ['N-33: copies that lie in the client leave it before the request is made', 'G-12: dropped permits return'],
     async run(world) {
       const topic = await world.newTopic();
@@ -70,7 +74,7 @@ const rewinds: readonly ConformanceCase[] = forTypes(
     },
   }),
   (type) => ({
-    title: `${type}: rewinds in quick succession keep order and lose nothing`,
+    description: `${type}: rewinds in quick succession keep order and lose nothing`,
     rules: ['S-23: the epoch filters messages sent before'],
     realTime: {
       only: 'never',
@@ -90,7 +94,8 @@ const rewinds: readonly ConformanceCase[] = forTypes(
     },
   }),
   (type) => ({
-    title: `${type}: messages come in the order in which they were published`,
+    description: `${type}: messages arrive in publish order`,
+    releasedTitle: `${type}: messages come in the order in which they were published`,
     rules: [],
     async run(world) {
       const topic = await world.newTopic();
@@ -129,9 +134,9 @@ async function failoverPair(
     : { active: two, standby: one };
 }
 
-const failover: readonly ConformanceCase[] = [
+const failover: readonly TransportCase[] = [
   {
-    title: 'failover: only the active consumer gets messages',
+    description: 'failover: only the active consumer gets messages',
     rules: ['S-02: Failover chooses the active consumer, others stand by'],
     async run(world) {
       const topic = await world.newTopic();
@@ -142,7 +147,9 @@ const failover: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'failover: when the active consumer leaves, the next one gets what was not acknowledged, uncounted',
+    description:
+      'failover: when the active consumer leaves, the standby gets its unacknowledged messages with a redelivery count of 0',
+    releasedTitle: 'failover: when the active consumer leaves, the next one gets what was not acknowledged, uncounted',
     rules: ['S-03: when the active consumer changes, delivery begins again after what is acknowledged'],
     async run(world) {
       const topic = await world.newTopic();
@@ -158,7 +165,8 @@ const failover: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'failover: a request of a consumer that stands by changes nothing',
+    description: 'failover: a redelivery request from a standby consumer is ignored',
+    releasedTitle: 'failover: a request of a consumer that stands by changes nothing',
     rules: ['S-23: only the active consumer may ask'],
     async run(world) {
       const topic = await world.newTopic();
@@ -171,7 +179,8 @@ const failover: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'failover: the reported state says who is active',
+    description: 'failover: the subscription state shows which consumer is active',
+    releasedTitle: 'failover: the reported state says who is active',
     rules: ['S-02: Failover chooses the active consumer, others stand by'],
     async run(world) {
       const topic = await world.newTopic();
@@ -185,7 +194,8 @@ const failover: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'failover: partitions are spread over the consumers by name and number',
+    description: 'failover: partitions are assigned to consumers by name and partition index',
+    releasedTitle: 'failover: partitions are spread over the consumers by name and number',
     rules: ["S-02: Failover chooses the active consumer by the partition's number"],
     async run(world) {
       const topic = await world.newTopic(4);
@@ -209,7 +219,8 @@ const failover: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'failover: a consumer that joins and takes over gets everything unacknowledged once',
+    description: 'failover: a joining consumer that takes over gets each unacknowledged message once',
+    releasedTitle: 'failover: a consumer that joins and takes over gets everything unacknowledged once',
     rules: ['S-03: when the active consumer changes, delivery begins again after what is acknowledged'],
     async run(world) {
       const topic = await world.newTopic();
@@ -239,4 +250,4 @@ const failover: readonly ConformanceCase[] = [
   },
 ];
 
-export const singleActiveCases: readonly ConformanceCase[] = [...rewinds, ...failover];
+export const singleActiveCases: readonly TransportCase[] = [...rewinds, ...failover];

@@ -1,6 +1,6 @@
 // Partitioned topics, several topics in one subscription, and what closing means.
 import type { SubscriptionState } from '../../../ports/transport.js';
-import type { ConformanceCase } from './conformance-case.js';
+import type { TransportCase } from './conformance-case.js';
 import { expectEqual, expectRefused, expectTrue, textsOf } from './expectations.js';
 import { takeFromAny } from './test-subscription.js';
 
@@ -8,9 +8,9 @@ const textBytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 /** Creates a message whose payload is its key. Java's hash of a one-letter key is its character code. */
 const keyed = (key: string) => ({ key, payload: textBytes(key) });
 
-const partitioned: readonly ConformanceCase[] = [
+const partitioned: readonly TransportCase[] = [
   {
-    title: 'a key goes to the partition that Java’s clients choose',
+    description: 'a key goes to the partition that Java’s clients choose',
     rules: ['S-40: partition N of a topic is the topic `<name>-partition-N`'],
     async run(world) {
       const topic = await world.newTopic(4);
@@ -26,7 +26,8 @@ const partitioned: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'messages without a key go round the partitions',
+    description: 'messages without a key go to the partitions in round robin order',
+    releasedTitle: 'messages without a key go round the partitions',
     rules: [],
     async run(world) {
       const topic = await world.newTopic(3);
@@ -39,7 +40,7 @@ const partitioned: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'each partition keeps its order',
+    description: 'each partition keeps its order',
     rules: [],
     async run(world) {
       const topic = await world.newTopic(3);
@@ -56,7 +57,7 @@ const partitioned: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'acknowledgements and redelivery requests reach the partition of their message',
+    description: 'acknowledgements and redelivery requests reach the partition of their message',
     rules: ['S-42: acknowledgements and requests go to the topic of the message'],
     needs: ['redelivery-count'],
     async run(world) {
@@ -76,7 +77,7 @@ const partitioned: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'a cumulative acknowledgement covers its own partition only',
+    description: 'a cumulative acknowledgement covers its own partition only',
     rules: ['S-25: a cumulative acknowledgement moves the mark-delete position of its topic'],
     needs: ['cumulative-ack'],
     async run(world) {
@@ -92,7 +93,7 @@ const partitioned: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'exclusive: a redelivery request rewinds all partitions',
+    description: 'exclusive: a redelivery request rewinds all partitions',
     rules: ['N-31: on Exclusive and Failover a request for redelivery sends everything unacknowledged again'],
     async run(world) {
       const topic = await world.newTopic(2);
@@ -106,7 +107,8 @@ const partitioned: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'one partition can be subscribed to by its name',
+    description: 'a single partition can be subscribed to by name',
+    releasedTitle: 'one partition can be subscribed to by its name',
     rules: ['S-40: partition N of a topic is the topic `<name>-partition-N`'],
     async run(world) {
       const topic = await world.newTopic(2);
@@ -117,7 +119,8 @@ const partitioned: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'a partition that a topic does not have is refused',
+    description: 'subscribing to a missing partition fails with TOPIC_NOT_FOUND',
+    releasedTitle: 'a partition that a topic does not have is refused',
     rules: ['S-40: partition N of a topic is the topic `<name>-partition-N`'],
     async run(world) {
       const topic = await world.newTopic(2);
@@ -126,7 +129,7 @@ const partitioned: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'the prefetch is shared by the partitions',
+    description: 'the prefetch is shared by the partitions',
     rules: ['S-10: without permits nothing is sent'],
     async run(world) {
       const topic = await world.newTopic(4);
@@ -140,9 +143,9 @@ const partitioned: readonly ConformanceCase[] = [
   },
 ];
 
-const several: readonly ConformanceCase[] = [
+const several: readonly TransportCase[] = [
   {
-    title: 'a subscription on several topics gets the messages of all, each with its topic',
+    description: 'a subscription on several topics gets the messages of all, each with its topic',
     rules: ['S-42: order is kept per topic only'],
     async run(world) {
       const [one, two] = [await world.newTopic(), await world.newTopic(2)];
@@ -155,7 +158,7 @@ const several: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'on several topics acknowledgements reach the topic of their message',
+    description: 'on several topics acknowledgements reach the topic of their message',
     rules: ['S-42: acknowledgements and requests go to the topic of the message'],
     async run(world) {
       const topics = [await world.newTopic(), await world.newTopic()];
@@ -170,7 +173,7 @@ const several: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'a topic that is listed twice is subscribed to once',
+    description: 'a topic that is listed twice is subscribed to once',
     rules: [],
     async run(world) {
       const topic = await world.newTopic();
@@ -181,7 +184,7 @@ const several: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'a subscription opens on all topics or on none',
+    description: 'a subscription opens on all topics or on none',
     rules: [],
     async run(world) {
       const [free, taken] = [await world.newTopic(), await world.newTopic()];
@@ -197,7 +200,8 @@ const several: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'the state of each partition is reported at once, with the connection number of its messages',
+    description: "each partition's state is reported immediately, with the connection number of its messages",
+    releasedTitle: 'the state of each partition is reported at once, with the connection number of its messages',
     rules: [],
     async run(world) {
       const topic = await world.newTopic(2);
@@ -214,9 +218,10 @@ const several: readonly ConformanceCase[] = [
   },
 ];
 
-const closing: readonly ConformanceCase[] = [
+const closing: readonly TransportCase[] = [
   {
-    title: 'a closed subscription says so, and may be closed again',
+    description: 'a closed subscription rejects calls with ALREADY_CLOSED, and can be closed again',
+    releasedTitle: 'a closed subscription says so, and may be closed again',
     rules: ['G-05: after closing, acknowledgements answer that it is closed'],
     async run(world) {
       const topic = await world.newTopic();
@@ -233,7 +238,8 @@ const closing: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'acknowledgements that are under way when the subscription closes are kept',
+    description: 'acknowledgements in flight take effect when the subscription closes',
+    releasedTitle: 'acknowledgements that are under way when the subscription closes are kept',
     rules: ['G-05: closing flushes acknowledgements'],
     async run(world) {
       const topic = await world.newTopic();
@@ -248,7 +254,8 @@ const closing: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'a closed transport closes what was opened on it and opens nothing more',
+    description: 'closing a transport closes its subscriptions and publishers, and rejects new ones',
+    releasedTitle: 'a closed transport closes what was opened on it and opens nothing more',
     rules: [],
     async run(world) {
       const topic = await world.newTopic();
@@ -266,7 +273,8 @@ const closing: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'a closed publisher says so, and others of its topic go on',
+    description: 'a closed publisher rejects publishes with ALREADY_CLOSED, and other publishers keep working',
+    releasedTitle: 'a closed publisher says so, and others of its topic go on',
     rules: [],
     async run(world) {
       const topic = await world.newTopic();
@@ -282,4 +290,4 @@ const closing: readonly ConformanceCase[] = [
   },
 ];
 
-export const topicCases: readonly ConformanceCase[] = [...partitioned, ...several, ...closing];
+export const topicCases: readonly TransportCase[] = [...partitioned, ...several, ...closing];

@@ -1,14 +1,15 @@
 // Cases for transactional publishes: atomic visibility, ordering, failures and timeouts.
 import { SUBSCRIPTION_TYPES } from '../../../core/message/subscription-spec.js';
-import { forTypes, type ConformanceCase } from './conformance-case.js';
+import { forTypes, type TransportCase } from './conformance-case.js';
 import { expectEqual, expectRefused, textsOf } from './expectations.js';
 
 const NEEDS = ['transactions'] as const;
 
-const forEachType: readonly ConformanceCase[] = forTypes(
+const forEachType: readonly TransportCase[] = forTypes(
   SUBSCRIPTION_TYPES,
   (type) => ({
-    title: `${type}: what is published in a transaction is shown once it is committed`,
+    description: `${type}: messages published in a transaction are delivered only after the commit`,
+    releasedTitle: `${type}: what is published in a transaction is shown once it is committed`,
     rules: ['T-07: nothing from the first entry of an open transaction on is dispatched'],
     needs: NEEDS,
     async run(world) {
@@ -23,7 +24,8 @@ const forEachType: readonly ConformanceCase[] = forTypes(
     },
   }),
   (type) => ({
-    title: `${type}: what is published in a transaction that is aborted is never shown`,
+    description: `${type}: messages published in an aborted transaction are never delivered`,
+    releasedTitle: `${type}: what is published in a transaction that is aborted is never shown`,
     rules: ['T-07: entries of aborted transactions are filtered and acknowledged by the dispatcher'],
     needs: NEEDS,
     async run(world) {
@@ -40,7 +42,8 @@ const forEachType: readonly ConformanceCase[] = forTypes(
     },
   }),
   (type) => ({
-    title: `${type}: what is published behind an open transaction waits for its end, and keeps its place`,
+    description: `${type}: messages behind an open transaction wait until it ends, and keep their order`,
+    releasedTitle: `${type}: what is published behind an open transaction waits for its end, and keeps its place`,
     rules: ['T-07: messages without a transaction wait behind an open one too'],
     needs: NEEDS,
     async run(world) {
@@ -60,9 +63,10 @@ const forEachType: readonly ConformanceCase[] = forTypes(
   }),
 );
 
-const visibility: readonly ConformanceCase[] = [
+const visibility: readonly TransportCase[] = [
   {
-    title: 'a transaction that is committed is not shown before an earlier one on the topic has ended',
+    description: "a committed transaction's messages wait for an earlier open transaction on the topic",
+    releasedTitle: 'a transaction that is committed is not shown before an earlier one on the topic has ended',
     rules: ['T-07: the earliest open transaction on the topic counts'],
     needs: NEEDS,
     async run(world) {
@@ -78,7 +82,7 @@ const visibility: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'one transaction covers several topics and partitions',
+    description: 'one transaction covers several topics and partitions',
     rules: ['T-07: on each topic by itself'],
     needs: NEEDS,
     async run(world) {
@@ -102,7 +106,8 @@ const visibility: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'what one publisher publishes in a transaction and outside of it keeps the order of the calls',
+    description: "a publisher's transactional and plain messages arrive in call order",
+    releasedTitle: 'what one publisher publishes in a transaction and outside of it keeps the order of the calls',
     rules: ['T-07: what is committed is shown in its place'],
     needs: NEEDS,
     realTime: {
@@ -126,7 +131,9 @@ const visibility: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'a message with a delivery time that is published in a transaction comes once it is committed and due',
+    description: 'a delayed message in a transaction is delivered once it is both committed and due',
+    releasedTitle:
+      'a message with a delivery time that is published in a transaction comes once it is committed and due',
     rules: ['T-07: what is committed is dispatched as any other'],
     needs: [...NEEDS, 'delayed-delivery'],
     async run(world) {
@@ -142,7 +149,8 @@ const visibility: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'an unload changes nothing about what an open transaction hides',
+    description: "an open transaction's messages stay hidden across an unload",
+    releasedTitle: 'an unload changes nothing about what an open transaction hides',
     rules: ['T-07: also for a topic that was loaded again'],
     needs: [...NEEDS, 'unload'],
     async run(world) {
@@ -169,9 +177,10 @@ const visibility: readonly ConformanceCase[] = [
   },
 ];
 
-const ends: readonly ConformanceCase[] = [
+const ends: readonly TransportCase[] = [
   {
-    title: 'a transaction whose time is over is aborted by itself, and what is behind it is shown',
+    description: 'a timed-out transaction is aborted, and the messages behind it are delivered',
+    releasedTitle: 'a transaction whose time is over is aborted by itself, and what is behind it is shown',
     rules: [
       'T-02: a local timer ends it, after which every operation fails',
       'T-07: until it ends, others wait behind it',
@@ -198,7 +207,8 @@ const ends: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'in a transaction that has ended nothing can be done, and it cannot be ended again',
+    description: 'an ended transaction rejects publishes, acknowledgements and another commit',
+    releasedTitle: 'in a transaction that has ended nothing can be done, and it cannot be ended again',
     rules: ['T-02: every operation fails unless it is open', 'T-03: a commit needs a transaction that is open'],
     needs: NEEDS,
     async run(world) {
@@ -219,7 +229,8 @@ const ends: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'a commit waits for what is under way, and is one commit however often it is asked for meanwhile',
+    description: 'a commit waits for pending publishes, and concurrent commit calls both succeed',
+    releasedTitle: 'a commit waits for what is under way, and is one commit however often it is asked for meanwhile',
     rules: ['T-03: a commit waits for all sends of the transaction, and is allowed while one is under way'],
     needs: NEEDS,
     async run(world) {
@@ -240,7 +251,7 @@ const ends: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'closing the transport aborts its open transactions',
+    description: 'closing the transport aborts its open transactions',
     rules: ['T-02: whoever could commit it is gone'],
     needs: NEEDS,
     async run(world) {
@@ -256,4 +267,4 @@ const ends: readonly ConformanceCase[] = [
   },
 ];
 
-export const transactionCases: readonly ConformanceCase[] = [...forEachType, ...visibility, ...ends];
+export const transactionCases: readonly TransportCase[] = [...forEachType, ...visibility, ...ends];

@@ -1,15 +1,16 @@
 // Cases for transactional acknowledgements, alone and combined with publishes.
 import { TransportError } from '../../../core/base/errors.js';
 import { SUBSCRIPTION_TYPES } from '../../../core/message/subscription-spec.js';
-import { forTypes, type ConformanceCase } from './conformance-case.js';
+import { forTypes, type TransportCase } from './conformance-case.js';
 import { countsOf, expectEqual, expectRefused, textsOf } from './expectations.js';
 
 const NEEDS = ['transactions'] as const;
 
-const forEachType: readonly ConformanceCase[] = forTypes(
+const forEachType: readonly TransportCase[] = forTypes(
   SUBSCRIPTION_TYPES,
   (type) => ({
-    title: `${type}: what is acknowledged in a transaction does not come again once it is committed`,
+    description: `${type}: a message acknowledged in a committed transaction is not redelivered`,
+    releasedTitle: `${type}: what is acknowledged in a transaction does not come again once it is committed`,
     rules: ['T-16: a commit acknowledges'],
     needs: [...NEEDS, 'statistics'],
     async run(world) {
@@ -28,7 +29,8 @@ const forEachType: readonly ConformanceCase[] = forTypes(
     },
   }),
   (type) => ({
-    title: `${type}: what is acknowledged in an open transaction goes to nobody else`,
+    description: `${type}: a message acknowledged in an open transaction is not delivered to another consumer`,
+    releasedTitle: `${type}: what is acknowledged in an open transaction goes to nobody else`,
     rules: ['T-15: a pending position is not dispatched'],
     needs: NEEDS,
     async run(world) {
@@ -47,8 +49,9 @@ const forEachType: readonly ConformanceCase[] = forTypes(
   }),
 );
 
-const multi: readonly ConformanceCase[] = forTypes(['shared', 'key-shared'], (type) => ({
-  title: `${type}: after an abort what was acknowledged comes again by itself, counted, and nothing else does`,
+const multi: readonly TransportCase[] = forTypes(['shared', 'key-shared'], (type) => ({
+  description: `${type}: an abort redelivers only the transaction's acknowledged messages, with a higher redelivery count`,
+  releasedTitle: `${type}: after an abort what was acknowledged comes again by itself, counted, and nothing else does`,
   rules: ['T-17: positions are freed and redelivered, the count raised on Shared and Key_Shared'],
   needs: NEEDS,
   async run(world) {
@@ -68,8 +71,8 @@ const multi: readonly ConformanceCase[] = forTypes(['shared', 'key-shared'], (ty
   },
 }));
 
-const single: readonly ConformanceCase[] = forTypes(['exclusive', 'failover'], (type) => ({
-  title: `${type}: after an abort every unacknowledged message is redelivered in order`,
+const single: readonly TransportCase[] = forTypes(['exclusive', 'failover'], (type) => ({
+  description: `${type}: after an abort every unacknowledged message is redelivered in order`,
   rules: ['T-17: positions are freed; on Exclusive and Failover everything unacknowledged is read again'],
   needs: NEEDS,
   async run(world) {
@@ -90,9 +93,10 @@ const single: readonly ConformanceCase[] = forTypes(['exclusive', 'failover'], (
   },
 }));
 
-const together: readonly ConformanceCase[] = [
+const together: readonly TransportCase[] = [
   {
-    title: 'what is published and acknowledged in one transaction counts together',
+    description: "a transaction's publishes and acknowledgements take effect atomically",
+    releasedTitle: 'what is published and acknowledged in one transaction counts together',
     rules: ['T-07: what is published is shown after the commit', 'T-16: what is acknowledged counts after the commit'],
     needs: [...NEEDS, 'statistics'],
     async run(world) {
@@ -116,7 +120,7 @@ const together: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'one transaction acknowledges on several topics and subscriptions',
+    description: 'one transaction acknowledges on several topics and subscriptions',
     rules: ['T-16: on each subscription'],
     needs: [...NEEDS, 'statistics'],
     async run(world) {
@@ -134,9 +138,10 @@ const together: readonly ConformanceCase[] = [
   },
 ];
 
-const conflicts: readonly ConformanceCase[] = [
+const conflicts: readonly TransportCase[] = [
   {
-    title: 'a message in two transactions is a conflict, and the one that was refused cannot be committed',
+    description: 'acknowledging a message in a second transaction conflicts, and that transaction cannot commit',
+    releasedTitle: 'a message in two transactions is a conflict, and the one that was refused cannot be committed',
     rules: [
       'T-10: a position that is pending in any transaction is a conflict',
       'T-03: where something failed, a commit aborts instead',
@@ -163,7 +168,8 @@ const conflicts: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'a message twice in one transaction, or acknowledged before it, is a conflict',
+    description: 'a transactional acknowledgement conflicts if it is repeated or the message is already acknowledged',
+    releasedTitle: 'a message twice in one transaction, or acknowledged before it, is a conflict',
     rules: ['T-10: the same transaction included; also what was acknowledged already'],
     needs: NEEDS,
     async run(world) {
@@ -190,7 +196,8 @@ const conflicts: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'of a list with a conflict nothing is acknowledged',
+    description: 'a conflict on one id acknowledges none of the list',
+    releasedTitle: 'of a list with a conflict nothing is acknowledged',
     rules: ['T-11: the list is all or nothing'],
     needs: NEEDS,
     async run(world) {
@@ -214,7 +221,8 @@ const conflicts: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'what is acknowledged outside of its open transaction stays so after an abort',
+    description: 'a plain acknowledgement stands even if a transaction that acknowledged the message aborts',
+    releasedTitle: 'what is acknowledged outside of its open transaction stays so after an abort',
     rules: ['T-14: a normal acknowledgement of a pending position succeeds and takes it out'],
     needs: NEEDS,
     async run(world) {
@@ -231,7 +239,8 @@ const conflicts: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'messages of one batch can be in several transactions, and each ends for itself',
+    description: 'messages of one batch can be acknowledged in separate transactions with separate outcomes',
+    releasedTitle: 'messages of one batch can be in several transactions, and each ends for itself',
     rules: [
       'T-10: of a batch there is a conflict only when the index sets overlap',
       'T-17: what was aborted comes again',
@@ -259,9 +268,11 @@ const conflicts: readonly ConformanceCase[] = [
 
 const sentOf = (error: Error): boolean | undefined => (error instanceof TransportError ? error.sent : undefined);
 
-const refusals: readonly ConformanceCase[] = [
+const refusals: readonly TransportCase[] = [
   {
-    title: 'an acknowledgement that is refused before it is sent says so, and one that the broker refuses does not',
+    description: 'a rejected transactional acknowledgement reports whether it was sent to the broker',
+    releasedTitle:
+      'an acknowledgement that is refused before it is sent says so, and one that the broker refuses does not',
     rules: [
       'T-02: nothing can be done in a transaction that is not open: it is refused here, and the port says that nothing was sent',
       'T-10: what is pending in another one the broker refuses: that was sent',
@@ -302,9 +313,10 @@ const refusals: readonly ConformanceCase[] = [
   },
 ];
 
-const loaded: readonly ConformanceCase[] = [
+const loaded: readonly TransportCase[] = [
   {
-    title: 'what is pending when its topic is unloaded stays pending, and ends with its transaction',
+    description: "pending transactional acknowledgements survive an unload and follow their transaction's outcome",
+    releasedTitle: 'what is pending when its topic is unloaded stays pending, and ends with its transaction',
     rules: [
       'G-15: pending acknowledgements survive an unload; committed ones conflict afterwards, aborted ones can be acknowledged',
     ],
@@ -341,7 +353,8 @@ const loaded: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'a message in chunks is acknowledged in a transaction as one, and comes again whole after an abort',
+    description: 'a chunked message is acknowledged whole in a transaction, and redelivered whole after an abort',
+    releasedTitle: 'a message in chunks is acknowledged in a transaction as one, and comes again whole after an abort',
     rules: ['T-16: a commit acknowledges all of it', 'T-17: an abort frees all of it'],
     needs: [...NEEDS, 'producer-chunks', 'statistics'],
     async run(world) {
@@ -362,7 +375,7 @@ const loaded: readonly ConformanceCase[] = [
   },
 ];
 
-export const transactionalAckCases: readonly ConformanceCase[] = [
+export const transactionalAckCases: readonly TransportCase[] = [
   ...forEachType,
   ...multi,
   ...single,

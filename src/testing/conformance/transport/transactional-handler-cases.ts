@@ -5,7 +5,7 @@ import { SUBSCRIPTION_TYPES } from '../../../core/message/subscription-spec.js';
 import { topic } from '../../../core/message/topic.js';
 import type { Transport } from '../../../ports/transport.js';
 import { subscriptionWith } from '../../faults/subscription-with.js';
-import { forTypes, type ConformanceCase } from './conformance-case.js';
+import { forTypes, type TransportCase } from './conformance-case.js';
 import { expectEqual, textsOf } from './expectations.js';
 import { SUBSCRIPTION, WatchedHandler, gate, json } from './watched-handler.js';
 
@@ -34,8 +34,8 @@ function losingFirstAckReceipt(inner: Transport): Transport {
   };
 }
 
-export const transactionalHandlerCases: readonly ConformanceCase[] = forTypes(SUBSCRIPTION_TYPES, (type) => ({
-  title: `runtime, ${type}: after an abort only the aborted message runs again, and each result is published once`,
+export const transactionalHandlerCases: readonly TransportCase[] = forTypes(SUBSCRIPTION_TYPES, (type) => ({
+  description: `runtime, ${type}: after an abort only the aborted message runs again, and each result is published once`,
   rules: ['T-17: an abort redelivers the messages that the transaction acknowledged'],
   needs: ['transactions', 'statistics'],
   async run(world) {

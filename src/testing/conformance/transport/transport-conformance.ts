@@ -1,4 +1,5 @@
 // The conformance suite for `Transport` implementations. It works with any test runner.
+import { withTitle, type CaseNames } from '../case-titles.js';
 import { accessModeCases } from './access-mode-cases.js';
 import { ackTimeoutCases } from './ack-timeout-cases.js';
 import { acknowledgementCases } from './acknowledgement-cases.js';
@@ -31,7 +32,7 @@ import { transactionalHandlerCases } from './transactional-handler-cases.js';
 import { unloadCases } from './unload-cases.js';
 
 /** Titles are unique. Cases share nothing: they may run in any order and at the same time. */
-export const conformanceCases: readonly ConformanceCase[] = [
+export const conformanceCases: readonly (ConformanceCase & Pick<CaseNames, 'description'>)[] = [
   ...openingCases,
   ...acknowledgementCases,
   ...batchCases,
@@ -59,7 +60,7 @@ export const conformanceCases: readonly ConformanceCase[] = [
   ...transactionCases,
   ...transactionalAckCases,
   ...transactionalHandlerCases,
-];
+].map(withTitle);
 
 /**
  * Runs one case and always closes the resources it opened.

@@ -4,14 +4,15 @@ import type { HandlerOptions } from '../../../core/handler/handler-definition.js
 import { retry, success } from '../../../core/outcome/outcome.js';
 import { SUBSCRIPTION_TYPES, type SubscriptionType } from '../../../core/message/subscription-spec.js';
 import type { SubscriptionState } from '../../../ports/transport.js';
-import { forTypes, type ConformanceCase } from './conformance-case.js';
+import { forTypes, type TransportCase } from './conformance-case.js';
 import type { ConformanceWorld } from './conformance-world.js';
 import { countsOf, expectEqual, expectTrue, textsOf } from './expectations.js';
 import { WatchedCalls } from './watched-calls.js';
 import { SUBSCRIPTION, WatchedHandler, expectSettled, gate, json } from './watched-handler.js';
 
-const ports: readonly ConformanceCase[] = forTypes(SUBSCRIPTION_TYPES, (type) => ({
-  title: `${type}: after an unload what is unacknowledged comes again, uncounted, and what is acknowledged does not`,
+const ports: readonly TransportCase[] = forTypes(SUBSCRIPTION_TYPES, (type) => ({
+  description: `${type}: an unload redelivers only unacknowledged messages, with a redelivery count of 0`,
+  releasedTitle: `${type}: after an unload what is unacknowledged comes again, uncounted, and what is acknowledged does not`,
   rules: [
     'A-18: a lost connection does not count as a redelivery',
     'S-24: a consumer that leaves acknowledges nothing by that',
@@ -39,9 +40,10 @@ const ports: readonly ConformanceCase[] = forTypes(SUBSCRIPTION_TYPES, (type) =>
   },
 }));
 
-const others: readonly ConformanceCase[] = [
+const others: readonly TransportCase[] = [
   ...forTypes(['shared', 'key-shared'], (type) => ({
-    title: `${type}: an unload resets the counts`,
+    description: `${type}: an unload resets redelivery counts`,
+    releasedTitle: `${type}: an unload resets the counts`,
     rules: ['A-19: an unload loses all counts'],
     needs: ['unload', 'redelivery-count'],
     async run(world) {
@@ -58,7 +60,8 @@ const others: readonly ConformanceCase[] = [
     },
   })),
   {
-    title: 'a publisher goes on over an unload, in a new ledger',
+    description: 'a publisher continues in a new ledger after an unload',
+    releasedTitle: 'a publisher goes on over an unload, in a new ledger',
     rules: [],
     needs: ['unload'],
     async run(world) {
@@ -73,7 +76,8 @@ const others: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'an unload of a partitioned topic reaches each partition',
+    description: 'an unload of a partitioned topic redelivers the messages of every partition',
+    releasedTitle: 'an unload of a partitioned topic reaches each partition',
     rules: ['S-42: a subscription on several topics gets them all'],
     needs: ['unload'],
     async run(world) {
@@ -90,7 +94,8 @@ const others: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'a delayed message is not early after an unload',
+    description: 'a delayed message is not delivered early after an unload',
+    releasedTitle: 'a delayed message is not early after an unload',
     rules: ['Y-08: what is parked lives in memory', 'Y-01: the delivery time is absolute'],
     needs: ['unload', 'delayed-delivery'],
     async run(world) {
@@ -106,7 +111,10 @@ const others: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'after an unload a batch that was acknowledged in part comes again, and goes when it is acknowledged whole',
+    description:
+      'a partly acknowledged batch is redelivered after an unload, and leaves the backlog once fully acknowledged',
+    releasedTitle:
+      'after an unload a batch that was acknowledged in part comes again, and goes when it is acknowledged whole',
     rules: ['A-11: an entry goes when none of its messages is left; brokers may forget the parts in an unload'],
     needs: ['unload', 'producer-batches', 'statistics'],
     async run(world) {
@@ -123,7 +131,7 @@ const others: readonly ConformanceCase[] = [
     },
   },
   {
-    title: 'runtime: a failed message of a batch keeps its attempt count after an unload',
+    description: 'runtime: a failed message of a batch keeps its attempt count after an unload',
     rules: ['A-11: brokers may forget in an unload what was acknowledged of a batch'],
     needs: ['unload', 'producer-batches', 'statistics'],
     async run(world) {
@@ -178,10 +186,11 @@ async function unloadAndAwaitRecovery(world: ConformanceWorld, topic: string, ha
 const orderingOf = (type: SubscriptionType): Pick<HandlerOptions, 'ordering'> =>
   type === 'shared' ? {} : { ordering: 'key' };
 
-const registry: readonly ConformanceCase[] = forTypes(
+const registry: readonly TransportCase[] = forTypes(
   SUBSCRIPTION_TYPES,
   (type) => ({
-    title: `runtime, ${type}: a delivery that runs while its topic is unloaded is handled once`,
+    description: `runtime, ${type}: a message that is being handled during an unload runs once`,
+    releasedTitle: `runtime, ${type}: a delivery that runs while its topic is unloaded is handled once`,
     rules: ['N-29: what a lost connection does not change: the broker sends everything unacknowledged again'],
     needs: ['unload', 'statistics'],
     async run(world) {
@@ -200,7 +209,8 @@ const registry: readonly ConformanceCase[] = forTypes(
     },
   }),
   (type) => ({
-    title: `runtime, ${type}: a delivery that fails after its topic was unloaded waits and runs again once`,
+    description: `runtime, ${type}: a message that fails after an unload is retried once`,
+    releasedTitle: `runtime, ${type}: a delivery that fails after its topic was unloaded waits and runs again once`,
     rules: ['N-32: a negative acknowledgement over a connection that is lost asks for nothing and loses nothing'],
     needs: ['unload', 'statistics'],
     async run(world) {
@@ -223,7 +233,8 @@ const registry: readonly ConformanceCase[] = forTypes(
     },
   }),
   (type) => ({
-    title: `runtime, ${type}: a delivery that is held while its topic is unloaded keeps due time and attempt`,
+    description: `runtime, ${type}: a message waiting for a retry keeps its due time and attempt number across an unload`,
+    releasedTitle: `runtime, ${type}: a delivery that is held while its topic is unloaded keeps due time and attempt`,
     rules: ['N-29: after a lost connection the owner decides: nothing is asked for before the copy has come'],
     needs: ['unload', 'statistics'],
     async run(world) {
@@ -250,7 +261,8 @@ const registry: readonly ConformanceCase[] = forTypes(
     },
   }),
   (type) => ({
-    title: `runtime, ${type}: deliveries that wait behind another one while their topic is unloaded are handled once`,
+    description: `runtime, ${type}: messages queued behind a running handler during an unload run once`,
+    releasedTitle: `runtime, ${type}: deliveries that wait behind another one while their topic is unloaded are handled once`,
     rules: ['S-20: what must be delivered again comes in the order of its positions'],
     needs: ['unload', 'statistics'],
     async run(world) {
@@ -279,7 +291,7 @@ const registry: readonly ConformanceCase[] = forTypes(
     },
   }),
   (type) => ({
-    title: `runtime, ${type}: an acknowledged message that returns after a disconnect runs again, as after a cursor reset`,
+    description: `runtime, ${type}: an acknowledged message that returns after a disconnect runs again, as after a cursor reset`,
     rules: ['A-15: acknowledging again is no error', 'A-18: a lost connection does not count as a redelivery'],
     needs: ['unload', 'statistics'],
     async run(world) {
@@ -297,7 +309,7 @@ const registry: readonly ConformanceCase[] = forTypes(
     },
   }),
   (type) => ({
-    title: `runtime, ${type}: a message that is acknowledged during an unload repeats at most once`,
+    description: `runtime, ${type}: a message that is acknowledged during an unload repeats at most once`,
     rules: ['A-15: acknowledging again is no error', 'A-18: a lost connection does not count as a redelivery'],
     needs: ['unload', 'statistics'],
     async run(world) {
@@ -327,4 +339,4 @@ const registry: readonly ConformanceCase[] = forTypes(
   }),
 );
 
-export const unloadCases: readonly ConformanceCase[] = [...ports, ...others, ...registry];
+export const unloadCases: readonly TransportCase[] = [...ports, ...others, ...registry];

@@ -8,15 +8,22 @@ import type {
   WorkflowStore,
   WorkflowWrite,
 } from '../../../ports/workflow-store.js';
+import type { CaseNames } from '../case-titles.js';
 
 export interface WorkflowStoreCase {
+  /** A unique identifier that stays the same between releases. Use it to select or skip the case. */
   readonly title: string;
+  /** The behaviour that the case checks. Use it as the test's name. */
+  readonly description?: string | undefined;
   /**
    * Rejects if the store violates the contract.
    * @param store An open, empty store.
    */
   readonly run: (store: WorkflowStore) => Promise<void>;
 }
+
+/** A case as written in this folder. */
+export type StoreCase = Omit<WorkflowStoreCase, 'title'> & CaseNames;
 
 export const KEY: WorkflowKey = { name: 'fulfil', id: 'A-1' };
 export const NEW: NewWorkflow = { version: 1, input: { order: 'A-1' }, seed: 'seed', attributes: { customer: 'ann' } };

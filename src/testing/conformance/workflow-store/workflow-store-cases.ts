@@ -2,15 +2,28 @@
 import type { JournalEntry } from '../../../core/records/workflow-journal.js';
 import { CONSUMED_IDS_KEPT } from '../../../ports/workflow-state.js';
 import type { AcquiredWorkflow } from '../../../ports/workflow-store.js';
-import { KEEP, KEY, LEASE, NEW, begun, entry, signal, writeOf, type WorkflowStoreCase } from './workflow-store-case.js';
+import { withTitle, type CaseNames } from '../case-titles.js';
+import {
+  KEEP,
+  KEY,
+  LEASE,
+  NEW,
+  begun,
+  entry,
+  signal,
+  writeOf,
+  type StoreCase,
+  type WorkflowStoreCase,
+} from './workflow-store-case.js';
 import { equal, expectThat, rejectsWith } from './workflow-store-expectations.js';
 import { LEASE_CASES } from './workflow-store-lease-cases.js';
 import { OPTIONAL_CASES } from './workflow-store-optional-cases.js';
 import { READING_CASES } from './workflow-store-reading-cases.js';
 
-const INBOX_CASES: readonly WorkflowStoreCase[] = [
+const INBOX_CASES: readonly StoreCase[] = [
   {
-    title: 'a workflow begins once: a second start changes nothing, ended or not',
+    description: 'starting a workflow again changes nothing, whether it is running or ended',
+    releasedTitle: 'a workflow begins once: a second start changes nothing, ended or not',
     run: async (store) => {
       equal(await store.start(KEY, NEW, 5), true);
       equal(await store.start(KEY, { ...NEW, input: 'other' }, 6), false);
@@ -22,7 +35,8 @@ const INBOX_CASES: readonly WorkflowStoreCase[] = [
     },
   },
   {
-    title: 'an event of an id that came before is known, consumed or not',
+    description: 'a repeated event id is reported as known, even after the event is consumed',
+    releasedTitle: 'an event of an id that came before is known, consumed or not',
     run: async (store) => {
       const held = await begun(store);
       equal(await store.append(KEY, signal('e1', 1), KEEP), 'added');
@@ -34,7 +48,8 @@ const INBOX_CASES: readonly WorkflowStoreCase[] = [
     },
   },
   {
-    title: 'events come in the order of arrival, with rising numbers, and from the one asked for',
+    description: 'the inbox lists events in arrival order with increasing numbers, after a given number',
+    releasedTitle: 'events come in the order of arrival, with rising numbers, and from the one asked for',
     run: async (store) => {
       await begun(store);
       for (const id of ['a', 'b', 'c']) await store.append(KEY, signal(id), KEEP);
@@ -51,7 +66,9 @@ const INBOX_CASES: readonly WorkflowStoreCase[] = [
     },
   },
   {
-    title:
+    description:
+      'signals sent before a workflow starts reach it unless they expire, and other early events are dropped',
+    releasedTitle:
       'signals before the start are kept for their time and become those of the workflow; other events are not kept',
     run: async (store) => {
       equal(await store.append(KEY, signal('early'), KEEP), 'added');
@@ -68,7 +85,8 @@ const INBOX_CASES: readonly WorkflowStoreCase[] = [
     },
   },
   {
-    title: 'what comes after the end is not kept',
+    description: 'events for an ended workflow are not stored',
+    releasedTitle: 'what comes after the end is not kept',
     run: async (store) => {
       const held = await begun(store);
       await store.write(KEY, writeOf(held, { change: { status: 'failed', error: { name: 'E', message: 'm' } } }));
@@ -78,9 +96,11 @@ const INBOX_CASES: readonly WorkflowStoreCase[] = [
   },
 ];
 
-const WRITE_CASES: readonly WorkflowStoreCase[] = [
+const WRITE_CASES: readonly StoreCase[] = [
   {
-    title: 'a write adds to the journal, takes from the inbox, queues messages and changes the state, all at once',
+    description: 'one write appends to the journal, consumes events, queues messages and changes the state',
+    releasedTitle:
+      'a write adds to the journal, takes from the inbox, queues messages and changes the state, all at once',
     run: async (store) => {
       const held = await begun(store);
       await store.append(KEY, signal('e1'), KEEP);
@@ -105,7 +125,8 @@ const WRITE_CASES: readonly WorkflowStoreCase[] = [
     },
   },
   {
-    title: 'the same write twice is done once and answered alike',
+    description: 'a repeated write is applied once and returns the same result',
+    releasedTitle: 'the same write twice is done once and answered alike',
     run: async (store) => {
       const held = await begun(store);
       const write = writeOf(held, { entries: [entry(0)] });
@@ -115,7 +136,8 @@ const WRITE_CASES: readonly WorkflowStoreCase[] = [
     },
   },
   {
-    title: 'a repeat of the write that ended a workflow is answered, any other write to it is refused',
+    description: 'an ended workflow accepts a repeat of its final write and rejects all others',
+    releasedTitle: 'a repeat of the write that ended a workflow is answered, any other write to it is refused',
     run: async (store) => {
       const held = await begun(store);
       const end = writeOf(held, { change: { status: 'completed', result: { ok: true } } });
@@ -129,7 +151,8 @@ const WRITE_CASES: readonly WorkflowStoreCase[] = [
     },
   },
   {
-    title: 'a write that expects another version is refused and changes nothing',
+    description: 'a write with the wrong expected version is rejected and changes nothing',
+    releasedTitle: 'a write that expects another version is refused and changes nothing',
     run: async (store) => {
       const held = await begun(store);
       const later = { ...held, writeVersion: held.writeVersion + 1 };
@@ -138,7 +161,8 @@ const WRITE_CASES: readonly WorkflowStoreCase[] = [
     },
   },
   {
-    title: 'what continues as new has an empty journal, the next run, its new input and its old inbox',
+    description: 'continuing as new clears the journal, increments the run, sets the new input and keeps the inbox',
+    releasedTitle: 'what continues as new has an empty journal, the next run, its new input and its old inbox',
     run: async (store) => {
       const held = await begun(store);
       await store.append(KEY, signal('kept'), KEEP);
@@ -155,7 +179,8 @@ const WRITE_CASES: readonly WorkflowStoreCase[] = [
     },
   },
   {
-    title:
+    description: 'only continuing as new forgets consumed event ids, and it keeps the newest 1,000',
+    releasedTitle:
       'what continues as new forgets the ids of consumed events but for the newest 1,000; no other write forgets any',
     run: async (store) => {
       const held = await begun(store);
@@ -179,7 +204,8 @@ const WRITE_CASES: readonly WorkflowStoreCase[] = [
     },
   },
   {
-    title: 'what a reader does to what it got changes nothing',
+    description: 'mutating a returned record or journal does not change the store',
+    releasedTitle: 'what a reader does to what it got changes nothing',
     run: async (store) => {
       const held = await begun(store);
       (held.record.input as { order: string }).order = 'changed';
@@ -191,10 +217,10 @@ const WRITE_CASES: readonly WorkflowStoreCase[] = [
   },
 ];
 
-export const workflowStoreCases: readonly WorkflowStoreCase[] = [
+export const workflowStoreCases: readonly (WorkflowStoreCase & Pick<CaseNames, 'description'>)[] = [
   ...INBOX_CASES,
   ...WRITE_CASES,
   ...LEASE_CASES,
   ...READING_CASES,
   ...OPTIONAL_CASES,
-];
+].map(withTitle);

@@ -1,13 +1,14 @@
 // Workflow store cases for leases, wake-ups and outgoing messages.
-import { KEEP, KEY, LEASE, NEW, begun, entry, signal, writeOf, type WorkflowStoreCase } from './workflow-store-case.js';
+import { KEEP, KEY, LEASE, NEW, begun, entry, signal, writeOf, type StoreCase } from './workflow-store-case.js';
 import { equal, expectThat, rejectsWith } from './workflow-store-expectations.js';
 
 const DUE = { names: ['fulfil'], beforeMs: 0, limit: 10 };
 const message = { topic: 'persistent://a/b/c', payload: null, properties: {} };
 
-export const LEASE_CASES: readonly WorkflowStoreCase[] = [
+export const LEASE_CASES: readonly StoreCase[] = [
   {
-    title: 'of many that want a workflow one gets it, until its lease is over and not a millisecond less',
+    description: 'one of several concurrent workers acquires the lease, and holds it until it expires',
+    releasedTitle: 'of many that want a workflow one gets it, until its lease is over and not a millisecond less',
     run: async (store) => {
       await store.start(KEY, NEW, 0);
       const all = await Promise.all(['a', 'b', 'c'].map((owner) => store.acquire(KEY, { ...LEASE, owner })));
@@ -21,7 +22,9 @@ export const LEASE_CASES: readonly WorkflowStoreCase[] = [
     },
   },
   {
-    title: 'nothing is accepted under an older epoch: no write, no renewal, not even when the newer owner is gone',
+    description: 'writes and renewals with an older lease epoch are rejected, even after the newer lease expires',
+    releasedTitle:
+      'nothing is accepted under an older epoch: no write, no renewal, not even when the newer owner is gone',
     run: async (store) => {
       const old = await begun(store);
       const next = await store.acquire(KEY, { owner: 'two', nowMs: 1_000, leaseMs: 10 });
@@ -32,7 +35,8 @@ export const LEASE_CASES: readonly WorkflowStoreCase[] = [
     },
   },
   {
-    title:
+    description: 'acquire may omit the journal only if the caller has the current run and version',
+    releasedTitle:
       'whoever knows the newest version may get no journal, whoever knows another one, or another run, gets it whole',
     run: async (store) => {
       const held = await begun(store);
@@ -49,7 +53,8 @@ export const LEASE_CASES: readonly WorkflowStoreCase[] = [
     },
   },
   {
-    title: 'an owner whose lease is over may still write and renew while nobody else has taken it',
+    description: 'the owner of an expired lease can write and renew until another worker acquires it',
+    releasedTitle: 'an owner whose lease is over may still write and renew while nobody else has taken it',
     run: async (store) => {
       const held = await begun(store);
       const answer = await store.write(KEY, writeOf(held, { nowMs: 5_000, entries: [entry(0)] }));
@@ -59,7 +64,8 @@ export const LEASE_CASES: readonly WorkflowStoreCase[] = [
     },
   },
   {
-    title: 'a renewal tells of the newest event',
+    description: 'a lease renewal returns the newest inbox sequence number',
+    releasedTitle: 'a renewal tells of the newest event',
     run: async (store) => {
       const held = await begun(store);
       await store.append(KEY, signal('e1'), KEEP);
@@ -68,7 +74,8 @@ export const LEASE_CASES: readonly WorkflowStoreCase[] = [
     },
   },
   {
-    title: 'a release gives the lease up and sets the wake time; without one only an event wakes',
+    description: 'releasing a lease sets the wake time, and without one only an event wakes the workflow',
+    releasedTitle: 'a release gives the lease up and sets the wake time; without one only an event wakes',
     run: async (store) => {
       const held = await begun(store);
       const answer = await store.write(KEY, writeOf(held, { release: { seen: 0, wakeMs: 700 } }));
@@ -83,7 +90,8 @@ export const LEASE_CASES: readonly WorkflowStoreCase[] = [
     },
   },
   {
-    title: 'an event that came in meanwhile keeps the lease with its owner, unless it was seen',
+    description: 'a release keeps the lease if the inbox has an event that the owner has not seen',
+    releasedTitle: 'an event that came in meanwhile keeps the lease with its owner, unless it was seen',
     run: async (store) => {
       const held = await begun(store);
       await store.append(KEY, signal('e1'), KEEP);
@@ -96,7 +104,8 @@ export const LEASE_CASES: readonly WorkflowStoreCase[] = [
     },
   },
   {
-    title: 'a workflow that is held is not due, one whose owner is gone is; an ended one never',
+    description: 'a workflow is due after its lease expires, but not while it is leased or once it has ended',
+    releasedTitle: 'a workflow that is held is not due, one whose owner is gone is; an ended one never',
     run: async (store) => {
       const held = await begun(store);
       await store.append(KEY, signal('e1'), KEEP);
@@ -107,7 +116,8 @@ export const LEASE_CASES: readonly WorkflowStoreCase[] = [
     },
   },
   {
-    title: 'what is due comes by its time, only of the names asked for, and no more than asked for',
+    description: 'due workflows are listed by wake time, filtered by name and limited in number',
+    releasedTitle: 'what is due comes by its time, only of the names asked for, and no more than asked for',
     run: async (store) => {
       for (const [id, at] of [
         ['b', 2],
@@ -124,7 +134,8 @@ export const LEASE_CASES: readonly WorkflowStoreCase[] = [
     },
   },
   {
-    title: 'messages are one owner’s until its time is over, then anyone’s, and gone once sent',
+    description: 'outgoing messages are leased to one owner until the lease expires, and removed once sent',
+    releasedTitle: 'messages are one owner’s until its time is over, then anyone’s, and gone once sent',
     run: async (store) => {
       const held = await begun(store);
       const outgoing = ['m1', 'm2'].map((messageId) => ({ messageId, message }));
@@ -150,7 +161,8 @@ export const LEASE_CASES: readonly WorkflowStoreCase[] = [
     },
   },
   {
-    title: 'no messages are taken of workflows that are to be left out, and all those of others are',
+    description: 'takeOutgoing skips the messages of excluded workflows and returns all others',
+    releasedTitle: 'no messages are taken of workflows that are to be left out, and all those of others are',
     run: async (store) => {
       const [first, second, third] = [KEY, { name: 'fulfil', id: '"A-2"' }, { name: 'fulfil,A', id: '1' }];
       for (const key of [first, second, third]) {

@@ -1,7 +1,7 @@
 // Conformance cases for the optional members of WorkflowStore. A store without the member passes its case.
 import { newState } from '../../../ports/workflow-state.js';
 import type { WorkflowEvent } from '../../../ports/workflow-store.js';
-import { KEY, LEASE, NEW, begun, entry, writeOf, type WorkflowStoreCase } from './workflow-store-case.js';
+import { KEY, LEASE, NEW, begun, entry, writeOf, type StoreCase } from './workflow-store-case.js';
 import { equal, expectThat, rejectsWith } from './workflow-store-expectations.js';
 
 const FAILED = {
@@ -9,9 +9,9 @@ const FAILED = {
   entries: [entry(0)],
 } as const;
 
-export const OPTIONAL_CASES: readonly WorkflowStoreCase[] = [
+export const OPTIONAL_CASES: readonly StoreCase[] = [
   {
-    title: 'restore replaces an ended workflow once, and rejects writes from its earlier run',
+    description: 'restore replaces an ended workflow once, and rejects writes from its earlier run',
     run: async (store) => {
       if (store.restore === undefined) return;
       const held = await begun(store);
@@ -27,7 +27,7 @@ export const OPTIONAL_CASES: readonly WorkflowStoreCase[] = [
     },
   },
   {
-    title: 'restore fills the inbox and remembers the ids of its events',
+    description: 'restore fills the inbox and remembers the ids of its events',
     run: async (store) => {
       if (store.restore === undefined) return;
       const signal = (eventId: string): WorkflowEvent => ({ kind: 'signal', name: 'go', eventId, payload: eventId });
@@ -43,7 +43,7 @@ export const OPTIONAL_CASES: readonly WorkflowStoreCase[] = [
     },
   },
   {
-    title: 'delete removes only an ended workflow, and frees its key',
+    description: 'delete removes only an ended workflow, and frees its key',
     run: async (store) => {
       if (store.delete === undefined) return;
       const held = await begun(store);
@@ -54,7 +54,7 @@ export const OPTIONAL_CASES: readonly WorkflowStoreCase[] = [
     },
   },
   {
-    title: 'a write replaces the search attributes',
+    description: 'a write replaces the search attributes',
     run: async (store) => {
       if (store.capabilities?.updatesAttributes !== true) return;
       const attributes = { stage: 'paid' };
@@ -67,7 +67,7 @@ export const OPTIONAL_CASES: readonly WorkflowStoreCase[] = [
     },
   },
   {
-    title: 'a newest-first listing pages through workflows with equal creation times',
+    description: 'a newest-first listing pages through workflows with equal creation times',
     run: async (store) => {
       if (store.capabilities?.listsNewestFirst !== true) return;
       for (const [id, nowMs] of Object.entries({ a: 2, b: 1, c: 1 })) await store.start({ ...KEY, id }, NEW, nowMs);

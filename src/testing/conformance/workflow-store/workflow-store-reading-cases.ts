@@ -1,10 +1,11 @@
 // Workflow store cases for queries and retention.
-import { KEEP, KEY, LEASE, NEW, begun, entry, signal, writeOf, type WorkflowStoreCase } from './workflow-store-case.js';
+import { KEEP, KEY, LEASE, NEW, begun, entry, signal, writeOf, type StoreCase } from './workflow-store-case.js';
 import { equal } from './workflow-store-expectations.js';
 
-export const READING_CASES: readonly WorkflowStoreCase[] = [
+export const READING_CASES: readonly StoreCase[] = [
   {
-    title: 'what is not there is undefined',
+    description: 'reads of a missing workflow return undefined or an empty list',
+    releasedTitle: 'what is not there is undefined',
     run: async (store) => {
       equal(await store.get(KEY), undefined);
       equal(await store.read(KEY), undefined);
@@ -14,7 +15,8 @@ export const READING_CASES: readonly WorkflowStoreCase[] = [
     },
   },
   {
-    title: 'keys that look alike are not the same',
+    description: 'workflow keys that differ only in case or in where the name ends are distinct',
+    releasedTitle: 'keys that look alike are not the same',
     run: async (store) => {
       await store.start({ name: 'a', id: 'bc' }, NEW, 0);
       equal(await store.start({ name: 'ab', id: 'c' }, NEW, 0), true);
@@ -24,7 +26,9 @@ export const READING_CASES: readonly WorkflowStoreCase[] = [
     },
   },
   {
-    title: 'workflows are listed by name, status, attributes and time, in the order of their beginning, page by page',
+    description: 'workflows are listed by name, status, attributes and time, in start order, page by page',
+    releasedTitle:
+      'workflows are listed by name, status, attributes and time, in the order of their beginning, page by page',
     run: async (store) => {
       for (const [id, customer, nowMs] of [
         ['c', 'ann', 3],
@@ -45,7 +49,8 @@ export const READING_CASES: readonly WorkflowStoreCase[] = [
     },
   },
   {
-    title: 'a list shows how each stands',
+    description: 'a listed workflow includes its error',
+    releasedTitle: 'a list shows how each stands',
     run: async (store) => {
       const held = await begun(store);
       const error = { name: 'E', message: 'recorded step "a", now step "b"' };
@@ -55,7 +60,8 @@ export const READING_CASES: readonly WorkflowStoreCase[] = [
     },
   },
   {
-    title: 'those that have not ended are counted by name and status',
+    description: 'unfinished workflows are counted by name and status',
+    releasedTitle: 'those that have not ended are counted by name and status',
     run: async (store) => {
       const other = { name: 'other', id: 'x' };
       for (const id of ['a', 'b', 'c']) await store.start({ name: 'fulfil', id }, NEW, 0);
@@ -75,7 +81,8 @@ export const READING_CASES: readonly WorkflowStoreCase[] = [
     },
   },
   {
-    title: 'what telemetry goes on from is kept with the workflow and its events, over all of its runs',
+    description: 'the trace context is stored with a workflow and its events, and survives continuing as new',
+    releasedTitle: 'what telemetry goes on from is kept with the workflow and its events, over all of its runs',
     run: async (store) => {
       const context = { traceparent: '00-1-2-01' };
       await store.start(KEY, { ...NEW, context }, 0);
@@ -90,7 +97,8 @@ export const READING_CASES: readonly WorkflowStoreCase[] = [
     },
   },
   {
-    title: 'an ended workflow keeps its journal until it is forgotten, and then may begin anew',
+    description: 'an ended workflow keeps its journal until it is purged, and can then be started again',
+    releasedTitle: 'an ended workflow keeps its journal until it is forgotten, and then may begin anew',
     run: async (store) => {
       const held = await begun(store);
       await store.write(
@@ -107,7 +115,8 @@ export const READING_CASES: readonly WorkflowStoreCase[] = [
     },
   },
   {
-    title: 'what has not ended is never forgotten; signals for what never began are, after their time',
+    description: 'purge keeps unfinished workflows and removes expired signals of workflows that never started',
+    releasedTitle: 'what has not ended is never forgotten; signals for what never began are, after their time',
     run: async (store) => {
       await begun(store);
       const unborn = { name: 'fulfil', id: 'unborn' };
@@ -119,7 +128,8 @@ export const READING_CASES: readonly WorkflowStoreCase[] = [
     },
   },
   {
-    title: 'texts of any language and values of any shape come back as they were',
+    description: 'Unicode strings and nested values round-trip unchanged',
+    releasedTitle: 'texts of any language and values of any shape come back as they were',
     run: async (store) => {
       const input = { text: 'Tromsø 東京 🚚 \u0000', list: [1, null, { deep: [true] }], none: null };
       const key = { name: 'fulfil', id: 'Ünï/code id' };
