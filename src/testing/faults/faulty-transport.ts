@@ -107,7 +107,7 @@ export class FaultyTransport implements Transport {
   async subscribe(spec: Parameters<Transport['subscribe']>[0]): Promise<Subscription> {
     const inner = await this.#inner.subscribe(spec);
     return subscriptionWith(inner, {
-      acknowledge: (ids, where) => this.#call('acknowledge', () => inner.acknowledge(ids, within(where))),
+      acknowledge: (ids, where) => this.#call('acknowledge', () => inner.acknowledge(ids, unwrapTransaction(where))),
       acknowledgeCumulative: (id) => this.#call('acknowledge', () => inner.acknowledgeCumulative(id)),
       redeliver: (ids) => this.#call('redeliver', () => inner.redeliver(ids)),
       // This call has no response that could fail. It is dropped after a crash.
@@ -127,7 +127,7 @@ export class FaultyTransport implements Transport {
       topic: inner.topic,
       nextSequenceId: () => inner.nextSequenceId(),
       publish: (message, sequenceId, where) =>
-        this.#call('publish', () => inner.publish(message, sequenceId, within(where))),
+        this.#call('publish', () => inner.publish(message, sequenceId, unwrapTransaction(where))),
       close: () => inner.close(),
     };
   }
@@ -175,7 +175,7 @@ export class FaultyTransport implements Transport {
     return this.#fail(run, forget);
   }
 
-  #end(): void {
+  #crash(): void {
     this.#crashed = true;
     this.#plan.onGone?.();
   }
@@ -184,13 +184,13 @@ export class FaultyTransport implements Transport {
     const never = new Promise<T>(() => undefined);
     switch (this.#plan.fault) {
       case 'throws':
-        throw lost({ sent: false });
+        throw connectionLost({ sent: false });
       case 'rejects-late':
-        return new Promise((_, reject) => this.#plan.clock.setTimer(LATE_MS, () => reject(lost())));
+        return new Promise((_, reject) => this.#plan.clock.setTimer(LATE_MS, () => reject(connectionLost())));
       case 'answer-lost':
         return run().then((done) => {
           forget(done);
-          throw lost();
+          throw connectionLost();
         });
       case 'hangs':
         return never;
@@ -200,11 +200,11 @@ export class FaultyTransport implements Transport {
           return never;
         });
       case 'process-gone':
-        this.#end();
+        this.#crash();
         return never;
       case 'process-gone-done':
         return run().then(() => {
-          this.#end();
+          this.#crash();
           return never;
         });
     }
@@ -237,10 +237,10 @@ class FaultyTransaction implements Transaction {
   }
 }
 
-function within(where: InTransaction | undefined): InTransaction | undefined {
+function unwrapTransaction(where: InTransaction | undefined): InTransaction | undefined {
   return where?.transaction instanceof FaultyTransaction ? { transaction: where.transaction.inner } : where;
 }
 
-function lost({ sent }: { readonly sent: boolean } = { sent: true }): TransportError {
+function connectionLost({ sent }: { readonly sent: boolean } = { sent: true }): TransportError {
   return new TransportError('CONNECTION_LOST', 'simulated connection loss', { retriable: true, sent });
 }

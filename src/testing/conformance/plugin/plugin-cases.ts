@@ -33,8 +33,8 @@ const ERRORS: Readonly<Record<string, Behaviour>> = {
 };
 
 export const pluginCases: readonly PluginCase[] = [
-  { title: 'a handler returns every kind of outcome', run: (world) => behave(world, OUTCOMES) },
-  { title: 'a handler throws and rejects', run: (world) => behave(world, ERRORS) },
+  { title: 'a handler returns every kind of outcome', run: (world) => runBehaviours(world, OUTCOMES) },
+  { title: 'a handler throws and rejects', run: (world) => runBehaviours(world, ERRORS) },
   {
     title: 'a payload cannot be decoded',
     async run(world) {
@@ -157,7 +157,7 @@ export const pluginCases: readonly PluginCase[] = [
 ];
 
 /** Handles one message for each behaviour. */
-async function behave(world: PluginWorld, behaviours: Readonly<Record<string, Behaviour>>): Promise<void> {
+async function runBehaviours(world: PluginWorld, behaviours: Readonly<Record<string, Behaviour>>): Promise<void> {
   await world.start({ handle: (delivery) => behaviours[delivery.payload]?.(delivery, world) ?? success() });
   await world.publish(...Object.keys(behaviours));
   await world.allSettled(Object.keys(behaviours).length);

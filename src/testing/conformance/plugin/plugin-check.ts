@@ -6,7 +6,7 @@ import { orderPlugins } from '../../../runtime/plan/plugin-order.js';
 import { processActivity } from '../../../system/process-activity.js';
 import { settlePromises } from '../../faults/fake-clock.js';
 import { pluginCases, type PluginCase } from './plugin-cases.js';
-import { NeverEnded, PluginWorld, type PluginCheckOptions } from './plugin-world.js';
+import { OperationHung, PluginWorld, type PluginCheckOptions } from './plugin-world.js';
 
 /** A real leak shows on every run. Repeating filters out unrelated activity in the process. */
 const LEAK_ROUNDS = 3;
@@ -23,7 +23,7 @@ export async function checkPlugin(
   newPlugin: () => Plugin,
   options: PluginCheckOptions = {},
 ): Promise<readonly string[]> {
-  const made = madeBy(newPlugin, options);
+  const made = createCheckedPlugin(newPlugin, options);
   if ('problems' in made) return made.problems;
   const problems = new Set<string>();
   // Also run the instance created for validation, because it may have acquired resources.
@@ -51,7 +51,7 @@ async function runCase(
     try {
       await step();
     } catch (error) {
-      ended &&= !(error instanceof NeverEnded);
+      ended &&= !(error instanceof OperationHung);
       problem(toError(error).message);
     }
   }
@@ -59,7 +59,7 @@ async function runCase(
 }
 
 /** Validates the plugin without running it. */
-function madeBy(
+function createCheckedPlugin(
   newPlugin: () => Plugin,
   options: PluginCheckOptions,
 ): { readonly plugin: Plugin } | { readonly problems: readonly string[] } {

@@ -1,4 +1,5 @@
 // The environment of a plugin case: an embedded broker in virtual time, a runtime, and a final leak check.
+import { sleep } from '../../../core/base/waits.js';
 import { fixedBackoff } from '../../../core/outcome/backoff.js';
 import { textCodec } from '../../../core/message/codec.js';
 import type { BatchHandlerFunction } from '../../../core/handler/batch-handler.js';
@@ -27,8 +28,8 @@ export interface PluginCheckOptions {
 /** The step by which virtual time advances. */
 const STEP_MS = 100;
 /** Timeouts in virtual time, and in real time for plugins that do I/O. */
-const PATIENCE_MS = 120_000;
-const REAL_PATIENCE_MS = 1_000;
+const TIMEOUT_MS = 120_000;
+const REAL_TIMEOUT_MS = 1_000;
 /** After this point each step also waits 1 ms of real time. Most plugins need none. */
 const STEPS_WITHOUT_REAL_TIME = 20;
 
@@ -43,7 +44,7 @@ export interface HandlerUnderPlugin {
 }
 
 /** An operation hung. Later cases are skipped because they would hang too. */
-export class NeverEnded extends Error {
+export class OperationHung extends Error {
   override readonly name = 'NeverEnded';
 }
 
@@ -114,7 +115,7 @@ export class PluginWorld {
 
   /** Resolves after `ms` of virtual time. */
   pass(ms: number): Promise<void> {
-    return new Promise((resolve) => void this.clock.setTimer(ms, resolve));
+    return sleep(this.clock, ms);
   }
 
   /**
@@ -134,11 +135,11 @@ export class PluginWorld {
     const begunMs = systemClock.now();
     await this.clock.advanceBy(0);
     for (let step = 0; !look(); step += 1) {
-      if (step * STEP_MS >= PATIENCE_MS && systemClock.now() - begunMs >= REAL_PATIENCE_MS) {
-        const open = this.#watched.unended;
-        throw new NeverEnded(`${what} never ended${open.length === 0 ? '' : `; ${open.join(', ')} had not ended`}`);
+      if (step * STEP_MS >= TIMEOUT_MS && systemClock.now() - begunMs >= REAL_TIMEOUT_MS) {
+        const open = this.#watched.pendingHooks;
+        throw new OperationHung(`${what} never ended${open.length === 0 ? '' : `; ${open.join(', ')} had not ended`}`);
       }
-      if (step >= STEPS_WITHOUT_REAL_TIME) await new Promise<void>((next) => void systemClock.setTimer(1, next));
+      if (step >= STEPS_WITHOUT_REAL_TIME) await sleep(systemClock, 1);
       await this.clock.advanceBy(STEP_MS);
     }
   }
@@ -163,8 +164,8 @@ export class PluginWorld {
     await this.clock.advanceBy(0);
     const timers = this.clock.pendingTimers.length;
     if (timers > 0) this.problem(`after onClose, timers are left on the runtime's clock: ${timers}`);
-    const open = this.#watched.unended;
-    if (open.length > 0) throw new NeverEnded(`${open.join(', ')} had not ended when the runtime had closed`);
+    const open = this.#watched.pendingHooks;
+    if (open.length > 0) throw new OperationHung(`${open.join(', ')} had not ended when the runtime had closed`);
   }
 }
 

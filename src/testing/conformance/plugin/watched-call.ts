@@ -3,13 +3,13 @@ import { describeValue, isError } from '../../../core/base/errors.js';
 import { errorMessage, errorName } from '../../../core/outcome/failure-report.js';
 
 /** How a call ended. */
-export type Ended = { readonly value: unknown } | { readonly error: unknown };
+export type CallResult = { readonly value: unknown } | { readonly error: unknown };
 
 export class WatchedCall {
   readonly #hook: string;
   readonly #problem: (sentence: string) => void;
   #calls = 0;
-  #nextResult: Ended | undefined;
+  #nextResult: CallResult | undefined;
   #hookEnded = false;
 
   constructor(hook: string, problem: (sentence: string) => void) {
@@ -25,7 +25,7 @@ export class WatchedCall {
     try {
       const result = call();
       if (!(result instanceof Promise)) this.#nextResult = { value: result };
-      return result instanceof Promise ? (this.#seen(result) as T) : result;
+      return result instanceof Promise ? (this.#observePromise(result) as T) : result;
     } catch (error) {
       this.#nextResult = { error };
       throw error;
@@ -36,28 +36,31 @@ export class WatchedCall {
    * Checks the hook's result.
    * @param excused Whether the hook may skip `next`, because its signal was aborted or it replaces results by design.
    */
-  ended(returned: Ended, excused: boolean): void {
+  ended(returned: CallResult, excused: boolean): void {
     this.#hookEnded = true;
     const given = this.#nextResult;
     if (this.#calls === 0 && excused) return;
     if (this.#calls === 0) {
-      const how = 'error' in returned ? `, by throwing ${shown(returned.error)}` : '';
+      const how = 'error' in returned ? `, by throwing ${describeResult(returned.error)}` : '';
       return this.#problem(`${this.#hook} ends without calling next()${how}`);
     }
     if (given === undefined) return this.#problem(`${this.#hook} does not await next()`);
     if (excused) return;
     if ('error' in given) return this.#compareError(given.error, returned);
-    if ('error' in returned) this.#problem(`${this.#hook} throws although next() succeeded: ${shown(returned.error)}`);
+    if ('error' in returned)
+      this.#problem(`${this.#hook} throws although next() succeeded: ${describeResult(returned.error)}`);
     else if (returned.value !== given.value)
       this.#problem(
-        `${this.#hook} does not return the result of next(): got ${shown(returned.value)}, expected ${shown(given.value)}`,
+        `${this.#hook} does not return the result of next(): got ${describeResult(returned.value)}, expected ${describeResult(given.value)}`,
       );
   }
 
-  #compareError(error: unknown, returned: Ended): void {
+  #compareError(error: unknown, returned: CallResult): void {
     if (!('error' in returned)) this.#problem(`${this.#hook} swallows the error of next()`);
     else if (returned.error !== error)
-      this.#problem(`${this.#hook} replaces the error from next() with a different one: ${shown(returned.error)}`);
+      this.#problem(
+        `${this.#hook} replaces the error from next() with a different one: ${describeResult(returned.error)}`,
+      );
   }
 
   async #watch(result: Promise<unknown>): Promise<unknown> {
@@ -72,14 +75,14 @@ export class WatchedCall {
   }
 
   /** Avoid an unhandled rejection if the hook does not await the promise. */
-  #seen(result: Promise<unknown>): Promise<unknown> {
+  #observePromise(result: Promise<unknown>): Promise<unknown> {
     const seen = this.#watch(result);
     seen.catch(() => undefined);
     return seen;
   }
 }
 
-export function shown(value: unknown): string {
+export function describeResult(value: unknown): string {
   if (isError(value)) return `${errorName(value)}: ${errorMessage(value)}`;
   const { kind } = (typeof value === 'object' && value !== null ? value : {}) as { readonly kind?: unknown };
   return typeof kind === 'string' ? `the outcome ${kind}` : describeValue(value);

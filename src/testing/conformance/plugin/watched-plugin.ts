@@ -2,7 +2,7 @@
 import type { Delivery } from '../../../core/handler/delivery.js';
 import { isOutcome, type Outcome } from '../../../core/outcome/outcome.js';
 import type { Plugin, PublishRequest } from '../../../ports/plugin.js';
-import { WatchedCall, shown, type Ended } from './watched-call.js';
+import { WatchedCall, describeResult, type CallResult } from './watched-call.js';
 
 export interface Watch {
   /** Reports a problem. May be called repeatedly with the same message. */
@@ -17,7 +17,7 @@ export class WatchedPlugin {
   readonly #plugin: Plugin;
   readonly #watch: Watch;
   /** Hooks whose calls have not ended. */
-  readonly #open: string[] = [];
+  readonly #pendingHooks: string[] = [];
   /** Hooks in the order in which they were called. */
   readonly called: string[] = [];
 
@@ -26,8 +26,8 @@ export class WatchedPlugin {
     this.#watch = watch;
   }
 
-  get unended(): readonly string[] {
-    return [...new Set(this.#open)];
+  get pendingHooks(): readonly string[] {
+    return [...new Set(this.#pendingHooks)];
   }
 
   /** The wrapper passed to the runtime. It defines only the plugin's own hooks, because each hook adds work. */
@@ -40,9 +40,11 @@ export class WatchedPlugin {
       ...(plugin.aroundHandler && { aroundHandler: (delivery, next) => this.#aroundHandler(delivery, next) }),
       ...(plugin.aroundPublish && { aroundPublish: (request, next) => this.#aroundPublish(request, next) }),
       ...(plugin.onStart && { onStart: (runtime) => this.#awaitHook('onStart', () => plugin.onStart?.(runtime)) }),
-      ...(plugin.onSettled && { onSettled: (report) => this.#observed('onSettled', () => plugin.onSettled?.(report)) }),
+      ...(plugin.onSettled && {
+        onSettled: (report) => this.#runObserver('onSettled', () => plugin.onSettled?.(report)),
+      }),
       ...(plugin.onDeadLettered && {
-        onDeadLettered: (report) => this.#observed('onDeadLettered', () => plugin.onDeadLettered?.(report)),
+        onDeadLettered: (report) => this.#runObserver('onDeadLettered', () => plugin.onDeadLettered?.(report)),
       }),
       ...(plugin.onDrain && { onDrain: () => this.#awaitHook('onDrain', () => plugin.onDrain?.()) }),
       ...(plugin.onClose && {
@@ -54,12 +56,13 @@ export class WatchedPlugin {
   async #aroundHandler(delivery: Delivery, next: () => Outcome | Promise<Outcome>): Promise<Outcome> {
     const { problem, replaces } = this.#watch;
     const call = new WatchedCall('aroundHandler', problem);
-    const returned = await this.#within('aroundHandler', () =>
+    const returned = await this.#runHook('aroundHandler', () =>
       this.#plugin.aroundHandler?.(delivery, () => call.next(next)),
     );
     call.ended(returned, replaces || ('error' in returned && delivery.signal.aborted));
     if ('error' in returned) throw returned.error;
-    if (!isOutcome(returned.value)) problem(`aroundHandler must return an outcome, got ${shown(returned.value)}`);
+    if (!isOutcome(returned.value))
+      problem(`aroundHandler must return an outcome, got ${describeResult(returned.value)}`);
     return returned.value as Outcome;
   }
 
@@ -68,11 +71,11 @@ export class WatchedPlugin {
     const call = new WatchedCall('aroundPublish', problem);
     const pass = (passed: PublishRequest): Promise<void> => {
       if (!isPublishRequest(passed))
-        problem(`aroundPublish must call next() with a topic and a message, got ${shown(passed)}`);
+        problem(`aroundPublish must call next() with a topic and a message, got ${describeResult(passed)}`);
       const failure = publishFailure();
       return failure === undefined ? next(passed) : Promise.reject(failure);
     };
-    const returned = await this.#within('aroundPublish', () =>
+    const returned = await this.#runHook('aroundPublish', () =>
       this.#plugin.aroundPublish?.(request, (passed) => call.next(() => pass(passed))),
     );
     call.ended(returned, replaces);
@@ -80,9 +83,9 @@ export class WatchedPlugin {
   }
 
   /** The runtime contains the error, but the plugin's work is lost, so report it. */
-  #observed(hook: string, call: () => unknown): void {
+  #runObserver(hook: string, call: () => unknown): void {
     this.called.push(hook);
-    const failed = (error: unknown): void => this.#watch.problem(`${hook} throws ${shown(error)}`);
+    const failed = (error: unknown): void => this.#watch.problem(`${hook} throws ${describeResult(error)}`);
     try {
       const result = call();
       if (result instanceof Promise) result.catch(failed);
@@ -93,20 +96,20 @@ export class WatchedPlugin {
 
   async #awaitHook(hook: string, call: () => unknown): Promise<void> {
     this.called.push(hook);
-    const ended = await this.#within(hook, call);
+    const ended = await this.#runHook(hook, call);
     if (!('error' in ended)) return;
-    this.#watch.problem(`${hook} throws ${shown(ended.error)}`);
+    this.#watch.problem(`${hook} throws ${describeResult(ended.error)}`);
     throw ended.error;
   }
 
-  async #within(hook: string, call: () => unknown): Promise<Ended> {
-    this.#open.push(hook);
+  async #runHook(hook: string, call: () => unknown): Promise<CallResult> {
+    this.#pendingHooks.push(hook);
     try {
       return { value: await call() };
     } catch (error) {
       return { error };
     } finally {
-      this.#open.splice(this.#open.indexOf(hook), 1);
+      this.#pendingHooks.splice(this.#pendingHooks.indexOf(hook), 1);
     }
   }
 }

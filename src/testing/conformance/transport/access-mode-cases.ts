@@ -3,15 +3,17 @@ import type { AccessMode } from '../../../core/message/access-mode.js';
 import type { Publisher } from '../../../ports/transport.js';
 import type { TransportCase, ConformanceRule } from './conformance-case.js';
 import type { ConformanceWorld } from './conformance-world.js';
-import { expectEqual, expectRefused, expectTrue, textsOf } from './expectations.js';
+import { expectEqual, expectRefused, expectTrue, payloadTexts } from './expectations.js';
 
 /** How long to wait to confirm that nothing happens. Brokers respond within a few milliseconds. */
 const QUIET_MS = 300;
 
-const ALONE: ConformanceRule = 'G-14: who wants a topic for itself is refused while anybody else publishes to it';
-const LINE: ConformanceRule =
+const EXCLUSIVE_RULE: ConformanceRule =
+  'G-14: who wants a topic for itself is refused while anybody else publishes to it';
+const WAITING_RULE: ConformanceRule =
   'G-14: who waits for exclusive access waits in line, without a limit, also over an unload';
-const FENCING: ConformanceRule = 'G-14: fencing ends the owner and the line for good, shared producers it cuts off';
+const FENCING_RULE: ConformanceRule =
+  'G-14: fencing ends the owner and the line for good, shared producers it cuts off';
 
 /** Opens a publisher on a separate client, to simulate another process. */
 async function open(world: ConformanceWorld, topic: string, mode: AccessMode): Promise<Publisher> {
@@ -48,16 +50,16 @@ async function expectQueued(
 
 async function expectStored(world: ConformanceWorld, topic: string, texts: readonly string[]): Promise<void> {
   const subscription = await world.subscribe(topic);
-  expectEqual(textsOf(await subscription.take(texts.length)), texts, 'the stored messages');
+  expectEqual(payloadTexts(await subscription.take(texts.length)), texts, 'the stored messages');
   await subscription.expectQuiet();
 }
 
-const refusals: readonly TransportCase[] = [
+const exclusiveCases: readonly TransportCase[] = [
   {
     description: 'an exclusive publisher is rejected until the shared publisher closes',
     releasedTitle:
       'a publisher that wants the topic for itself is refused beside a shared one, and has it once that has closed',
-    rules: [ALONE],
+    rules: [EXCLUSIVE_RULE],
     needs: ['access-modes'],
     async run(world) {
       const topic = await world.newTopic();
@@ -81,7 +83,7 @@ const refusals: readonly TransportCase[] = [
     description: 'a shared publisher is rejected until the exclusive publisher closes',
     releasedTitle:
       'a shared publisher is not let in while another has the topic for itself, and is once that has closed',
-    rules: [ALONE],
+    rules: [EXCLUSIVE_RULE],
     needs: ['access-modes'],
     async run(world) {
       const topic = await world.newTopic();
@@ -98,7 +100,7 @@ const refusals: readonly TransportCase[] = [
   {
     description: 'an exclusive publisher gets all partitions of a topic or is rejected',
     releasedTitle: 'on a partitioned topic a publisher has all partitions for itself, or is refused',
-    rules: [ALONE],
+    rules: [EXCLUSIVE_RULE],
     needs: ['access-modes'],
     async run(world) {
       const topic = await world.newTopic(3);
@@ -119,11 +121,11 @@ const refusals: readonly TransportCase[] = [
   },
 ];
 
-const lines: readonly TransportCase[] = [
+const waitingCases: readonly TransportCase[] = [
   {
     description: 'a wait-for-exclusive publisher opens immediately on an unused topic',
     releasedTitle: 'who waits for the topic where nobody is has it at once',
-    rules: [LINE],
+    rules: [WAITING_RULE],
     needs: ['access-modes'],
     async run(world) {
       const topic = await world.newTopic();
@@ -139,7 +141,7 @@ const lines: readonly TransportCase[] = [
   {
     description: 'waiting publishers get exclusive access in arrival order',
     releasedTitle: 'those who wait for the topic have it one after the other, who came first first',
-    rules: [LINE],
+    rules: [WAITING_RULE],
     needs: ['access-modes'],
     async run(world) {
       const topic = await world.newTopic();
@@ -161,7 +163,7 @@ const lines: readonly TransportCase[] = [
   {
     description: 'a waiting publisher that closes is skipped',
     releasedTitle: 'who left the line is passed over',
-    rules: [LINE],
+    rules: [WAITING_RULE],
     needs: ['access-modes'],
     async run(world) {
       const topic = await world.newTopic();
@@ -187,7 +189,7 @@ const lines: readonly TransportCase[] = [
   {
     description: 'the exclusive publisher keeps the topic across an unload, and the waiting publisher keeps waiting',
     releasedTitle: 'over an unload the owner keeps the topic and who waits for it waits on',
-    rules: [LINE],
+    rules: [WAITING_RULE],
     needs: ['access-modes', 'unload'],
     realTime: {
       only: 'never',
@@ -216,7 +218,7 @@ const fencing: readonly TransportCase[] = [
   {
     description: 'a fencing publisher permanently fences the exclusive publisher and those waiting',
     releasedTitle: 'fencing shuts out the owner and who waits in line, for good',
-    rules: [FENCING],
+    rules: [FENCING_RULE],
     needs: ['access-modes'],
     async run(world) {
       const topic = await world.newTopic();
@@ -249,7 +251,7 @@ const fencing: readonly TransportCase[] = [
   {
     description: 'a fencing publisher fences an earlier fencing publisher',
     releasedTitle: 'a fencing publisher shuts out one that fenced before it',
-    rules: [FENCING],
+    rules: [FENCING_RULE],
     needs: ['access-modes'],
     async run(world) {
       const topic = await world.newTopic();
@@ -267,7 +269,7 @@ const fencing: readonly TransportCase[] = [
   {
     description: 'a shared publisher disconnected by fencing stores nothing until the fencing publisher closes',
     releasedTitle: 'a shared publisher that fencing cut off stores nothing until the topic is free',
-    rules: [FENCING],
+    rules: [FENCING_RULE],
     needs: ['access-modes'],
     async run(world) {
       const topic = await world.newTopic();
@@ -289,4 +291,4 @@ const fencing: readonly TransportCase[] = [
   },
 ];
 
-export const accessModeCases: readonly TransportCase[] = [...refusals, ...lines, ...fencing];
+export const accessModeCases: readonly TransportCase[] = [...exclusiveCases, ...waitingCases, ...fencing];

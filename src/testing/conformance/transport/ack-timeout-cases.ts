@@ -1,27 +1,21 @@
 // Cases for redelivery after a handler's acknowledgement timeout.
+import { deferred, sleep } from '../../../core/base/waits.js';
 import { fixedBackoff } from '../../../core/outcome/backoff.js';
 import type { Delivery } from '../../../core/handler/delivery.js';
 import type { ReceivedMessage } from '../../../core/message/message.js';
 import { success, type Outcome } from '../../../core/outcome/outcome.js';
 import { forTypes, type TransportCase } from './conformance-case.js';
 import type { ConformanceWorld } from './conformance-world.js';
-import { expectEqual, expectTrue, textsOf } from './expectations.js';
-import {
-  SUBSCRIPTION,
-  WatchedHandler,
-  expectSettled,
-  gate,
-  json,
-  type WatchedHandlerOptions,
-} from './watched-handler.js';
+import { expectEqual, expectTrue, payloadTexts } from './expectations.js';
+import { SUBSCRIPTION, WatchedHandler, expectSettled, json, type WatchedHandlerOptions } from './watched-handler.js';
 
-const MULTI = ['shared', 'key-shared'] as const;
+const SHARED_TYPES = ['shared', 'key-shared'] as const;
 /** The minimum ack timeout. */
 const TIMEOUT_MS = 1_000;
 /** Enough messages to overfill a client with a concurrency of 1 and a prefetch of 1. */
 const FILLERS = ['0', '1', '2', '3', '4'].map((text) => `filler${text}-`);
 
-interface Reclaimed {
+interface Redelivered {
   /** The messages that the other consumer received. The redelivered message is last. */
   readonly taken: readonly ReceivedMessage[];
   /** Milliseconds from the start of the run to the redelivery. */
@@ -32,15 +26,15 @@ interface Reclaimed {
  * Hangs on every message except "quick" and fills the client, so that "slow" can reach another consumer only through a
  * redelivery request. `publish` publishes "slow". Asserts that no message runs twice or stays in the backlog.
  */
-async function reclaim(
+async function awaitRedelivery(
   world: ConformanceWorld,
   options: WatchedHandlerOptions,
   publish: (topic: string) => Promise<unknown>,
-): Promise<Reclaimed> {
+): Promise<Redelivered> {
   const topic = await world.newTopic();
-  const end = gate();
+  const end = deferred();
   const hang = async ({ payload }: Delivery): Promise<Outcome> => {
-    if (payload !== 'quick') await end.opened;
+    if (payload !== 'quick') await end.promise;
     return success();
   };
   // Publish first, so that the client is full before the ack timeout however long publishing takes.
@@ -58,9 +52,10 @@ async function reclaim(
   const taken = await other.takeThrough('"slow"');
   const afterMs = world.clock.now() - handler.atMs('slow1');
   await other.acknowledge(...taken);
-  end.open();
+  end.resolve();
   await other.close();
-  const isDone = (text: string): boolean => handler.names.includes(`${text}1`) || textsOf(taken).includes(`"${text}"`);
+  const isDone = (text: string): boolean =>
+    handler.names.includes(`${text}1`) || payloadTexts(taken).includes(`"${text}"`);
   await world.eventually(() => FILLERS.every(isDone), 'the remaining messages are handled');
   await handler.drain();
   expectEqual(handler.names.length, new Set(handler.names).size, 'the number of runs and of distinct runs');
@@ -68,7 +63,7 @@ async function reclaim(
   return { taken, afterMs };
 }
 
-const asked: readonly TransportCase[] = [
+const redeliveredCases: readonly TransportCase[] = [
   {
     description: 'runtime, shared: a message goes to another consumer after its ack timeout, and not before',
     releasedTitle: 'runtime, shared: what runs longer than the ack timeout goes to another consumer, and not before',
@@ -79,7 +74,7 @@ const asked: readonly TransportCase[] = [
     ],
     needs: ['redelivery-count'],
     async run(world) {
-      const { taken, afterMs } = await reclaim(world, { ackTimeoutMs: TIMEOUT_MS }, (topic) =>
+      const { taken, afterMs } = await awaitRedelivery(world, { ackTimeoutMs: TIMEOUT_MS }, (topic) =>
         world.publish(topic, json('slow')),
       );
       expectTrue(
@@ -96,7 +91,7 @@ const asked: readonly TransportCase[] = [
     needs: ['redelivery-count'],
     async run(world) {
       const options = { ackTimeoutMs: TIMEOUT_MS, ackTimeoutBackoff: fixedBackoff(700) };
-      const { afterMs } = await reclaim(world, options, (topic) => world.publish(topic, json('slow')));
+      const { afterMs } = await awaitRedelivery(world, options, (topic) => world.publish(topic, json('slow')));
       expectTrue(
         afterMs >= TIMEOUT_MS + 700,
         `the message was redelivered after ${afterMs} ms, expected at least 1,700 ms`,
@@ -105,8 +100,8 @@ const asked: readonly TransportCase[] = [
   },
 ];
 
-const notAsked: readonly TransportCase[] = forTypes(
-  MULTI,
+const notRedeliveredCases: readonly TransportCase[] = forTypes(
+  SHARED_TYPES,
   (type) => ({
     description: `runtime, ${type}: the ack timeout does not run while a message waits behind a slow handler`,
     releasedTitle: `runtime, ${type}: what waits behind a slow run has no ack timeout yet`,
@@ -115,7 +110,7 @@ const notAsked: readonly TransportCase[] = forTypes(
     async run(world) {
       const topic = await world.newTopic();
       const slowly = async (): Promise<Outcome> => {
-        await new Promise<void>((resolve) => world.clock.setTimer(350, resolve));
+        await sleep(world.clock, 350);
         return success();
       };
       const options = { type, concurrency: 1, prefetch: 5, ackTimeoutMs: TIMEOUT_MS };
@@ -161,9 +156,9 @@ const batches: readonly TransportCase[] = [
       await world.eventually(() => handler.runs.at(-1)?.delivery.signal.aborted === true, 'the last run is abandoned');
       await handler.drain();
       handler.expectRuns('quick1', 'slow1', 'slow2');
-      expectEqual(textsOf(await world.readDeadLetters(topic, SUBSCRIPTION)), ['"slow"'], 'the dead letters');
+      expectEqual(payloadTexts(await world.readDeadLetters(topic, SUBSCRIPTION)), ['"slow"'], 'the dead letters');
     },
   },
 ];
 
-export const ackTimeoutCases: readonly TransportCase[] = [...asked, ...notAsked, ...batches];
+export const ackTimeoutCases: readonly TransportCase[] = [...redeliveredCases, ...notRedeliveredCases, ...batches];

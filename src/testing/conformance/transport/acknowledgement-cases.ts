@@ -1,11 +1,11 @@
 // Acknowledgement of single messages, one by one and cumulative.
 import { SUBSCRIPTION_TYPES } from '../../../core/message/subscription-spec.js';
 import { forTypes, type TransportCase } from './conformance-case.js';
-import { expectEqual, expectRefused, textsOf } from './expectations.js';
+import { expectEqual, expectRefused, payloadTexts } from './expectations.js';
 import { takeFromAny } from './test-subscription.js';
 
 const SINGLE_ACTIVE = ['exclusive', 'failover'] as const;
-const MULTI = ['shared', 'key-shared'] as const;
+const SHARED_TYPES = ['shared', 'key-shared'] as const;
 
 const forEachType: readonly TransportCase[] = forTypes(
   SUBSCRIPTION_TYPES,
@@ -110,8 +110,8 @@ const cumulative: readonly TransportCase[] = forTypes(
   }),
 );
 
-const multi: readonly TransportCase[] = forTypes(
-  MULTI,
+const sharedCases: readonly TransportCase[] = forTypes(
+  SHARED_TYPES,
   (type) => ({
     description: `${type}: a cumulative acknowledgement is rejected and acknowledges nothing`,
     releasedTitle: `${type}: cumulative acknowledgement is refused and acknowledges nothing`,
@@ -229,7 +229,7 @@ const others: readonly TransportCase[] = [
       await first.acknowledge(...messages.filter((_, i) => i % 40 !== 7));
       await first.close();
       const second = await world.subscribe(topic);
-      expectEqual(textsOf(await second.take(3)), ['7', '47', '87'], 'the remaining messages');
+      expectEqual(payloadTexts(await second.take(3)), ['7', '47', '87'], 'the remaining messages');
       await second.expectQuiet();
     },
   },
@@ -263,4 +263,9 @@ const others: readonly TransportCase[] = [
   },
 ];
 
-export const acknowledgementCases: readonly TransportCase[] = [...forEachType, ...cumulative, ...multi, ...others];
+export const acknowledgementCases: readonly TransportCase[] = [
+  ...forEachType,
+  ...cumulative,
+  ...sharedCases,
+  ...others,
+];

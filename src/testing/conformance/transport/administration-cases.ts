@@ -3,11 +3,11 @@ import type { EncodedMessage } from '../../../core/message/message.js';
 import { compareMessageIds, type MessageId } from '../../../core/message/message-id.js';
 import { forTypes, type TransportCase } from './conformance-case.js';
 import type { ConformanceWorld } from './conformance-world.js';
-import { expectEqual, expectRefused, expectTrue, textsOf } from './expectations.js';
+import { expectEqual, expectRefused, expectTrue, payloadTexts } from './expectations.js';
 import type { TestSubscription } from './test-subscription.js';
 
 /** Clients poll for new partitions once a minute, plus up to 10%. */
-const GROWTH_SEEN_MS = 70_000;
+const PARTITION_DISCOVERY_MS = 70_000;
 const encoder = new TextEncoder();
 const message = (text: string): EncodedMessage => ({ payload: encoder.encode(text), properties: {} });
 
@@ -76,9 +76,9 @@ const growth: readonly TransportCase[] = [
       const texts = ['0', '1', '2'];
       for (const text of texts)
         await world.until(publisher.publish(message(text), publisher.nextSequenceId()), 'a receipt');
-      await world.elapse(GROWTH_SEEN_MS);
+      await world.elapse(PARTITION_DISCOVERY_MS);
       const came = await subscription.take(3);
-      expectEqual(textsOf(came).sort(), texts, 'the received messages');
+      expectEqual(payloadTexts(came).sort(), texts, 'the received messages');
       const partitions = came.map(({ id }) => id.partition);
       expectEqual(partitions.sort(), [0, 1, 2], 'the partitions of the received messages');
       await subscription.acknowledge(...came);
@@ -111,7 +111,7 @@ const expiry: readonly TransportCase[] = [
       await world.eventually(async () => (await world.figures(topic)).backlog === 0, 'the backlog is 0');
       await subscription.redeliver(a);
       await world.publish(topic, 'new');
-      const came = textsOf(await subscription.takeThrough('new'));
+      const came = payloadTexts(await subscription.takeThrough('new'));
       expectTrue(!came.includes('a'), 'an expired message was redelivered');
       await other.expectTexts('a', 'b', 'c', 'd', 'new');
     },
@@ -185,7 +185,7 @@ async function deduplicating(
   return { topic, subscription, start };
 }
 
-const repetitions: readonly TransportCase[] = [
+const deduplication: readonly TransportCase[] = [
   {
     description: 'a topic that does not deduplicate stores a repeated sequence id again',
     rules: ['S-45: without deduplication a repeated sequence id is stored twice'],
@@ -300,6 +300,6 @@ export const administrationCases: readonly TransportCase[] = [
   ...termination,
   ...growth,
   ...expiry,
-  ...repetitions,
+  ...deduplication,
   ...deletion,
 ];

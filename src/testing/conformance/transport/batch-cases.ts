@@ -1,7 +1,7 @@
 // Producer batches: several messages in one entry, acknowledged one by one, redelivered together.
 import { SUBSCRIPTION_TYPES } from '../../../core/message/subscription-spec.js';
 import { forTypes, type TransportCase } from './conformance-case.js';
-import { countsOf, expectEqual } from './expectations.js';
+import { redeliveryCounts, expectEqual } from './expectations.js';
 
 const TEXTS = ['0', '1', '2', '3', '4', '5', '6', '7', '8', '9'] as const;
 
@@ -85,7 +85,7 @@ const redelivery: readonly TransportCase[] = forTypes(
       const [a, b] = await subscription.take(4);
       await subscription.acknowledge(b);
       await subscription.redeliver(a);
-      expectEqual(countsOf(await subscription.expectTexts('a', 'c', 'd')), [1, 1, 1], 'redelivery counts');
+      expectEqual(redeliveryCounts(await subscription.expectTexts('a', 'c', 'd')), [1, 1, 1], 'redelivery counts');
       await subscription.expectQuiet();
     },
   }),
@@ -99,7 +99,7 @@ const redelivery: readonly TransportCase[] = forTypes(
       await world.publishBatch(topic, 'a', 'b', 'c');
       const subscription = await world.subscribe(topic, { type });
       await subscription.redeliver(...(await subscription.take(3)));
-      expectEqual(countsOf(await subscription.expectTexts('a', 'b', 'c')), [1, 1, 1], 'redelivery counts');
+      expectEqual(redeliveryCounts(await subscription.expectTexts('a', 'b', 'c')), [1, 1, 1], 'redelivery counts');
     },
   }),
   (type) => ({
@@ -115,7 +115,7 @@ const redelivery: readonly TransportCase[] = forTypes(
       const [a, b] = await subscription.take(3);
       await subscription.acknowledge(a);
       await subscription.redeliver(b);
-      expectEqual(countsOf(await subscription.expectTexts('b', 'c')), [1, 1], 'redelivery counts');
+      expectEqual(redeliveryCounts(await subscription.expectTexts('b', 'c')), [1, 1], 'redelivery counts');
     },
   }),
 );

@@ -6,7 +6,7 @@ import { poison, retry, success } from '../../../core/outcome/outcome.js';
 import { SUBSCRIPTION_TYPES, type SubscriptionType } from '../../../core/message/subscription-spec.js';
 import { forTypes, type TransportCase } from './conformance-case.js';
 import type { ConformanceWorld } from './conformance-world.js';
-import { countsOf, expectEqual, expectTrue, textOf, textsOf } from './expectations.js';
+import { redeliveryCounts, expectEqual, expectTrue, payloadText, payloadTexts } from './expectations.js';
 import { takeFromAny } from './test-subscription.js';
 import { SUBSCRIPTION, WatchedHandler, expectSettled } from './watched-handler.js';
 
@@ -92,7 +92,7 @@ const forEachType: readonly TransportCase[] = forTypes(
       const first = await subscription.takeOne();
       await world.unload(topic);
       const again = await subscription.expectTexts(LARGE);
-      expectEqual(countsOf(again), [0], 'redelivery counts');
+      expectEqual(redeliveryCounts(again), [0], 'redelivery counts');
       expectEqual(again[0]?.id, first.id, 'the message id');
       await subscription.acknowledge(...again);
       await backlogIs(world, topic, 0);
@@ -129,7 +129,7 @@ const redelivery: readonly TransportCase[] = [
       await publishChunked(world, topic, LARGE);
       await subscription.redeliver(await subscription.takeOne());
       const again = await subscription.expectTexts(LARGE);
-      expectEqual(countsOf(again), [1], 'redelivery counts');
+      expectEqual(redeliveryCounts(again), [1], 'redelivery counts');
       await subscription.expectQuiet();
       await subscription.acknowledge(...again);
       await backlogIs(world, topic, 0);
@@ -195,7 +195,7 @@ const shared: readonly TransportCase[] = [
       const texts = Array.from({ length: 20 }, (_, index) => largeText(index));
       await Promise.all(texts.map((text, index) => publishChunked(world, topic, text, { key: `k${index}` })));
       const taken = await takeFromAny(world, consumers, texts.length);
-      expectEqual(textsOf(taken.flat()).sort(), [...texts].sort(), 'the received messages');
+      expectEqual(payloadTexts(taken.flat()).sort(), [...texts].sort(), 'the received messages');
       for (const [index, consumer] of consumers.entries()) await consumer.acknowledge(...(taken[index] ?? []));
       await backlogIs(world, topic, 0);
     },
@@ -222,7 +222,7 @@ const shared: readonly TransportCase[] = [
       await second.expectQuiet();
       first.port.resume();
       const [toFirst = []] = await takeFromAny(world, [first, second], 2);
-      expectTrue(textsOf(toFirst).includes(LARGE), 'the consumer did not receive the chunked message');
+      expectTrue(payloadTexts(toFirst).includes(LARGE), 'the consumer did not receive the chunked message');
     },
   },
   {
@@ -239,7 +239,7 @@ const shared: readonly TransportCase[] = [
       await Promise.all([first, ...others].map((consumer) => consumer.expectQuiet()));
       await first.close();
       const taken = await takeFromAny(world, others, 1);
-      expectEqual(textsOf(taken.flat()), [LARGE], 'the messages received after the consumer closed');
+      expectEqual(payloadTexts(taken.flat()), [LARGE], 'the messages received after the consumer closed');
     },
   },
   {
@@ -254,7 +254,7 @@ const shared: readonly TransportCase[] = [
       await first.takeOne();
       const second = await world.subscribe(topic);
       await first.close();
-      expectEqual(countsOf(await second.expectTexts(LARGE)), [0], 'redelivery counts');
+      expectEqual(redeliveryCounts(await second.expectTexts(LARGE)), [0], 'redelivery counts');
     },
   },
 ];
@@ -306,7 +306,7 @@ const runtimes: readonly TransportCase[] = [
       await backlogIs(world, topic, 0, SUBSCRIPTION);
       await handler.drain();
       const letters = await world.readDeadLetters(topic, SUBSCRIPTION);
-      expectEqual(letters.map(textOf), [JSON.stringify(LARGE)], 'the dead letters');
+      expectEqual(letters.map(payloadText), [JSON.stringify(LARGE)], 'the dead letters');
       expectEqual(letters[0]?.id.firstChunk, undefined, 'the first chunk of the dead letter');
     },
   },

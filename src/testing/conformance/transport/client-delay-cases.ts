@@ -107,7 +107,7 @@ const forEachType: readonly TransportCase[] = forTypes(
   }),
 );
 
-const onSingleActive: readonly TransportCase[] = forTypes(['exclusive', 'failover'], (type) => ({
+const singleActiveCases: readonly TransportCase[] = forTypes(['exclusive', 'failover'], (type) => ({
   description: `runtime, ${type}: the client enforces a delivery time that the broker ignores`,
   releasedTitle: `runtime, ${type}: a delivery time that the broker does not honour is kept by the client without being asked`,
   rules: ['Y-02: only Shared and Key_Shared honour it', 'Y-23: on Exclusive and Failover it waits in place'],
@@ -133,7 +133,7 @@ const onSingleActive: readonly TransportCase[] = forTypes(['exclusive', 'failove
   },
 }));
 
-const onMulti: readonly TransportCase[] = forTypes(['shared', 'key-shared'], (type) => ({
+const sharedCases: readonly TransportCase[] = forTypes(['shared', 'key-shared'], (type) => ({
   description: `runtime, ${type}: a message that the broker releases early does not run before its delivery time`,
   rules: ['Y-20: a message that is not due yet is not handed on before its time'],
   needs: ['delayed-delivery'],
@@ -154,4 +154,4 @@ const onMulti: readonly TransportCase[] = forTypes(['shared', 'key-shared'], (ty
   },
 }));
 
-export const clientDelayCases: readonly TransportCase[] = [...forEachType, ...onSingleActive, ...onMulti];
+export const clientDelayCases: readonly TransportCase[] = [...forEachType, ...singleActiveCases, ...sharedCases];

@@ -3,13 +3,13 @@ import { formatMessageId } from '../../../core/message/message-id.js';
 import { poison, retry, success } from '../../../core/outcome/outcome.js';
 import { deadLetterTopicName } from '../../../core/message/topic-name.js';
 import { forTypes, type TransportCase } from './conformance-case.js';
-import { expectEqual, textOf, textsOf } from './expectations.js';
+import { expectEqual, payloadText, payloadTexts } from './expectations.js';
 import { WatchedCalls } from './watched-calls.js';
 import { SUBSCRIPTION, WatchedHandler, expectSettled, json } from './watched-handler.js';
 
 const encoder = new TextEncoder();
 
-const letters: readonly TransportCase[] = [
+const content: readonly TransportCase[] = [
   {
     description: "runtime: a dead letter keeps the original's binary key, ordering key, event time and properties",
     releasedTitle: 'runtime: a dead letter carries key bytes, ordering key, event time and properties of its original',
@@ -63,7 +63,7 @@ const letters: readonly TransportCase[] = [
       const dead = await world.readDeadLetters(topic, SUBSCRIPTION);
       const { REAL_TOPIC, ORIGIN_MESSAGE_ID } = dead[0]?.properties ?? {};
       const origin = bad === undefined ? 'unknown' : formatMessageId(bad);
-      expectEqual([textsOf(dead), REAL_TOPIC, ORIGIN_MESSAGE_ID], [['"bad"'], topic, origin], 'text and origin');
+      expectEqual([payloadTexts(dead), REAL_TOPIC, ORIGIN_MESSAGE_ID], [['"bad"'], topic, origin], 'text and origin');
       expectEqual(/^\d+:\d+:0:1$/.test(origin), true, 'whether the id names partition 0 and index 1');
       await expectSettled(world, topic);
     },
@@ -77,19 +77,19 @@ const letters: readonly TransportCase[] = [
     async run(world) {
       const topic = await world.newTopic();
       const watched = new WatchedCalls(await world.newTransport(), deadLetterTopicName(topic, SUBSCRIPTION));
-      watched.failing = true;
+      watched.failsPublishes = true;
       const options = { type, transport: watched.transport };
       const handler = await WatchedHandler.start(world, topic, options, () => poison('wrong'));
       await world.publish(topic, json('a'));
       await world.eventually(() => watched.calls.length > 1, 'the second publish of the dead letter');
       expectEqual(watched.calls.includes('acknowledged'), false, 'whether the original was acknowledged too early');
-      watched.failing = false;
+      watched.failsPublishes = false;
       await world.eventually(() => watched.calls.includes('acknowledged'), 'the acknowledgement of the original');
       await handler.drain();
       const last = watched.calls.filter((call) => call !== 'failed');
       expectEqual(last, ['published', 'acknowledged'], 'the calls that succeeded');
       handler.expectRuns('a1');
-      expectEqual(textsOf(await world.readDeadLetters(topic, SUBSCRIPTION)), ['"a"'], 'the dead letters');
+      expectEqual(payloadTexts(await world.readDeadLetters(topic, SUBSCRIPTION)), ['"a"'], 'the dead letters');
       await expectSettled(world, topic, { type });
     },
   })),
@@ -138,14 +138,14 @@ const limits: readonly TransportCase[] = [
       await world.eventually(() => handler.runs.length === 1, 'a run');
       await handler.drain();
       const dead = await world.readDeadLetters(topic, SUBSCRIPTION);
-      expectEqual([textsOf(dead), handler.runs.length], [['"a"'], 1], 'dead letters and runs');
+      expectEqual([payloadTexts(dead), handler.runs.length], [['"a"'], 1], 'dead letters and runs');
       expectEqual(handler.runs[0]?.delivery.redeliveryCount, 4, "the broker's redelivery count");
       await expectSettled(world, topic, { type });
     },
   })),
 ];
 
-const kept: readonly TransportCase[] = [
+const retention: readonly TransportCase[] = [
   ...[0, 2].map((partitions): TransportCase => ({
     description: `a publisher's initial subscription retains its messages, with ${partitions} partitions`,
     releasedTitle: `what is published is kept for the initial subscription of its publisher, ${partitions} partitions`,
@@ -161,7 +161,7 @@ const kept: readonly TransportCase[] = [
       }
       // A newly created subscription would start after these messages.
       const desk = await world.subscribe(topic, { subscription: 'desk', initialPosition: 'latest' });
-      expectEqual([...textsOf(await desk.take(4))].sort(), texts, 'the retained messages');
+      expectEqual([...payloadTexts(await desk.take(4))].sort(), texts, 'the retained messages');
     },
   })),
   {
@@ -195,10 +195,10 @@ const kept: readonly TransportCase[] = [
         subscription: 'desk',
         initialPosition: 'latest',
       });
-      expectEqual(textOf(await desk.takeOne()), '"a"', 'the dead letter');
+      expectEqual(payloadText(await desk.takeOne()), '"a"', 'the dead letter');
       await desk.expectQuiet();
     },
   },
 ];
 
-export const deadLetterCases: readonly TransportCase[] = [...letters, ...limits, ...kept];
+export const deadLetterCases: readonly TransportCase[] = [...content, ...limits, ...retention];

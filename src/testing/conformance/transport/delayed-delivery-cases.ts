@@ -1,12 +1,12 @@
 // Delayed delivery by the broker.
 import { forTypes, type TransportCase } from './conformance-case.js';
-import { countsOf, expectEqual, textOf } from './expectations.js';
+import { redeliveryCounts, expectEqual, payloadText } from './expectations.js';
 
 const DELAY_MS = 1_500;
 /** Outlasts the case, so that the order of arrival does not depend on the speed of the machine. */
 const FOREVER_MS = 600_000;
 
-const onMulti: readonly TransportCase[] = forTypes(
+const sharedCases: readonly TransportCase[] = forTypes(
   ['shared', 'key-shared'],
   (type) => ({
     description: `${type}: a delayed message is not delivered early, and its redelivery count stays 0`,
@@ -61,7 +61,7 @@ const onMulti: readonly TransportCase[] = forTypes(
       while (texts.length < due.length) {
         const message = await subscription.takeOne();
         world.expectDue(message.deliverAtMs ?? Infinity);
-        texts.push(textOf(message));
+        texts.push(payloadText(message));
       }
       expectEqual(texts.toSorted(), ['first', 'second', 'third'], 'the messages that arrived');
     },
@@ -91,7 +91,7 @@ const onMulti: readonly TransportCase[] = forTypes(
       await subscription.redeliver(await subscription.takeOne());
       // A second delay would let this message overtake the redelivery.
       await world.publish(topic, { deliverAtMs: world.heldFor(DELAY_MS - 100) });
-      expectEqual(countsOf(await subscription.take(2)), [1, 0], 'the redelivery counts');
+      expectEqual(redeliveryCounts(await subscription.take(2)), [1, 0], 'the redelivery counts');
     },
   }),
   (type) => ({
@@ -180,10 +180,10 @@ const others: readonly TransportCase[] = [
       const deliverAtMs = world.heldFor(DELAY_MS);
       await world.publish(topic, { payload: new TextEncoder().encode('a'), deliverAtMs });
       await exclusive.expectTexts('a');
-      expectEqual(textOf(await shared.takeOne()), 'a', 'the message of the shared subscription');
+      expectEqual(payloadText(await shared.takeOne()), 'a', 'the message of the shared subscription');
       world.expectDue(deliverAtMs);
     },
   },
 ];
 
-export const delayedDeliveryCases: readonly TransportCase[] = [...onMulti, ...onSingleActive, ...others];
+export const delayedDeliveryCases: readonly TransportCase[] = [...sharedCases, ...onSingleActive, ...others];

@@ -33,15 +33,15 @@ export async function expectRefused(call: Promise<unknown>, code: ErrorCode, wha
 
 const decoder = new TextDecoder();
 
-export function textOf(message: ReceivedMessage): string {
+export function payloadText(message: ReceivedMessage): string {
   return message.payload === null ? 'null value' : decoder.decode(message.payload);
 }
 
-export function textsOf(messages: readonly ReceivedMessage[]): string[] {
-  return messages.map(textOf);
+export function payloadTexts(messages: readonly ReceivedMessage[]): string[] {
+  return messages.map(payloadText);
 }
 
-export function countsOf(messages: readonly ReceivedMessage[]): number[] {
+export function redeliveryCounts(messages: readonly ReceivedMessage[]): number[] {
   return messages.map(({ redeliveryCount }) => redeliveryCount);
 }
 

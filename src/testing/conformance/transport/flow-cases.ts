@@ -1,11 +1,11 @@
 // Cases for flow control: permits, pausing and ending a pending `receive`.
 import type { TransportCase } from './conformance-case.js';
-import { expectEqual, expectTrue, textsOf } from './expectations.js';
+import { expectEqual, expectTrue, payloadTexts } from './expectations.js';
 import { takeFromAny } from './test-subscription.js';
 
 const numbers = (count: number): string[] => Array.from({ length: count }, (_, i) => String(i));
 
-const bounds: readonly TransportCase[] = [
+const prefetchLimits: readonly TransportCase[] = [
   {
     description: 'an idle consumer buffers at most its prefetch',
     releasedTitle: 'no more than the prefetch lies in a client that takes nothing',
@@ -57,7 +57,7 @@ const bounds: readonly TransportCase[] = [
       const two = await world.subscribe(topic, { prefetch: 5, transport: await world.newTransport() });
       await world.publish(topic, ...numbers(100));
       const taken = await takeFromAny(world, [one, two], 100);
-      const sorted = textsOf(taken.flat()).sort((a, b) => Number(a) - Number(b));
+      const sorted = payloadTexts(taken.flat()).sort((a, b) => Number(a) - Number(b));
       expectEqual(sorted, numbers(100), 'the messages received by both consumers');
       expectTrue(
         taken.every((messages) => messages.length > 0),
@@ -170,7 +170,7 @@ const pauses: readonly TransportCase[] = [
   },
 ];
 
-const endings: readonly TransportCase[] = [
+const endedReceives: readonly TransportCase[] = [
   {
     description: 'an aborted receive resolves to undefined and loses no message',
     releasedTitle: 'an aborted receive gives undefined and takes no message with it',
@@ -202,4 +202,4 @@ const endings: readonly TransportCase[] = [
   },
 ];
 
-export const flowCases: readonly TransportCase[] = [...bounds, ...pauses, ...endings];
+export const flowCases: readonly TransportCase[] = [...prefetchLimits, ...pauses, ...endedReceives];

@@ -1,12 +1,12 @@
 // Key_Shared edge cases: slot collisions, queued messages and look-ahead limits.
 import type { TransportCase } from './conformance-case.js';
-import { expectEqual, expectTrue, textsOf } from './expectations.js';
+import { expectEqual, expectTrue, payloadTexts } from './expectations.js';
 import { openKeyShared, publishRounds } from './key-shared-cases.js';
 
 /** Exceeds the broker's look-ahead limit for two consumers, at 2,000 messages each. */
 const BEYOND_LOOK_AHEAD = 4_100;
 /** Keys that move to c2 when it joins c1. */
-const MOVING = ['A', 'B', 'k1', 'k2', 'key2', 'key01'];
+const MOVING_KEYS = ['A', 'B', 'k1', 'k2', 'key2', 'key01'];
 
 export const keyOrderCases: readonly TransportCase[] = [
   {
@@ -89,7 +89,7 @@ export const keyOrderCases: readonly TransportCase[] = [
       await free.takeOne();
       await world.publish(topic, ...new Array<typeof aside>(BEYOND_LOOK_AHEAD - 1_000).fill(aside), late);
       await free.expectQuiet(1_000);
-      expectEqual(textsOf(await full.take(1_000)).length, 1_000, 'messages for the consumer that had no permits');
+      expectEqual(payloadTexts(await full.take(1_000)).length, 1_000, 'messages for the consumer that had no permits');
       const passed = await free.takeOne();
       expectTrue(
         passed.properties['late'] === 'yes',
@@ -110,22 +110,22 @@ export const keyOrderCases: readonly TransportCase[] = [
     async run(world) {
       const topic = await world.newTopic();
       const c1 = await openKeyShared(world, topic, 'c1');
-      await publishRounds(world, topic, MOVING, [0]);
-      const held = await c1.take(MOVING.length);
+      await publishRounds(world, topic, MOVING_KEYS, [0]);
+      const held = await c1.take(MOVING_KEYS.length);
       const c2 = await openKeyShared(world, topic, 'c2');
-      const [early, late] = [range(1, 150), range(151, Math.ceil(BEYOND_LOOK_AHEAD / MOVING.length))];
+      const [early, late] = [range(1, 150), range(151, Math.ceil(BEYOND_LOOK_AHEAD / MOVING_KEYS.length))];
 
-      await publishRounds(world, topic, MOVING, early);
+      await publishRounds(world, topic, MOVING_KEYS, early);
       await publishRounds(world, topic, ['C'], [0]);
       await c1.expectTexts('C:0');
-      await publishRounds(world, topic, MOVING, late);
+      await publishRounds(world, topic, MOVING_KEYS, late);
       await publishRounds(world, topic, ['C'], [1]);
       await c1.expectQuiet(1_000);
       await c2.expectQuiet();
 
       await c1.acknowledge(...held);
-      const moved = textsOf(await c2.take(MOVING.length * (early.length + late.length)));
-      for (const key of MOVING) {
+      const moved = payloadTexts(await c2.take(MOVING_KEYS.length * (early.length + late.length)));
+      for (const key of MOVING_KEYS) {
         const own = moved.filter((text) => text.startsWith(`${key}:`));
         expectEqual(
           own,

@@ -2,7 +2,7 @@
 import type { ReceivedMessage } from '../../../core/message/message.js';
 import type { TransportCase } from './conformance-case.js';
 import type { ConformanceWorld } from './conformance-world.js';
-import { countsOf, expectEqual, expectTrue, textOf, textsOf } from './expectations.js';
+import { redeliveryCounts, expectEqual, expectTrue, payloadText, payloadTexts } from './expectations.js';
 import { takeFromAny, type TestSubscription } from './test-subscription.js';
 
 const keys = (count: number): string[] => Array.from({ length: count }, (_, i) => `key-${i}`);
@@ -37,7 +37,7 @@ function keysOf(messages: readonly ReceivedMessage[]): string[] {
 }
 
 /** Checks that no key is in both lists. */
-function expectApart(one: readonly ReceivedMessage[], two: readonly ReceivedMessage[], when: string): void {
+function expectDisjointKeys(one: readonly ReceivedMessage[], two: readonly ReceivedMessage[], when: string): void {
   const shared = keysOf(one).filter((key) => keysOf(two).includes(key));
   expectEqual(shared, [], `keys that two consumers got ${when}`);
 }
@@ -46,14 +46,14 @@ function expectApart(one: readonly ReceivedMessage[], two: readonly ReceivedMess
 function expectInOrder(messages: readonly ReceivedMessage[]): void {
   const last = new Map<string, number>();
   for (const message of messages) {
-    const [key = '', round = ''] = textOf(message).split(':');
+    const [key = '', round = ''] = payloadText(message).split(':');
     const before = last.get(key) ?? -1;
     expectTrue(Number(round) > before, `${key}: message ${round} came after message ${before}`);
     last.set(key, Number(round));
   }
 }
 
-const steady: readonly TransportCase[] = [
+const stableConsumers: readonly TransportCase[] = [
   {
     description: 'key-shared: each key goes to one consumer, in order, and every message arrives',
     rules: ['K-08: messages of one key are unacknowledged at one consumer only'],
@@ -68,9 +68,9 @@ const steady: readonly TransportCase[] = [
       const taken = await takeFromAny(world, all, 100);
       taken.forEach(expectInOrder);
       const [one = [], two = [], three = []] = taken;
-      expectApart(one, two, 'with a stable set of consumers');
-      expectApart(two, three, 'with a stable set of consumers');
-      expectApart(one, three, 'with a stable set of consumers');
+      expectDisjointKeys(one, two, 'with a stable set of consumers');
+      expectDisjointKeys(two, three, 'with a stable set of consumers');
+      expectDisjointKeys(one, three, 'with a stable set of consumers');
     },
   },
   {
@@ -132,7 +132,7 @@ const steady: readonly TransportCase[] = [
       const texts = Array.from({ length: 60 }, (_, i) => String(i).padStart(2, '0'));
       await world.publish(topic, ...texts);
       const taken = await takeFromAny(world, all, 60);
-      expectEqual(textsOf(taken.flat()).sort(), texts, 'the messages received by both consumers');
+      expectEqual(payloadTexts(taken.flat()).sort(), texts, 'the messages received by both consumers');
       expectTrue(
         taken.every((messages) => messages.length > 0),
         'each consumer must receive some of 60 messages without a key',
@@ -156,7 +156,7 @@ const steady: readonly TransportCase[] = [
       expectEqual([keysOf(oneAgain), keysOf(twoAgain)], [keysOf(one), keysOf(two)], 'keys of c1 and c2');
       expectTrue(
         [...oneAgain, ...twoAgain].every(({ redeliveryCount }) => redeliveryCount === 1),
-        `counts must be 1, got ${countsOf([...oneAgain, ...twoAgain]).join(', ')}`,
+        `counts must be 1, got ${redeliveryCounts([...oneAgain, ...twoAgain]).join(', ')}`,
       );
     },
   },
@@ -193,7 +193,7 @@ const steady: readonly TransportCase[] = [
   },
 ];
 
-const changes: readonly TransportCase[] = [
+const changingConsumers: readonly TransportCase[] = [
   {
     description: 'key-shared: a key that moves waits until its old consumer has acknowledged its messages',
     releasedTitle: 'key-shared: a key that moves waits until its old consumer holds none of it',
@@ -218,7 +218,7 @@ const changes: readonly TransportCase[] = [
       const [late = [], moved = []] = await takeFromAny(world, [c1, c2], 20 - stayed.length);
       stayed.push(...late);
       expectTrue(moved.length > 0, 'no key moved to the new consumer');
-      expectApart(stayed, moved, 'in the second round');
+      expectDisjointKeys(stayed, moved, 'in the second round');
       expectEqual(keysOf([...stayed, ...moved]), keys(20).sort(), 'keys of the second round');
     },
   },
@@ -234,7 +234,7 @@ const changes: readonly TransportCase[] = [
       const c2 = await openKeyShared(world, topic, 'c2');
       await publishRounds(world, topic, keys(20), [1]);
       const [one = [], two = []] = await takeFromAny(world, [c1, c2], 20);
-      expectApart(one, two, 'after the second consumer joined');
+      expectDisjointKeys(one, two, 'after the second consumer joined');
       expectTrue(
         one.length > 0 && two.length > 0,
         `both consumers must receive some of 20 keys, got ${one.length} and ${two.length}`,
@@ -278,7 +278,7 @@ const changes: readonly TransportCase[] = [
       await publishRounds(world, topic, ['A'], [1]);
       await c1.redeliver(a);
       // A redelivery request does not preserve key order (K-13), so either message may arrive first.
-      const moved = (await c2.take(2)).map((message) => `${textOf(message)} count ${message.redeliveryCount}`);
+      const moved = (await c2.take(2)).map((message) => `${payloadText(message)} count ${message.redeliveryCount}`);
       expectEqual(moved.sort(), ['A:0 count 1', 'A:1 count 0'], 'the messages received by the new consumer');
       await c1.expectQuiet();
     },
@@ -317,4 +317,4 @@ const changes: readonly TransportCase[] = [
   },
 ];
 
-export const keySharedCases: readonly TransportCase[] = [...steady, ...changes];
+export const keySharedCases: readonly TransportCase[] = [...stableConsumers, ...changingConsumers];

@@ -3,7 +3,7 @@ import { exponentialBackoff, fixedBackoff } from '../../../core/outcome/backoff.
 import { retry, retryAfter, success } from '../../../core/outcome/outcome.js';
 import { SUBSCRIPTION_TYPES } from '../../../core/message/subscription-spec.js';
 import { forTypes, type TransportCase } from './conformance-case.js';
-import { countsOf, expectEqual, expectTrue } from './expectations.js';
+import { redeliveryCounts, expectEqual, expectTrue } from './expectations.js';
 import { SUBSCRIPTION, WatchedHandler, expectSettled, json } from './watched-handler.js';
 
 /** Longer than any timeout in these cases. */
@@ -120,7 +120,7 @@ const forEachType: readonly TransportCase[] = forTypes(
       await world.eventually(() => handler.waiting === 1, 'the message is waiting for its delay');
       await handler.drain();
       const next = await world.subscribe(topic, { type, subscription: SUBSCRIPTION });
-      expectEqual(countsOf([await next.takeOne()]), [0], 'the redelivery count');
+      expectEqual(redeliveryCounts([await next.takeOne()]), [0], 'the redelivery count');
     },
   }),
 );
@@ -179,7 +179,7 @@ const onMulti: readonly TransportCase[] = forTypes(
       await world.until(subscription.port.redeliver(ids), 'the request');
       // The producer may batch. A batch without any acknowledgement is redelivered in full.
       const again = await subscription.take(MANY);
-      expectEqual([...new Set(countsOf(again))], [1], 'the redelivery counts');
+      expectEqual([...new Set(redeliveryCounts(again))], [1], 'the redelivery counts');
       await subscription.acknowledge(...again);
       await subscription.expectQuiet();
     },

@@ -1,7 +1,7 @@
 // Cases for initial positions, consumer admission and retention without consumers.
 import { SUBSCRIPTION_TYPES } from '../../../core/message/subscription-spec.js';
 import { forTypes, type TransportCase } from './conformance-case.js';
-import { countsOf, expectRefused, expectTrue } from './expectations.js';
+import { redeliveryCounts, expectRefused, expectTrue } from './expectations.js';
 
 const forEachType: readonly TransportCase[] = forTypes(
   SUBSCRIPTION_TYPES,
@@ -45,8 +45,8 @@ const forEachType: readonly TransportCase[] = forTypes(
       const second = await world.subscribe(topic, { type });
       const again = await second.expectTexts('a', 'b', 'c');
       expectTrue(
-        countsOf(again).every((count) => count === 0),
-        `closing must not increase redelivery counts: ${countsOf(again).join(', ')}`,
+        redeliveryCounts(again).every((count) => count === 0),
+        `closing must not increase redelivery counts: ${redeliveryCounts(again).join(', ')}`,
       );
     },
   }),

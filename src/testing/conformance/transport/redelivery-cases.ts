@@ -1,6 +1,6 @@
 // Redelivery of single messages on Shared and Key_Shared: order, counts when they grow and when they reset.
 import { forTypes, type TransportCase } from './conformance-case.js';
-import { countsOf, expectEqual, expectTrue, textOf, textsOf } from './expectations.js';
+import { redeliveryCounts, expectEqual, expectTrue, payloadText, payloadTexts } from './expectations.js';
 import { takeFromAny } from './test-subscription.js';
 
 const forEachType: readonly TransportCase[] = forTypes(
@@ -32,10 +32,10 @@ const forEachType: readonly TransportCase[] = forTypes(
       const subscription = await world.subscribe(topic, { type });
       const [, b] = await subscription.take(3);
       await subscription.redeliver(b);
-      expectEqual(countsOf(await subscription.expectTexts('b')), [1], 'the redelivery count');
+      expectEqual(redeliveryCounts(await subscription.expectTexts('b')), [1], 'the redelivery count');
       await subscription.expectQuiet();
       await world.publish(topic, 'd');
-      expectEqual(countsOf(await subscription.expectTexts('d')), [0], 'the redelivery count of a new message');
+      expectEqual(redeliveryCounts(await subscription.expectTexts('d')), [0], 'the redelivery count of a new message');
     },
   }),
   (type) => ({
@@ -70,7 +70,7 @@ const forEachType: readonly TransportCase[] = forTypes(
       const again = (await takeFromAny(world, [one, two], ofOne.length)).flat();
       expectTrue(
         again.every(({ redeliveryCount }) => redeliveryCount === 1),
-        `counts must be 1, got ${countsOf(again).join(', ')}`,
+        `counts must be 1, got ${redeliveryCounts(again).join(', ')}`,
       );
     },
   }),
@@ -102,7 +102,7 @@ const forEachType: readonly TransportCase[] = forTypes(
       const subscription = await world.subscribe(topic, { type });
       const a = await subscription.takeOne();
       await subscription.redeliver(a, a);
-      expectEqual(countsOf(await subscription.expectTexts('a')), [1], 'the redelivery count');
+      expectEqual(redeliveryCounts(await subscription.expectTexts('a')), [1], 'the redelivery count');
       await subscription.expectQuiet();
     },
   }),
@@ -119,7 +119,7 @@ const forEachType: readonly TransportCase[] = forTypes(
       await first.takeOne();
       await first.close();
       const second = await world.subscribe(topic, { type });
-      expectEqual(countsOf(await second.expectTexts('a')), [0], 'the redelivery count');
+      expectEqual(redeliveryCounts(await second.expectTexts('a')), [0], 'the redelivery count');
     },
   }),
   (type) => ({
@@ -140,7 +140,7 @@ const forEachType: readonly TransportCase[] = forTypes(
       await leaving.acknowledge(b);
       const staying = await world.subscribe(topic, { type, transport: await world.newTransport() });
       await leaving.close();
-      expectEqual(countsOf(await staying.expectTexts('a', 'c')), [1, 0], 'redelivery counts');
+      expectEqual(redeliveryCounts(await staying.expectTexts('a', 'c')), [1, 0], 'redelivery counts');
       await staying.expectQuiet();
     },
   }),
@@ -157,7 +157,7 @@ const forEachType: readonly TransportCase[] = forTypes(
       await world.elapse(200);
       if (id !== undefined) await subscription.port.redeliver([id]);
       const messages = await subscription.take(2);
-      expectEqual([...textsOf(messages)].sort(), ['b', 'c'], 'the received messages');
+      expectEqual([...payloadTexts(messages)].sort(), ['b', 'c'], 'the received messages');
       await subscription.expectQuiet();
     },
   }),
@@ -190,7 +190,7 @@ const forEachType: readonly TransportCase[] = forTypes(
         'the client has prefetched all messages',
       );
       await world.until(subscription.port.redeliver(ids), 'a request for redelivery');
-      expectEqual(countsOf(await subscription.expectTexts('a', 'b', 'c')), [1, 1, 1], 'redelivery counts');
+      expectEqual(redeliveryCounts(await subscription.expectTexts('a', 'b', 'c')), [1, 1, 1], 'redelivery counts');
       await subscription.expectQuiet();
     },
   }),
@@ -213,7 +213,7 @@ const forEachType: readonly TransportCase[] = forTypes(
       await first.redeliver(a, b);
       await first.close();
       const second = await world.subscribe(topic, { type });
-      expectEqual(countsOf(await second.expectTexts(...texts)), [0, 0, 0, 0, 0, 0], 'redelivery counts');
+      expectEqual(redeliveryCounts(await second.expectTexts(...texts)), [0, 0, 0, 0, 0, 0], 'redelivery counts');
       await second.expectQuiet();
     },
   }),
@@ -230,10 +230,10 @@ const forEachType: readonly TransportCase[] = forTypes(
       // Each fails five times, so 60 deliveries settle all ten. The margin allows for duplicates.
       for (let left = 70; left > 0 && counts.size < 10; left -= 1) {
         const message = await subscription.takeOne();
-        if (counts.has(textOf(message))) continue;
+        if (counts.has(payloadText(message))) continue;
         if (message.redeliveryCount < 5) await subscription.redeliver(message);
         else {
-          counts.set(textOf(message), message.redeliveryCount);
+          counts.set(payloadText(message), message.redeliveryCount);
           await subscription.acknowledge(message);
         }
       }
@@ -256,8 +256,8 @@ const forEachType: readonly TransportCase[] = forTypes(
       }
       // A copy that was in flight during the redelivery request may arrive in addition to the new copy.
       const messages = [await subscription.takeOne()];
-      while (new Set(textsOf(messages)).size < ids.length) messages.push(await subscription.takeOne());
-      expectEqual([...new Set(textsOf(messages))].sort(), ['a', 'b', 'c', 'd'], 'the received messages');
+      while (new Set(payloadTexts(messages)).size < ids.length) messages.push(await subscription.takeOne());
+      expectEqual([...new Set(payloadTexts(messages))].sort(), ['a', 'b', 'c', 'd'], 'the received messages');
       await subscription.acknowledge(...messages);
       await world.publish(topic, 'last');
       await subscription.takeThrough('last');
@@ -279,7 +279,7 @@ const others: readonly TransportCase[] = [
       const a = await one.takeOne();
       const two = await world.subscribe(topic, { transport: await world.newTransport() });
       await one.redeliver(a);
-      expectEqual(countsOf(await two.expectTexts('a')), [1], 'the redelivery count');
+      expectEqual(redeliveryCounts(await two.expectTexts('a')), [1], 'the redelivery count');
     },
   },
   {

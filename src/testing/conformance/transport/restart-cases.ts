@@ -1,7 +1,7 @@
 // Cases for broker restarts.
 import { SUBSCRIPTION_TYPES } from '../../../core/message/subscription-spec.js';
 import { forTypes, type TransportCase, type RealTimeLimit } from './conformance-case.js';
-import { countsOf, expectEqual, expectTrue, textsOf } from './expectations.js';
+import { redeliveryCounts, expectEqual, expectTrue, payloadTexts } from './expectations.js';
 
 const realTime: RealTimeLimit = { only: 'campaign', reason: 'restarts the broker that other cases share' };
 /** Longer than a broker takes to start. */
@@ -29,8 +29,8 @@ const subscriptions: readonly TransportCase[] = forTypes(SUBSCRIPTION_TYPES, (ty
     await world.restart();
     for (const subscription of subscriptions) {
       const again = await subscription.take(2);
-      expectEqual(textsOf(again), ['a', 'b'], 'the redelivered messages');
-      expectEqual(countsOf(again), [0, 0], 'redelivery counts');
+      expectEqual(payloadTexts(again), ['a', 'b'], 'the redelivered messages');
+      expectEqual(redeliveryCounts(again), [0, 0], 'redelivery counts');
       await subscription.expectQuiet();
     }
   },
@@ -48,9 +48,17 @@ const others: readonly TransportCase[] = [
       await world.publish(topic, 'a');
       const subscription = await world.subscribe(topic);
       await subscription.redeliver(await subscription.takeOne());
-      expectEqual(countsOf(await subscription.expectTexts('a')), [1], 'the redelivery count before reconnecting');
+      expectEqual(
+        redeliveryCounts(await subscription.expectTexts('a')),
+        [1],
+        'the redelivery count before reconnecting',
+      );
       await world.restart();
-      expectEqual(countsOf(await subscription.expectTexts('a')), [0], 'the redelivery count after reconnecting');
+      expectEqual(
+        redeliveryCounts(await subscription.expectTexts('a')),
+        [0],
+        'the redelivery count after reconnecting',
+      );
     },
   },
   {
@@ -67,7 +75,7 @@ const others: readonly TransportCase[] = [
       const [after] = await world.publish(topic, 'b');
       expectTrue((after?.ledgerId ?? 0) > (before?.ledgerId ?? Infinity), 'the broker did not start a new ledger');
       const came = [...(await subscription.takeThrough('b')), ...(await subscription.takeUntilQuiet())];
-      expectEqual([...new Set(textsOf(came))].sort(), ['a', 'b'], 'the received messages');
+      expectEqual([...new Set(payloadTexts(came))].sort(), ['a', 'b'], 'the received messages');
     },
   },
   {

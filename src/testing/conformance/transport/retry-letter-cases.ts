@@ -5,7 +5,7 @@ import { retry, success, type Outcome } from '../../../core/outcome/outcome.js';
 import { retryTopicName } from '../../../core/message/topic-name.js';
 import { forTypes, type TransportCase } from './conformance-case.js';
 import type { ConformanceWorld } from './conformance-world.js';
-import { expectEqual, expectTrue, textOf, textsOf } from './expectations.js';
+import { expectEqual, expectTrue, payloadText, payloadTexts } from './expectations.js';
 import { WatchedCalls } from './watched-calls.js';
 import { SUBSCRIPTION, WatchedHandler, json, type Handle, type WatchedHandlerOptions } from './watched-handler.js';
 
@@ -81,7 +81,7 @@ const cases: readonly TransportCase[] = forTypes(
       const originId = id === undefined ? 'unknown' : formatMessageId(id);
       for (const [index, letter] of letters.entries()) {
         const { RECONSUMETIMES, DELAY_TIME, REAL_TOPIC, ORIGIN_MESSAGE_ID, tenant } = letter.properties;
-        const shown = [textOf(letter), RECONSUMETIMES, DELAY_TIME, REAL_TOPIC, ORIGIN_MESSAGE_ID, tenant];
+        const shown = [payloadText(letter), RECONSUMETIMES, DELAY_TIME, REAL_TOPIC, ORIGIN_MESSAGE_ID, tenant];
         const wanted = ['"a"', String(index + 1), String(DELAY_MS), topic, originId, 'acme'];
         expectEqual(shown, wanted, `retry letter ${index + 1}`);
         const waitMs = (letter.deliverAtMs ?? 0) - handler.atMs(`a${index + 1}`);
@@ -108,7 +108,7 @@ const cases: readonly TransportCase[] = forTypes(
       expectEqual({ ...handler.runs[0]?.delivery.properties }, { tenant: 'acme' }, 'the properties of the handler');
       const letters = await world.readDeadLetters(topic, SUBSCRIPTION);
       const { REAL_TOPIC, ORIGIN_MESSAGE_ID } = letters[0]?.properties ?? {};
-      expectEqual([textsOf(letters), { REAL_TOPIC, ORIGIN_MESSAGE_ID }], [['"a"'], origin], 'the dead letter');
+      expectEqual([payloadTexts(letters), { REAL_TOPIC, ORIGIN_MESSAGE_ID }], [['"a"'], origin], 'the dead letter');
     },
   }),
   (type) => ({
@@ -119,14 +119,14 @@ const cases: readonly TransportCase[] = forTypes(
     async run(world) {
       const topic = await world.newTopic();
       const watched = new WatchedCalls(await world.newTransport(), retryTopicName(topic, SUBSCRIPTION));
-      watched.failing = true;
+      watched.failsPublishes = true;
       const handler = await startWithRetryTopic(world, topic, { type, transport: watched.transport }, ({ attempt }) =>
         attempt === 1 ? retry() : success(),
       );
       await world.publish(topic, json('a'));
       await world.eventually(() => watched.calls.length > 1, 'the second publish of the retry message');
       expectEqual(watched.calls.includes('acknowledged'), false, 'whether the original was acknowledged too early');
-      watched.failing = false;
+      watched.failsPublishes = false;
       await handler.until('a2');
       await handler.drain();
       const done = watched.calls.filter((call) => call !== 'failed');
@@ -152,7 +152,7 @@ const cases: readonly TransportCase[] = forTypes(
       const letters = await world.readDeadLetters(topic, SUBSCRIPTION);
       const { REAL_TOPIC, ORIGIN_MESSAGE_ID } = letters[0]?.properties ?? {};
       const origin = [topic, id === undefined ? 'unknown' : formatMessageId(id)];
-      expectEqual([textsOf(letters), [REAL_TOPIC, ORIGIN_MESSAGE_ID]], [['"a"'], origin], 'the dead letter');
+      expectEqual([payloadTexts(letters), [REAL_TOPIC, ORIGIN_MESSAGE_ID]], [['"a"'], origin], 'the dead letter');
     },
   }),
 );

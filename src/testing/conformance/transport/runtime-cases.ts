@@ -1,11 +1,12 @@
 // The runtime on top of a transport: the promises that a user relies on, seen from a handler.
+import { deferred } from '../../../core/base/waits.js';
 import { fixedBackoff } from '../../../core/outcome/backoff.js';
 import type { Delivery } from '../../../core/handler/delivery.js';
 import { defer, poison, retry, success, type Outcome } from '../../../core/outcome/outcome.js';
 import { SUBSCRIPTION_TYPES } from '../../../core/message/subscription-spec.js';
 import { topic as declareTopic } from '../../../core/message/topic.js';
 import { forTypes, type TransportCase } from './conformance-case.js';
-import { expectEqual, expectTrue, textsOf } from './expectations.js';
+import { expectEqual, expectTrue, payloadTexts } from './expectations.js';
 import { drain, expectSettled, json, startHandler } from './watched-handler.js';
 
 const forEachType: readonly TransportCase[] = forTypes(
@@ -48,7 +49,7 @@ const forEachType: readonly TransportCase[] = forTypes(
       await world.eventually(() => runs === 3, 'three runs');
       await drain(world, runtime);
       const letters = await world.readDeadLetters(topic, 'billing');
-      expectEqual(textsOf(letters), ['"bad"'], 'the dead letters');
+      expectEqual(payloadTexts(letters), ['"bad"'], 'the dead letters');
       const [letter] = letters;
       expectEqual([letter?.key, letter?.eventTimeMs], ['k', 5_000], 'key and event time of the dead letter');
       const { properties = {} } = letter ?? {};
@@ -84,7 +85,7 @@ const others: readonly TransportCase[] = [
       await world.eventually(() => runs === 2, 'two runs');
       await drain(world, runtime);
       const letters = await world.readDeadLetters(topic, 'billing');
-      expectEqual(textsOf(letters).sort(), ['1', '2'], 'the dead letters');
+      expectEqual(payloadTexts(letters).sort(), ['1', '2'], 'the dead letters');
       expectEqual(
         letters.map(({ properties }) => properties['REAL_TOPIC']),
         [topic, topic],
@@ -130,7 +131,7 @@ const others: readonly TransportCase[] = [
       const reader = await world.subscribe(receipts);
       const message = await reader.takeOne();
       await drain(world, runtime);
-      expectEqual([textsOf([message]), message.key, runs], [['{"order":"a"}'], 'k', 1], 'text, key and runs');
+      expectEqual([payloadTexts([message]), message.key, runs], [['{"order":"a"}'], 'k', 1], 'text, key and runs');
       const origin = `${id?.ledgerId}:${id?.entryId}:-1`;
       expectEqual(message.properties['pulsework-message-id'], `${origin}/billing/0`, 'the id of the outgoing message');
       await expectSettled(world, orders);
@@ -206,8 +207,7 @@ const others: readonly TransportCase[] = [
       const topic = await world.newTopic();
       await world.publish(topic, ...Array.from({ length: 10 }, (_, i) => json(i)));
       const finished: number[] = [];
-      let release = (): void => undefined;
-      const held = new Promise<void>((resolve) => (release = resolve));
+      const { promise: held, resolve: release } = deferred();
       let begun = 0;
       const handle = async ({ payload }: Delivery): Promise<Outcome> => {
         begun += 1;
@@ -258,7 +258,7 @@ const others: readonly TransportCase[] = [
       await world.eventually(() => runs.includes('again2'), 'the retry of the failed message');
       await drain(world, runtime);
       expectEqual(runs.sort(), ['again1', 'again2', 'fine1', 'fine1', 'poison1'], 'the runs');
-      expectEqual(textsOf(await world.readDeadLetters(topic, 'billing')), ['"poison"'], 'the dead letters');
+      expectEqual(payloadTexts(await world.readDeadLetters(topic, 'billing')), ['"poison"'], 'the dead letters');
       await expectSettled(world, topic);
     },
   },

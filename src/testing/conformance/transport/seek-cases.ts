@@ -1,7 +1,7 @@
 // Seek: by id, by time, to both ends, with several consumers and on several topics.
 import { SUBSCRIPTION_TYPES } from '../../../core/message/subscription-spec.js';
 import { forTypes, type TransportCase } from './conformance-case.js';
-import { countsOf, expectEqual, expectRefused, textsOf } from './expectations.js';
+import { redeliveryCounts, expectEqual, expectRefused, payloadTexts } from './expectations.js';
 import { takeFromAny } from './test-subscription.js';
 
 const forEachType: readonly TransportCase[] = forTypes(
@@ -125,7 +125,7 @@ const targets: readonly TransportCase[] = [
   },
 ];
 
-const effects: readonly TransportCase[] = [
+const sideEffects: readonly TransportCase[] = [
   {
     description: 'a seek resets redelivery counts',
     releasedTitle: 'a seek forgets redelivery counts',
@@ -138,7 +138,7 @@ const effects: readonly TransportCase[] = [
       await subscription.redeliver(await subscription.takeOne());
       await subscription.takeOne();
       await subscription.seek('earliest');
-      expectEqual(countsOf(await subscription.expectTexts('a')), [0], 'the redelivery count');
+      expectEqual(redeliveryCounts(await subscription.expectTexts('a')), [0], 'the redelivery count');
     },
   },
   {
@@ -200,7 +200,7 @@ const effects: readonly TransportCase[] = [
       await takeFromAny(world, [one, two], 40);
       await one.seek('earliest');
       const again = await takeFromAny(world, [one, two], 40);
-      expectEqual(textsOf(again.flat()).sort(), texts, 'the messages received by both consumers after the seek');
+      expectEqual(payloadTexts(again.flat()).sort(), texts, 'the messages received by both consumers after the seek');
       await world.publish(topic, ...texts);
       await takeFromAny(world, [one, two], 40);
     },
@@ -233,7 +233,7 @@ const effects: readonly TransportCase[] = [
       const subscription = await world.subscribe(topic);
       await subscription.acknowledge(...(await subscription.take(3)));
       await subscription.seek('earliest');
-      expectEqual(textsOf(await subscription.take(3)).sort(), ['a', 'b', 'c'], 'the redelivered messages');
+      expectEqual(payloadTexts(await subscription.take(3)).sort(), ['a', 'b', 'c'], 'the redelivered messages');
     },
   },
   {
@@ -273,4 +273,4 @@ const effects: readonly TransportCase[] = [
   },
 ];
 
-export const seekCases: readonly TransportCase[] = [...forEachType, ...targets, ...effects];
+export const seekCases: readonly TransportCase[] = [...forEachType, ...targets, ...sideEffects];

@@ -8,13 +8,13 @@ import { topic as declareTopic } from '../../../core/message/topic.js';
 import type { IdempotencyStore } from '../../../ports/idempotency-store.js';
 import { idempotent } from '../../../runtime/effects/idempotent.js';
 import { forTypes, type TransportCase } from './conformance-case.js';
-import { expectEqual, expectRefused, expectTrue, textsOf } from './expectations.js';
+import { expectEqual, expectRefused, expectTrue, payloadTexts } from './expectations.js';
 import { WatchedCalls } from './watched-calls.js';
 import { SUBSCRIPTION, WatchedHandler, expectSettled, json, startHandler } from './watched-handler.js';
 
-const PUT_OFF_MS = 700;
+const RETRY_DELAY_MS = 700;
 
-const endings: readonly TransportCase[] = forTypes(
+const handlerResults: readonly TransportCase[] = forTypes(
   ['shared', 'exclusive'],
   (type) => ({
     description: `runtime, ${type}: a handler that throws, rejects, returns nothing or times out is retried`,
@@ -52,14 +52,14 @@ const endings: readonly TransportCase[] = forTypes(
     async run(world) {
       const [orders, receipts] = [await world.newTopic(), await world.newTopic()];
       const watched = new WatchedCalls(await world.newTransport(), receipts);
-      watched.failing = true;
+      watched.failsPublishes = true;
       const receipt = declareTopic(receipts);
       const options = { type, transport: watched.transport };
       const handler = await WatchedHandler.start(world, orders, options, () => success(receipt.message('done')));
       await world.publish(orders, json('a'));
       await world.eventually(() => watched.calls.length > 1, 'the second publish');
       expectEqual(watched.calls.includes('acknowledged'), false, 'whether the message was acknowledged too early');
-      watched.failing = false;
+      watched.failsPublishes = false;
       await world.eventually(() => watched.calls.includes('acknowledged'), 'the acknowledgement');
       await handler.drain();
       const last = watched.calls.filter((call) => call !== 'failed');
@@ -75,22 +75,22 @@ const endings: readonly TransportCase[] = forTypes(
     async run(world) {
       const topic = await world.newTopic();
       const handler = await WatchedHandler.start(world, topic, { type }, ({ attempt }) =>
-        attempt === 1 ? retryAfter(PUT_OFF_MS) : success(),
+        attempt === 1 ? retryAfter(RETRY_DELAY_MS) : success(),
       );
       await world.publish(topic, json('a'));
       await handler.until('a2');
       await handler.drain();
       const waitedMs = handler.atMs('a2') - handler.atMs('a1');
       expectTrue(
-        waitedMs >= PUT_OFF_MS,
-        `the handler ran again after ${waitedMs} ms, expected at least ${PUT_OFF_MS} ms`,
+        waitedMs >= RETRY_DELAY_MS,
+        `the handler ran again after ${waitedMs} ms, expected at least ${RETRY_DELAY_MS} ms`,
       );
       handler.expectRuns('a1', 'a2');
     },
   }),
 );
 
-const once: readonly TransportCase[] = [
+const idempotency: readonly TransportCase[] = [
   {
     description: 'runtime: a dead letter topic has one producer, even while publishes fail',
     releasedTitle: 'runtime: dead letters of one topic have one producer, also while their publishes fail',
@@ -98,20 +98,20 @@ const once: readonly TransportCase[] = [
     async run(world) {
       const topic = await world.newTopic();
       const watched = new WatchedCalls(await world.newTransport(), deadLetterTopicName(topic, SUBSCRIPTION));
-      watched.failing = true;
+      watched.failsPublishes = true;
       const options = { transport: watched.transport };
       const handler = await WatchedHandler.start(world, topic, options, () => poison('wrong'));
       const texts = ['a', 'b', 'c', 'd', 'e'];
       await world.publish(topic, ...texts.map((text) => json(text)));
       await world.eventually(() => watched.calls.length >= 10, 'two failed publishes each');
-      watched.failing = false;
+      watched.failsPublishes = false;
       const published = (): number => watched.calls.filter((call) => call === 'published').length;
       await world.eventually(() => published() === 5, 'the dead letters');
       await handler.drain();
       expectEqual(watched.publishers, 1, 'publishers of the dead letter topic');
       const letters = await world.readDeadLetters(topic, SUBSCRIPTION);
       expectEqual(
-        textsOf(letters).sort(),
+        payloadTexts(letters).sort(),
         texts.map((text) => `"${text}"`),
         'the dead letters',
       );
@@ -132,7 +132,7 @@ const once: readonly TransportCase[] = [
       await world.publish(orders, json('a'));
       await reader.expectTexts('"a"');
       await world.publish(orders, json('a'), json('b'));
-      expectEqual(textsOf(await reader.take(2)).sort(), ['"a"', '"b"'], 'the outgoing messages');
+      expectEqual(payloadTexts(await reader.take(2)).sort(), ['"a"', '"b"'], 'the outgoing messages');
       await handler.drain();
       handler.expectRuns('a1', 'b1');
       await expectSettled(world, orders);
@@ -141,7 +141,11 @@ const once: readonly TransportCase[] = [
 ];
 
 /** Combinations that a broker or the runtime could not honour. */
-const REFUSED: readonly (readonly [rule: TransportCase['rules'][number], options: HandlerOptions, named: string])[] = [
+const REJECTED_OPTIONS: readonly (readonly [
+  rule: TransportCase['rules'][number],
+  options: HandlerOptions,
+  named: string,
+])[] = [
   ['D-06: a limit of 0 deliveries is refused', { redelivery: { maxDeliveries: 0 } }, 'maxDeliveries'],
   ['A-01: the ack timeout is at least 1 s', { ackTimeoutMs: 999 }, 'ackTimeoutMs'],
   ['G-19: an ack timeout must be above the time limit', { ackTimeoutMs: 2_000, timeoutMs: 2_000 }, 'ackTimeoutMs'],
@@ -150,15 +154,15 @@ const REFUSED: readonly (readonly [rule: TransportCase['rules'][number], options
   ['G-19: Shared cannot keep the order of keys', { type: 'shared', ordering: 'key' }, 'ordering'],
 ];
 
-const refused: readonly TransportCase[] = [
+const validation: readonly TransportCase[] = [
   {
     description: 'runtime: an unsupported option fails at start with its name, and opens no subscription',
     releasedTitle:
       'runtime: what could not be honoured is refused at start, by the name of its option, and opens nothing',
-    rules: REFUSED.map(([rule]) => rule),
+    rules: REJECTED_OPTIONS.map(([rule]) => rule),
     async run(world) {
       const topic = await world.newTopic();
-      for (const [rule, options, named] of REFUSED) {
+      for (const [rule, options, named] of REJECTED_OPTIONS) {
         const starting = startHandler(world, topic, () => success(), options);
         const { message } = await expectRefused(starting, 'CONFIGURATION_INVALID', rule);
         expectTrue(message.includes(named), `"${named}" is not named in: ${message}`);
@@ -192,4 +196,4 @@ class RecordedKeys implements IdempotencyStore {
   async release(): Promise<void> {}
 }
 
-export const settlementCases: readonly TransportCase[] = [...endings, ...once, ...refused];
+export const settlementCases: readonly TransportCase[] = [...handlerResults, ...idempotency, ...validation];

@@ -2,7 +2,7 @@
 import type { SubscriptionState } from '../../../ports/transport.js';
 import { forTypes, type TransportCase } from './conformance-case.js';
 import type { ConformanceWorld } from './conformance-world.js';
-import { countsOf, expectEqual, textsOf } from './expectations.js';
+import { redeliveryCounts, expectEqual, payloadTexts } from './expectations.js';
 import { takeFromAny, type TestSubscription } from './test-subscription.js';
 
 const rewinds: readonly TransportCase[] = forTypes(
@@ -21,7 +21,7 @@ const rewinds: readonly TransportCase[] = forTypes(
       const [, , c] = await subscription.take(3);
       await world.letReadsFinish();
       await subscription.redeliver(c);
-      expectEqual(countsOf(await subscription.expectTexts('a', 'b', 'c')), [0, 0, 0], 'redelivery counts');
+      expectEqual(redeliveryCounts(await subscription.expectTexts('a', 'b', 'c')), [0, 0, 0], 'redelivery counts');
       await subscription.expectQuiet();
     },
   }),
@@ -111,7 +111,11 @@ const rewinds: readonly TransportCase[] = forTypes(
 );
 
 /** Publishes a message and returns the index of the consumer that receives it. */
-async function activeOf(world: ConformanceWorld, topic: string, all: readonly TestSubscription[]): Promise<number> {
+async function findActiveConsumer(
+  world: ConformanceWorld,
+  topic: string,
+  all: readonly TestSubscription[],
+): Promise<number> {
   await world.publish(topic, 'the active consumer');
   const taken = await takeFromAny(world, all, 1);
   const index = taken.findIndex((messages) => messages.length === 1);
@@ -129,7 +133,7 @@ async function failoverPair(
   const [one, two] = [await open(), await open()];
   // The second consumer may become active, which takes one second.
   await world.elapse(1_500);
-  return (await activeOf(world, topic, [one, two])) === 0
+  return (await findActiveConsumer(world, topic, [one, two])) === 0
     ? { active: one, standby: two }
     : { active: two, standby: one };
 }
@@ -159,7 +163,7 @@ const failover: readonly TransportCase[] = [
       await active.acknowledge(a);
       await world.letReadsFinish();
       await active.close();
-      expectEqual(countsOf(await standby.expectTexts('b', 'c')), [0, 0], 'redelivery counts');
+      expectEqual(redeliveryCounts(await standby.expectTexts('b', 'c')), [0, 0], 'redelivery counts');
       await world.publish(topic, 'd');
       await standby.expectTexts('d');
     },
@@ -242,7 +246,7 @@ const failover: readonly TransportCase[] = [
       // The topic name determines which consumer is active, so both outcomes are valid.
       const [toFirst, toSecond] = ofSecond.length === 0 ? [['d'], []] : [[], ['b', 'c', 'd']];
       expectEqual(
-        [textsOf(ofFirst), textsOf(ofSecond)],
+        [payloadTexts(ofFirst), payloadTexts(ofSecond)],
         [toFirst, toSecond],
         'messages of the first and second consumers',
       );

@@ -3,7 +3,7 @@ import type { ReceivedMessage } from '../../../core/message/message.js';
 import type { MessageId } from '../../../core/message/message-id.js';
 import type { Transaction } from '../../../ports/transaction.js';
 import type { Subscription } from '../../../ports/transport.js';
-import { ConformanceFailure, expectEqual, textOf, textsOf } from './expectations.js';
+import { ConformanceFailure, expectEqual, payloadText, payloadTexts } from './expectations.js';
 
 /** Waits in real or virtual time, whichever the harness uses. */
 interface Waiter {
@@ -43,7 +43,7 @@ export class TestSubscription {
   async expectQuiet(forMs = QUIET_MS): Promise<void> {
     const message = await this.#takeWithin(forMs);
     if (message === undefined) return;
-    throw new ConformanceFailure(`expected no message, got ${textOf(message)} (count ${message.redeliveryCount})`);
+    throw new ConformanceFailure(`expected no message, got ${payloadText(message)} (count ${message.redeliveryCount})`);
   }
 
   /** Receives messages up to and including the one with this payload. */
@@ -52,7 +52,7 @@ export class TestSubscription {
     for (;;) {
       const message = await this.takeOne();
       taken.push(message);
-      if (textOf(message) === text) return taken;
+      if (payloadText(message) === text) return taken;
     }
   }
 
@@ -69,7 +69,7 @@ export class TestSubscription {
   /** Asserts that the next messages have these payloads, in order, and returns the messages. */
   async expectTexts(...texts: readonly string[]): Promise<readonly ReceivedMessage[]> {
     const messages = await this.take(texts.length);
-    expectEqual(textsOf(messages), texts, 'the received messages');
+    expectEqual(payloadTexts(messages), texts, 'the received messages');
     return messages;
   }
 
@@ -140,7 +140,7 @@ export async function takeFromAny(
   end.abort();
   await taking;
   if (came && total() === count) return taken;
-  const got = taken.map((messages) => `[${textsOf(messages).slice(0, 20).join(', ')}]`).join(' and ');
+  const got = taken.map((messages) => `[${payloadTexts(messages).slice(0, 20).join(', ')}]`).join(' and ');
   throw new ConformanceFailure(
     `expected ${count} messages, got ${total()} and then none for ${waiter.timeoutMs} ms: ${got}`,
   );

@@ -1,7 +1,7 @@
 // Partitioned topics, several topics in one subscription, and what closing means.
 import type { SubscriptionState } from '../../../ports/transport.js';
 import type { TransportCase } from './conformance-case.js';
-import { expectEqual, expectRefused, expectTrue, textsOf } from './expectations.js';
+import { expectEqual, expectRefused, expectTrue, payloadTexts } from './expectations.js';
 import { takeFromAny } from './test-subscription.js';
 
 const textBytes = (text: string): Uint8Array => new TextEncoder().encode(text);
@@ -36,7 +36,7 @@ const partitioned: readonly TransportCase[] = [
       const perPartition = [0, 1, 2].map((partition) => ids.filter((id) => id.partition === partition).length);
       expectEqual(perPartition, [3, 3, 3], 'messages per partition');
       const subscription = await world.subscribe(topic);
-      expectEqual(textsOf(await subscription.take(9)).sort(), texts, 'the received messages');
+      expectEqual(payloadTexts(await subscription.take(9)).sort(), texts, 'the received messages');
     },
   },
   {
@@ -51,7 +51,7 @@ const partitioned: readonly TransportCase[] = [
       );
       const messages = await (await world.subscribe(topic, { prefetch: 6 })).take(60);
       for (const key of ['a', 'b', 'c']) {
-        const texts = textsOf(messages.filter((message) => message.key === key));
+        const texts = payloadTexts(messages.filter((message) => message.key === key));
         expectEqual(texts, rounds.map(String), `messages of key ${key}`);
       }
     },
@@ -72,7 +72,7 @@ const partitioned: readonly TransportCase[] = [
       expectEqual(again?.redeliveryCount, 1, 'the redelivery count');
       await first.close();
       const second = await world.subscribe(topic);
-      expectEqual(textsOf(await second.take(2)).sort(), ['c', 'd'], 'the remaining messages');
+      expectEqual(payloadTexts(await second.take(2)).sort(), ['c', 'd'], 'the remaining messages');
       await second.expectQuiet();
     },
   },
@@ -102,7 +102,7 @@ const partitioned: readonly TransportCase[] = [
       const [message] = await subscription.take(4);
       await world.letReadsFinish();
       await subscription.redeliver(message);
-      expectEqual(textsOf(await subscription.take(4)).sort(), ['a', 'b', 'c', 'd'], 'the redelivered messages');
+      expectEqual(payloadTexts(await subscription.take(4)).sort(), ['a', 'b', 'c', 'd'], 'the redelivered messages');
       await subscription.expectQuiet();
     },
   },
@@ -153,7 +153,9 @@ const several: readonly TransportCase[] = [
       await world.publish(one, 'one');
       await world.publish(two, keyed('a'));
       const messages = await subscription.take(2);
-      const topics = Object.fromEntries(messages.map((message) => [textsOf([message])[0] ?? '', message.id.topic]));
+      const topics = Object.fromEntries(
+        messages.map((message) => [payloadTexts([message])[0] ?? '', message.id.topic]),
+      );
       expectEqual(topics, { one, a: `${two}-partition-1` }, 'the topic of each payload');
     },
   },
@@ -165,7 +167,7 @@ const several: readonly TransportCase[] = [
       for (const topic of topics) await world.publish(topic, 'a', 'b');
       const first = await world.subscribe(topics);
       const messages = await first.take(4);
-      await first.acknowledge(...messages.filter((message) => textsOf([message])[0] === 'a'));
+      await first.acknowledge(...messages.filter((message) => payloadTexts([message])[0] === 'a'));
       await first.close();
       const second = await world.subscribe(topics);
       await second.expectTexts('b', 'b');

@@ -1,7 +1,7 @@
 // Cases for transactional publishes: atomic visibility, ordering, failures and timeouts.
 import { SUBSCRIPTION_TYPES } from '../../../core/message/subscription-spec.js';
 import { forTypes, type TransportCase } from './conformance-case.js';
-import { expectEqual, expectRefused, textsOf } from './expectations.js';
+import { expectEqual, expectRefused, payloadTexts } from './expectations.js';
 
 const NEEDS = ['transactions'] as const;
 
@@ -98,7 +98,7 @@ const visibility: readonly TransportCase[] = [
       await subscription.expectQuiet();
       await world.commit(committed);
       expectEqual(
-        textsOf(await subscription.take(7)).toSorted(),
+        payloadTexts(await subscription.take(7)).toSorted(),
         ['0', '1', '2', '3', '4', '5', 'one'],
         'the received messages',
       );
@@ -177,7 +177,7 @@ const visibility: readonly TransportCase[] = [
   },
 ];
 
-const ends: readonly TransportCase[] = [
+const completion: readonly TransportCase[] = [
   {
     description: 'a timed-out transaction is aborted, and the messages behind it are delivered',
     releasedTitle: 'a transaction whose time is over is aborted by itself, and what is behind it is shown',
@@ -267,4 +267,4 @@ const ends: readonly TransportCase[] = [
   },
 ];
 
-export const transactionCases: readonly TransportCase[] = [...forEachType, ...visibility, ...ends];
+export const transactionCases: readonly TransportCase[] = [...forEachType, ...visibility, ...completion];

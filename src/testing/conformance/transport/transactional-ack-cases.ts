@@ -2,7 +2,7 @@
 import { TransportError } from '../../../core/base/errors.js';
 import { SUBSCRIPTION_TYPES } from '../../../core/message/subscription-spec.js';
 import { forTypes, type TransportCase } from './conformance-case.js';
-import { countsOf, expectEqual, expectRefused, textsOf } from './expectations.js';
+import { redeliveryCounts, expectEqual, expectRefused, payloadTexts } from './expectations.js';
 
 const NEEDS = ['transactions'] as const;
 
@@ -49,7 +49,7 @@ const forEachType: readonly TransportCase[] = forTypes(
   }),
 );
 
-const multi: readonly TransportCase[] = forTypes(['shared', 'key-shared'], (type) => ({
+const sharedCases: readonly TransportCase[] = forTypes(['shared', 'key-shared'], (type) => ({
   description: `${type}: an abort redelivers only the transaction's acknowledged messages, with a higher redelivery count`,
   releasedTitle: `${type}: after an abort what was acknowledged comes again by itself, counted, and nothing else does`,
   rules: ['T-17: positions are freed and redelivered, the count raised on Shared and Key_Shared'],
@@ -64,8 +64,8 @@ const multi: readonly TransportCase[] = forTypes(['shared', 'key-shared'], (type
     await subscription.expectQuiet();
     await world.abort(transaction);
     const again = await subscription.take(2);
-    expectEqual(textsOf(again).toSorted(), ['a', 'c'], 'the redelivered messages');
-    expectEqual(countsOf(again), [1, 1], 'the redelivery counts');
+    expectEqual(payloadTexts(again).toSorted(), ['a', 'c'], 'the redelivered messages');
+    expectEqual(redeliveryCounts(again), [1, 1], 'the redelivery counts');
     await subscription.acknowledge(...again);
     await subscription.expectQuiet();
   },
@@ -84,7 +84,11 @@ const single: readonly TransportCase[] = forTypes(['exclusive', 'failover'], (ty
     await subscription.acknowledgeIn(transaction, a);
     await world.abort(transaction);
     if (world.broker.rewindsOnAbort) {
-      expectEqual(countsOf(await subscription.expectTexts('a', 'b', 'c')), [0, 0, 0], 'the counts after the abort');
+      expectEqual(
+        redeliveryCounts(await subscription.expectTexts('a', 'b', 'c')),
+        [0, 0, 0],
+        'the counts after the abort',
+      );
       await subscription.expectQuiet();
     } else await subscription.takeUntilQuiet();
     await subscription.redeliver(a);
@@ -93,7 +97,7 @@ const single: readonly TransportCase[] = forTypes(['exclusive', 'failover'], (ty
   },
 }));
 
-const together: readonly TransportCase[] = [
+const atomicity: readonly TransportCase[] = [
   {
     description: "a transaction's publishes and acknowledgements take effect atomically",
     releasedTitle: 'what is published and acknowledged in one transaction counts together',
@@ -266,9 +270,9 @@ const conflicts: readonly TransportCase[] = [
   },
 ];
 
-const sentOf = (error: Error): boolean | undefined => (error instanceof TransportError ? error.sent : undefined);
+const wasSent = (error: Error): boolean | undefined => (error instanceof TransportError ? error.sent : undefined);
 
-const refusals: readonly TransportCase[] = [
+const rejections: readonly TransportCase[] = [
   {
     description: 'a rejected transactional acknowledgement reports whether it was sent to the broker',
     releasedTitle:
@@ -290,30 +294,30 @@ const refusals: readonly TransportCase[] = [
         'TRANSACTION_ENDED',
         'acknowledging in a finished transaction',
       );
-      expectEqual(sentOf(late), false, 'acknowledging in a finished transaction: whether it was sent');
+      expectEqual(wasSent(late), false, 'acknowledging in a finished transaction: whether it was sent');
       await subscription.acknowledgeIn(open, a);
       const twice = await expectRefused(
         subscription.acknowledgeIn(other, a),
         'TRANSACTION_CONFLICT',
         'acknowledging in two transactions',
       );
-      expectEqual(sentOf(twice), true, 'acknowledging in two transactions: whether it was sent');
+      expectEqual(wasSent(twice), true, 'acknowledging in two transactions: whether it was sent');
       await subscription.close();
       const closed = await expectRefused(
         subscription.acknowledgeIn(open, b),
         'ALREADY_CLOSED',
         'acknowledging after close',
       );
-      expectEqual(sentOf(closed), false, 'acknowledging after close: whether it was sent');
+      expectEqual(wasSent(closed), false, 'acknowledging after close: whether it was sent');
       await world.abort(open);
       await world.abort(other);
       const next = await world.subscribe(topic);
-      expectEqual(textsOf(await next.take(2)).toSorted(), ['a', 'b'], 'the unacknowledged messages');
+      expectEqual(payloadTexts(await next.take(2)).toSorted(), ['a', 'b'], 'the unacknowledged messages');
     },
   },
 ];
 
-const loaded: readonly TransportCase[] = [
+const unloadsAndChunks: readonly TransportCase[] = [
   {
     description: "pending transactional acknowledgements survive an unload and follow their transaction's outcome",
     releasedTitle: 'what is pending when its topic is unloaded stays pending, and ends with its transaction',
@@ -377,10 +381,10 @@ const loaded: readonly TransportCase[] = [
 
 export const transactionalAckCases: readonly TransportCase[] = [
   ...forEachType,
-  ...multi,
+  ...sharedCases,
   ...single,
-  ...together,
+  ...atomicity,
   ...conflicts,
-  ...refusals,
-  ...loaded,
+  ...rejections,
+  ...unloadsAndChunks,
 ];

@@ -1,4 +1,5 @@
 // Transactional handlers after an abort. On Exclusive and Failover, the abort also redelivers messages that are in flight.
+import { deferred } from '../../../core/base/waits.js';
 import { TransportError } from '../../../core/base/errors.js';
 import { success } from '../../../core/outcome/outcome.js';
 import { SUBSCRIPTION_TYPES } from '../../../core/message/subscription-spec.js';
@@ -6,8 +7,8 @@ import { topic } from '../../../core/message/topic.js';
 import type { Transport } from '../../../ports/transport.js';
 import { subscriptionWith } from '../../faults/subscription-with.js';
 import { forTypes, type TransportCase } from './conformance-case.js';
-import { expectEqual, textsOf } from './expectations.js';
-import { SUBSCRIPTION, WatchedHandler, gate, json } from './watched-handler.js';
+import { expectEqual, payloadTexts } from './expectations.js';
+import { SUBSCRIPTION, WatchedHandler, json } from './watched-handler.js';
 
 /** The first acknowledgement reaches the broker but appears to fail, so the runtime aborts its transaction. */
 function losingFirstAckReceipt(inner: Transport): Transport {
@@ -45,14 +46,14 @@ export const transactionalHandlerCases: readonly TransportCase[] = forTypes(SUBS
     await world.publish(input, ...['b', 'c', 'a'].map((key) => json(key, { key })));
     const transport = losingFirstAckReceipt(await world.newTransport());
     const options = { type, transport, concurrency: 4, publishes: [results], transactional: { timeoutMs: 60_000 } };
-    const others = gate();
+    const others = deferred();
     const handler = await WatchedHandler.start(world, input, options, async ({ payload }) => {
-      if (payload !== 'a') await others.opened;
+      if (payload !== 'a') await others.promise;
       return success(results.message(payload));
     });
     await reader.expectTexts('"a"');
-    others.open();
-    expectEqual(textsOf(await reader.take(2)).toSorted(), ['"b"', '"c"'], 'the other results');
+    others.resolve();
+    expectEqual(payloadTexts(await reader.take(2)).toSorted(), ['"b"', '"c"'], 'the other results');
     await world.backlogIs(input, 0, SUBSCRIPTION);
     await handler.drain();
     await reader.expectQuiet();

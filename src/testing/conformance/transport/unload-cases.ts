@@ -1,4 +1,5 @@
 // Cases for topic unloads: the effect on subscriptions, and which messages the runtime handles again.
+import { deferred } from '../../../core/base/waits.js';
 import { fixedBackoff } from '../../../core/outcome/backoff.js';
 import type { HandlerOptions } from '../../../core/handler/handler-definition.js';
 import { retry, success } from '../../../core/outcome/outcome.js';
@@ -6,11 +7,11 @@ import { SUBSCRIPTION_TYPES, type SubscriptionType } from '../../../core/message
 import type { SubscriptionState } from '../../../ports/transport.js';
 import { forTypes, type TransportCase } from './conformance-case.js';
 import type { ConformanceWorld } from './conformance-world.js';
-import { countsOf, expectEqual, expectTrue, textsOf } from './expectations.js';
+import { redeliveryCounts, expectEqual, expectTrue, payloadTexts } from './expectations.js';
 import { WatchedCalls } from './watched-calls.js';
-import { SUBSCRIPTION, WatchedHandler, expectSettled, gate, json } from './watched-handler.js';
+import { SUBSCRIPTION, WatchedHandler, expectSettled, json } from './watched-handler.js';
 
-const ports: readonly TransportCase[] = forTypes(SUBSCRIPTION_TYPES, (type) => ({
+const transportCases: readonly TransportCase[] = forTypes(SUBSCRIPTION_TYPES, (type) => ({
   description: `${type}: an unload redelivers only unacknowledged messages, with a redelivery count of 0`,
   releasedTitle: `${type}: after an unload what is unacknowledged comes again, uncounted, and what is acknowledged does not`,
   rules: [
@@ -28,7 +29,7 @@ const ports: readonly TransportCase[] = forTypes(SUBSCRIPTION_TYPES, (type) => (
     await subscription.acknowledge(b);
     await world.unload(topic);
     const again = await subscription.expectTexts('a', 'c');
-    expectEqual(countsOf(again), [0, 0], 'redelivery counts');
+    expectEqual(redeliveryCounts(again), [0, 0], 'redelivery counts');
     await subscription.expectQuiet();
     const lost = states.findIndex(({ state }) => state === 'lost');
     const before = states[lost - 1]?.connection ?? Infinity;
@@ -51,12 +52,16 @@ const others: readonly TransportCase[] = [
       await world.publish(topic, 'a');
       const subscription = await world.subscribe(topic, { type });
       await subscription.redeliver(await subscription.takeOne());
-      expectEqual(countsOf(await subscription.expectTexts('a')), [1], 'the redelivery count before reconnecting');
+      expectEqual(
+        redeliveryCounts(await subscription.expectTexts('a')),
+        [1],
+        'the redelivery count before reconnecting',
+      );
       await world.unload(topic);
       const [a] = await subscription.expectTexts('a');
       expectEqual(a?.redeliveryCount, 0, 'the redelivery count after reconnecting');
       await subscription.redeliver(a);
-      expectEqual(countsOf(await subscription.expectTexts('a')), [1], 'the count of the next request');
+      expectEqual(redeliveryCounts(await subscription.expectTexts('a')), [1], 'the count of the next request');
     },
   })),
   {
@@ -72,7 +77,7 @@ const others: readonly TransportCase[] = [
       const [after] = await world.publish(topic, 'b');
       expectTrue((after?.ledgerId ?? 0) > (before?.ledgerId ?? Infinity), 'the broker did not start a new ledger');
       const came = [...(await subscription.takeThrough('b')), ...(await subscription.takeUntilQuiet())];
-      expectEqual([...new Set(textsOf(came))].sort(), ['a', 'b'], 'the received messages');
+      expectEqual([...new Set(payloadTexts(came))].sort(), ['a', 'b'], 'the received messages');
     },
   },
   {
@@ -88,7 +93,7 @@ const others: readonly TransportCase[] = [
       await subscription.take(12);
       await world.unload(topic);
       const again = await subscription.take(12);
-      expectEqual(countsOf(again), new Array<number>(12).fill(0), 'redelivery counts');
+      expectEqual(redeliveryCounts(again), new Array<number>(12).fill(0), 'redelivery counts');
       await subscription.acknowledge(...again);
       await subscription.expectQuiet();
     },
@@ -137,7 +142,7 @@ const others: readonly TransportCase[] = [
     async run(world) {
       const topic = await world.newTopic();
       const options = { concurrency: 4, redelivery: { maxDeliveries: 5, backoff: fixedBackoff(2_000) } };
-      const { opened, open } = gate();
+      const { promise: opened, resolve: open } = deferred();
       const handler = await WatchedHandler.start(world, topic, options, async ({ payload, attempt }) => {
         if (payload === 'b' && attempt === 1) return retry();
         // A slow unload could lose an earlier acknowledgement.
@@ -186,7 +191,7 @@ async function unloadAndAwaitRecovery(world: ConformanceWorld, topic: string, ha
 const orderingOf = (type: SubscriptionType): Pick<HandlerOptions, 'ordering'> =>
   type === 'shared' ? {} : { ordering: 'key' };
 
-const registry: readonly TransportCase[] = forTypes(
+const runtimeCases: readonly TransportCase[] = forTypes(
   SUBSCRIPTION_TYPES,
   (type) => ({
     description: `runtime, ${type}: a message that is being handled during an unload runs once`,
@@ -195,7 +200,7 @@ const registry: readonly TransportCase[] = forTypes(
     needs: ['unload', 'statistics'],
     async run(world) {
       const topic = await world.newTopic();
-      const { opened, open } = gate();
+      const { promise: opened, resolve: open } = deferred();
       const handler = await WatchedHandler.start(world, topic, { type, concurrency: 4 }, async ({ payload }) => {
         if (payload === 'a') await opened;
         return success();
@@ -215,7 +220,7 @@ const registry: readonly TransportCase[] = forTypes(
     needs: ['unload', 'statistics'],
     async run(world) {
       const topic = await world.newTopic();
-      const { opened, open } = gate();
+      const { promise: opened, resolve: open } = deferred();
       const redelivery = { maxDeliveries: 5, backoff: fixedBackoff(400) };
       const options = { type, concurrency: 4, redelivery };
       const handler = await WatchedHandler.start(world, topic, options, async ({ payload, attempt }) => {
@@ -241,7 +246,7 @@ const registry: readonly TransportCase[] = forTypes(
       const topic = await world.newTopic();
       const redelivery = { maxDeliveries: 5, backoff: fixedBackoff(2_000) };
       const options = { type, concurrency: 4, redelivery };
-      const { opened, open } = gate();
+      const { promise: opened, resolve: open } = deferred();
       const handler = await WatchedHandler.start(world, topic, options, async ({ payload, attempt }) => {
         if (payload === 'a' && attempt < 3) return retry();
         // A slow unload could lose an earlier acknowledgement.
@@ -267,7 +272,7 @@ const registry: readonly TransportCase[] = forTypes(
     needs: ['unload', 'statistics'],
     async run(world) {
       const topic = await world.newTopic();
-      const { opened, open } = gate();
+      const { promise: opened, resolve: open } = deferred();
       const options = { type, concurrency: type === 'shared' ? 2 : 4, prefetch: 10, ...orderingOf(type) };
       const handler = await WatchedHandler.start(world, topic, options, async ({ payload }) => {
         if (payload === 'a') await opened;
@@ -297,12 +302,12 @@ const registry: readonly TransportCase[] = forTypes(
     async run(world) {
       const topic = await world.newTopic();
       const watched = new WatchedCalls(await world.newTransport(), topic);
-      watched.losing = true;
+      watched.losesAcks = true;
       const options = { type, concurrency: 4, transport: watched.transport };
       const handler = await WatchedHandler.start(world, topic, options);
       await world.publish(topic, json('a', { key: 'a' }));
       await world.eventually(() => watched.calls.includes('acknowledged'), 'the acknowledgement that gets lost');
-      watched.losing = false;
+      watched.losesAcks = false;
       await unloadAndAwaitRecovery(world, topic, handler);
       await expectNothingLeft(world, topic, handler, type);
       handler.expectRuns('a1', 'a1', 'after1');
@@ -316,7 +321,7 @@ const registry: readonly TransportCase[] = forTypes(
       const topic = await world.newTopic();
       let unloading: Promise<void> | undefined;
       // A message published during an unload may be stored twice, which this case does not test.
-      const { opened: stored, open: allStored } = gate();
+      const { promise: stored, resolve: allStored } = deferred();
       const handler = await WatchedHandler.start(world, topic, { type, concurrency: 4 }, ({ payload }) => {
         // A repeat of this message must not start another unload.
         if (payload === 5) unloading ??= stored.then(() => world.unload(topic));
@@ -339,4 +344,4 @@ const registry: readonly TransportCase[] = forTypes(
   }),
 );
 
-export const unloadCases: readonly TransportCase[] = [...ports, ...others, ...registry];
+export const unloadCases: readonly TransportCase[] = [...transportCases, ...others, ...runtimeCases];

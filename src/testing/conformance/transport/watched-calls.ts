@@ -10,9 +10,9 @@ export class WatchedCalls {
   /** Publishers that were opened on the watched topic. */
   publishers = 0;
   /** While true, publishes to the watched topic fail with a transient error. */
-  failing = false;
+  failsPublishes = false;
   /** While true, acknowledgements are silently dropped, as can happen without ack receipts. */
-  losing = false;
+  losesAcks = false;
   readonly #topic: string;
 
   /** @param topic full name of the topic to which publishes are watched. */
@@ -35,7 +35,7 @@ export class WatchedCalls {
     return subscriptionWith(inner, {
       acknowledge: async (ids) => {
         this.calls.push('acknowledged');
-        if (!this.losing) await inner.acknowledge(ids);
+        if (!this.losesAcks) await inner.acknowledge(ids);
       },
     });
   }
@@ -47,7 +47,7 @@ export class WatchedCalls {
       topic: inner.topic,
       nextSequenceId: () => inner.nextSequenceId(),
       publish: async (message, sequenceId) => {
-        if (this.failing) {
+        if (this.failsPublishes) {
           this.calls.push('failed');
           throw new TransportError('CONNECTION_LOST', 'simulated publish failure', { retriable: true });
         }

@@ -129,10 +129,3 @@ export class WatchedHandler {
     return this.#outcomeOf(delivery);
   }
 }
-
-/** Creates a promise that resolves when the case calls `open`. */
-export function gate(): { readonly opened: Promise<void>; readonly open: () => void } {
-  let open = (): void => undefined;
-  const opened = new Promise<void>((resolve) => (open = resolve));
-  return { opened, open: () => open() };
-}
