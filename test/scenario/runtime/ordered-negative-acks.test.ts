@@ -245,7 +245,7 @@ it('what waits behind it from another topic stays here: order is kept within a t
 
 describe('who is asked', () => {
   it.each([
-    ['disabled', { orderedNegativeAck: 'disabled' }],
+    ['they are disabled', { orderedNegativeAck: 'disabled' }],
     ['without ordering', { ordering: 'none' }],
   ] as const)('nobody where it is %s (K-40)', async (_, options) => {
     await start(failsOnce('A1'), options);
