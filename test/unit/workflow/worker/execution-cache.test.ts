@@ -13,7 +13,7 @@ const key = (id: string) => ({ name: 'job', id });
 const MB = 2 ** 20;
 const execution = (bytes: number, entries = 100) => ({ entries, bytes, record: { seed: 's' } }) as unknown as Execution;
 
-it('a long execution is kept until it is taken, once, with the version at which it stood', () => {
+it('the execution cache returns a long execution once, with its write version', () => {
   const kept = new ExecutionCache();
   const long = execution(MB);
   kept.keep(key('1'), long, 7);
@@ -23,7 +23,7 @@ it('a long execution is kept until it is taken, once, with the version at which 
   expect(kept.take(key('1'))).toBeUndefined();
 });
 
-it('a short one is not, nor one that would need all the room', () => {
+it('the execution cache skips short executions and those above its size limit', () => {
   const kept = new ExecutionCache();
   kept.keep(key('short'), execution(MB, 99), 1);
   kept.keep(key('huge'), execution(33 * MB), 1);
@@ -32,7 +32,7 @@ it('a short one is not, nor one that would need all the room', () => {
   expect(kept.take(key('huge'))).toBeUndefined();
 });
 
-it('beyond 32 MiB in all, those that were kept first are let go', () => {
+it('the execution cache evicts the oldest executions beyond 32 MiB', () => {
   const kept = new ExecutionCache();
   for (const id of ['1', '2', '3']) kept.keep(key(id), execution(15 * MB), 1);
   kept.keep(key('2'), execution(15 * MB), 2);
@@ -42,7 +42,7 @@ it('beyond 32 MiB in all, those that were kept first are let go', () => {
   expect(kept.take(key('3'))?.known.writeVersion).toBe(1);
 });
 
-it('an execution takes room for each entry, and for the results that it has', async () => {
+it("an execution's size counts its journal entries and step results", async () => {
   const workflow = {
     name: 'job',
     options: { version: 1, input: z.null() },

@@ -8,7 +8,7 @@ const out = topic('out');
 const fullName = (name: string): string => `persistent://public/default/${name}`;
 const clock = new FakeClock();
 
-it('the limit is the one of the broker that the transport is connected with by then', async () => {
+it("a workflow's outgoing message is checked against the broker's current size limit", async () => {
   let limit = 5_000;
   const rows = new OutgoingRows({ clock, fullName, maxMessageBytes: () => limit }, (properties) => properties);
   const publish = { topic: out, payload: 'x'.repeat(5_000), options: {} };
@@ -22,7 +22,7 @@ it('the limit is the one of the broker that the transport is connected with by t
   expect((await rows.message(publish, 'm')).messageId).toBe('m');
 });
 
-it('what telemetry adds is left out where there is no room for it, and nothing is refused for it', async () => {
+it("trace properties are dropped from a workflow's outgoing message if they would make it too large", async () => {
   const carried = (properties: Readonly<Record<string, string>>) => ({ ...properties, baggage: 'b'.repeat(1_000) });
   const rows = new OutgoingRows({ clock, fullName, maxMessageBytes: () => 5_000 }, carried);
   const carries = async (bytes: number): Promise<boolean> => {

@@ -83,7 +83,7 @@ async function pass(seconds: number): Promise<void> {
   }
 }
 
-it('a broker that is away for long: few rows in hand, few publishes, and then all arrive once in order', async () => {
+it('the workflow relay bounds its rows and retries during a long broker outage, then sends everything once in order', async () => {
   failing.set('a', 'transient');
   for (let n = 0; n < 1_250; n++) await write(`w${n}`, 4);
   await pass(120);
@@ -115,7 +115,7 @@ function byWorkflow(): ReadonlyMap<string, string[]> {
   return found;
 }
 
-it('many workflows whose messages are refused for good hold up only themselves', async () => {
+it('permanently rejected messages block only their own workflows', async () => {
   for (let n = 0; n < 150; n++) {
     await write(`bad${n}`, 3);
     failing.set(`bad${n}/0`, 'message-rejected');
@@ -132,7 +132,7 @@ it('many workflows whose messages are refused for good hold up only themselves',
   expect(byWorkflow().get('bad7')).toEqual(['bad7/0', 'bad7/1', 'bad7/2']);
 });
 
-it('one with a long backlog behind a refused message does not take the place of others', async () => {
+it('a long backlog behind a rejected message does not starve other workflows', async () => {
   failing.set('bad/0', 'message-rejected');
   await write('bad', 1_500);
   await write('good', 2);
@@ -141,7 +141,7 @@ it('one with a long backlog behind a refused message does not take the place of 
   expect(arrived).toEqual(['good/0', 'good/1']);
 });
 
-it('a topic that is away holds up no other one', async () => {
+it('an unavailable topic does not block the relay for other topics', async () => {
   failing.set('a', 'transient');
   for (let n = 0; n < 500; n++) await write(`w${n}`, 1);
   await write('other', 1, 'b');
@@ -151,7 +151,7 @@ it('a topic that is away holds up no other one', async () => {
   expect(tries).toHaveLength(101);
 });
 
-it('reports one stall for a failing topic, until another worker takes the rows', async () => {
+it('the workflow relay reports one stall for a failing topic, until another worker takes the rows', async () => {
   failing.set('a', 'topic-rejected');
   await write('v', 1);
   await write('w', 1);
@@ -163,7 +163,7 @@ it('reports one stall for a failing topic, until another worker takes the rows',
   expect([tries.length, stalls]).toEqual([4, 0]);
 });
 
-it('what was published is not published again when forgetting it fails', async () => {
+it('the workflow relay does not republish a message when marking it as sent fails', async () => {
   await write('w', 2);
   const sent = store.sent.bind(store);
   store.sent = () => Promise.reject(new Error('not now'));
