@@ -9,7 +9,7 @@ import { describe, expect, it } from 'vitest';
 const START_MS = Date.UTC(2026, 0, 1);
 
 describe('advanceBy', () => {
-  it('runs timers in the order of their due times, each at its own', async () => {
+  it('runs timers in due order, each at its own time', async () => {
     const clock = new FakeClock(START_MS);
     const ran: number[] = [];
     for (const delayMs of [30, 10, 20]) clock.setTimer(delayMs, () => ran.push(clock.now() - START_MS));
@@ -17,19 +17,19 @@ describe('advanceBy', () => {
     expect([ran, clock.now() - START_MS, clock.pendingTimers]).toEqual([[10, 20], 25, [5]]);
   });
 
-  it.each([-1, NaN, Infinity, '5'])('refuses %s, which is no time to let pass', async (ms) => {
+  it.each([-1, NaN, Infinity, '5'])('rejects the invalid duration %s', async (ms) => {
     const clock = new FakeClock(START_MS);
     await expect(clock.advanceBy(ms as number)).rejects.toThrow('advanceBy: "ms" must be a duration of 0 ms or more');
     expect(clock.now()).toBe(START_MS);
   });
 
-  it('refuses to be told nothing', async () => {
+  it('rejects a missing duration', async () => {
     await expect(new FakeClock().advanceBy(undefined as never)).rejects.toThrow('advanceBy: "ms" is missing');
   });
 });
 
 describe('advanceUntil', () => {
-  it('moves no time where the condition holds once promises have settled', async () => {
+  it('does not advance time if the condition holds once promises have settled', async () => {
     const clock = new FakeClock(START_MS);
     let settled = false;
     void Promise.resolve().then(() => (settled = true));
@@ -37,7 +37,7 @@ describe('advanceUntil', () => {
     expect(clock.now()).toBe(START_MS);
   });
 
-  it('moves in steps, and not beyond the one in which the condition holds', async () => {
+  it('advances in steps and stops at the first in which the condition holds', async () => {
     const clock = new FakeClock(START_MS);
     let due = false;
     clock.setTimer(250, () => (due = true));
@@ -45,7 +45,7 @@ describe('advanceUntil', () => {
     expect(clock.now() - START_MS).toBe(300);
   });
 
-  it('waits for a condition that takes a promise', async () => {
+  it('accepts an asynchronous condition', async () => {
     const clock = new FakeClock();
     let due = false;
     clock.setTimer(1, () => (due = true));
@@ -53,14 +53,14 @@ describe('advanceUntil', () => {
     expect(due).toBe(true);
   });
 
-  it('gives up at its limit, exactly, and says so', async () => {
+  it('fails exactly at maxMs', async () => {
     const clock = new FakeClock(START_MS);
     const waiting = clock.advanceUntil(() => false, { stepMs: 400, maxMs: 1_000 });
     await expect(waiting).rejects.toThrow('the condition did not hold within 1000 ms of virtual time');
     expect(clock.now() - START_MS).toBe(1_000);
   });
 
-  it('says all that is wrong with its options', async () => {
+  it('reports all invalid options together', async () => {
     const clock = new FakeClock();
     const options = { stepMs: 0, maxMs: -1, max: 5 };
     await expect(clock.advanceUntil(5 as never, options)).rejects.toMatchObject({
@@ -73,7 +73,7 @@ describe('advanceUntil', () => {
     });
   });
 
-  it('lets a handler that reads files end within its time limits, over retries', async () => {
+  it('lets a handler with real file I/O finish within its timeouts, across retries', async () => {
     const clock = new FakeClock();
     const orders = topic('orders');
     const attempts: number[] = [];

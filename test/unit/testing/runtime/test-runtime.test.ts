@@ -41,8 +41,8 @@ function shortly(kit: TestRuntime): unknown[] {
     .map(({ handler, payload, attempt, outcome, settlement }) => [handler, payload, attempt, outcome, settlement]);
 }
 
-describe('publish, settled and advanceBy', () => {
-  it('run a message through its attempts, and each has its outcome', async () => {
+describe('the test kit', () => {
+  it('runs a message through its attempts and records each outcome', async () => {
     await using kit = await testRuntime([
       billing(({ attempt, payload }) => (attempt < 3 ? retry('no answer') : success(receipts.message(payload)))),
     ]);
@@ -61,7 +61,7 @@ describe('publish, settled and advanceBy', () => {
     ]);
   });
 
-  it('settled waits for all that needs no time: chains of handlers, and turns of the event loop', async () => {
+  it('waits in settled() for chains of handlers and event loop turns', async () => {
     const ran: string[] = [];
     const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
     const second = defineHandler({
@@ -87,7 +87,7 @@ describe('publish, settled and advanceBy', () => {
     expect(kit.outcomes()).toHaveLength(2);
   });
 
-  it('leaves alone what waits for the clock', async () => {
+  it('does not advance the clock in settled()', async () => {
     const kit: TestRuntime = await testRuntime([
       billing(async () => {
         await new Promise<void>((resolve) => void kit.clock.setTimer(minutes(1), resolve));
@@ -103,7 +103,7 @@ describe('publish, settled and advanceBy', () => {
     await kit.close();
   });
 
-  it('passes hours in which deliveries wait for their time', async () => {
+  it('delivers a delayed message when advanceBy reaches its time', async () => {
     await using kit = await testRuntime([billing(() => success())]);
     await kit.publish(orders, { id: 'late' }, { deliverAfterMs: hours(5), key: 'k', properties: { tenant: 'acme' } });
     await kit.advanceBy(hours(5) - 1);
@@ -113,7 +113,7 @@ describe('publish, settled and advanceBy', () => {
     expect(kit.outcomes()).toMatchObject([{ key: 'k', properties: { tenant: 'acme' }, outcome: 'success' }]);
   });
 
-  it('checks the payload of a topic by its schema, and takes anything for a name, in the codec of its handler', async () => {
+  it("validates payloads for a topic object, and uses the handler's codec for a topic name", async () => {
     const seen: unknown[] = [];
     const notes = defineHandler({
       name: 'notes',
@@ -138,7 +138,7 @@ describe('publish, settled and advanceBy', () => {
     expect(kit.deadLetters('orders')).toMatchObject([{ payload: { id: 5 }, cause: 'undecodable', attempts: 1 }]);
   });
 
-  it('publishes to a topic without handlers too', async () => {
+  it('publishes to a topic without handlers', async () => {
     await using kit = await testRuntime([billing(() => success())]);
     await kit.publish('elsewhere', [1, 2]);
     await kit.settled();
@@ -147,8 +147,8 @@ describe('publish, settled and advanceBy', () => {
   });
 });
 
-describe('outcomes', () => {
-  it('tell of what no handler saw too: unreadable payloads, and repeats of an idempotent handler', async () => {
+describe("the test kit's outcomes", () => {
+  it('include undecodable payloads and duplicates skipped by an idempotent handler', async () => {
     const once = idempotent(orders, {
       key: ({ payload }) => payload.id,
       store: memoryIdempotencyStore(),
@@ -168,7 +168,7 @@ describe('outcomes', () => {
     ]);
   });
 
-  it('have the payload of each message of a batch, of a partition and of a retry letter', async () => {
+  it('include the payload for batched, partitioned and retry topic messages', async () => {
     const handler = billing(
       ({ attempt }) => (attempt === 1 ? retry('later', { backoff: fixedBackoff(minutes(20)) }) : success()),
       {
@@ -192,8 +192,8 @@ describe('outcomes', () => {
   });
 });
 
-describe('deadLetters', () => {
-  it('say why, after how many attempts, and what the original was', async () => {
+describe("the test kit's deadLetters", () => {
+  it('include the reason, the attempt count and the original message', async () => {
     await using kit = await testRuntime([
       billing(({ payload }) => (payload.id === 'bad' ? poison('card stolen') : retry(new Error('no answer')))),
       defineHandler({ name: 'audit', source: orders, subscription: 'audit', handle: () => poison('never') }),
@@ -212,7 +212,7 @@ describe('deadLetters', () => {
     expect(letters.filter(({ handler }) => handler === 'audit')).toHaveLength(2);
   });
 
-  it('keep apart what topics share a dead letter topic', async () => {
+  it('are separated by source topic when topics share a dead letter topic', async () => {
     const refunds = topic('refunds');
     const both = defineHandler({
       name: 'both',
@@ -231,7 +231,7 @@ describe('deadLetters', () => {
     expect(kit.published('graveyard')).toHaveLength(2);
   });
 
-  it('of a topic without handlers are an error that names those with', async () => {
+  it('throw for a topic without handlers, and list the topics that have them', async () => {
     await using kit = await testRuntime([billing(() => success())]);
 
     expect(kit.deadLetters('orders')).toEqual([]);
@@ -244,14 +244,14 @@ describe('deadLetters', () => {
   });
 });
 
-it('published gives an empty list for a topic that a handler says it publishes to', async () => {
+it('published returns an empty list for a declared output topic with no messages', async () => {
   await using kit = await testRuntime([billing(() => success(), { publishes: [receipts] })]);
 
   expect(kit.published('receipts')).toEqual([]);
 });
 
 describe('testRuntime', () => {
-  it('takes the options of Runtime.start', async () => {
+  it('accepts the options of Runtime.start', async () => {
     class Shop {
       static readonly made: string[] = [];
     }
@@ -275,7 +275,7 @@ describe('testRuntime', () => {
     expect(kit.deadLetters(orders)).toEqual([]);
   });
 
-  it('refuses what is wrong as Runtime.start does, and what is its own', async () => {
+  it('rejects invalid options like Runtime.start, and a transport option', async () => {
     const handlers = [billing(() => success())];
     const transport = {} as never;
 
@@ -326,7 +326,7 @@ describe('testRuntime', () => {
     );
   });
 
-  it('does the same in each run', async () => {
+  it('gives the same results on every run', async () => {
     const run = async (): Promise<string> => {
       let n = 0;
       const handler = billing(({ attempt }) => (n++ % 3 < attempt ? retry('no') : success(receipts.message({ n }))), {
@@ -349,7 +349,7 @@ describe('testRuntime', () => {
     expect(await run()).toBe(first);
   });
 
-  it('partitions what handlers say that they publish to', async () => {
+  it("partitions a handler's declared output topics", async () => {
     const handlers = [billing(() => success(receipts.message({ n: 1 })), { publishes: [receipts] })];
     await using kit = await testRuntime({ handlers, partitions: { receipts: 3 } });
     await kit.publish(orders, { id: 'A-1' });
@@ -358,7 +358,7 @@ describe('testRuntime', () => {
     expect([kit.broker.partitionCount('receipts'), kit.published(receipts).length]).toEqual([3, 1]);
   });
 
-  it('closes although a store never does, however long a call may take', async () => {
+  it("closes even if a store's close hangs", async () => {
     const attemptStore = memoryAttemptStore();
     attemptStore.close = () => new Promise(() => undefined);
     const kit = await testRuntime({ handlers: [billing(() => success())], attemptStore, callTimeoutMs: hours(24) });
@@ -367,7 +367,7 @@ describe('testRuntime', () => {
     expect(kit.runtime.state).toBe('closed');
   });
 
-  it('closes although handlers never end, twice too, and in the middle of a drain', async () => {
+  it('closes with hanging handlers, when closed twice, and during a drain', async () => {
     const kit = await testRuntime([billing(() => new Promise<never>(() => undefined))]);
     await kit.publish(orders, { id: 'A-1' });
     await kit.settled();
