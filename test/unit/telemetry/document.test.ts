@@ -33,7 +33,7 @@ describe('docs/reference/telemetry.md', () => {
     expect(listed.toSorted()).toEqual(all.map(({ name, unit }) => `${name} ${unit}`).toSorted());
   });
 
-  it('lists every attribute of spans', () => {
+  it('lists every span attribute', () => {
     const onMetricsOnly: unknown[] = [names.PAUSE_REASON, names.SETTLEMENT_CALL, names.OUTBOX_STORE, names.STALL_KIND];
     const all = Object.values(names).filter(
       (name) => typeof name === 'string' && /[a-z]\.[a-z]/.test(name) && !onMetricsOnly.includes(name),
@@ -42,7 +42,7 @@ describe('docs/reference/telemetry.md', () => {
     expect(quoted(rowsOf('Attributes').map(([name = '']) => name)).toSorted()).toEqual(all.toSorted());
   });
 
-  it('lists every metric and every attribute of workflows', () => {
+  it('lists every workflow metric and attribute', () => {
     const rows = rowsOf('Workflows');
     const isMetric = ([name = '']: readonly string[]): boolean =>
       Object.values(WORKFLOW_METRICS).some((metric) => quoted([name])[0] === metric.name);

@@ -33,20 +33,20 @@ beforeAll(async () => {
 });
 
 describe('docs/grafana-dashboard.json', () => {
-  it('is compared with a runtime in which every instrument has a value', () => {
+  it('is checked against a runtime that exports every instrument', () => {
     const all = [COUNTERS, GAUGES, HISTOGRAMS, WORKFLOW_METRICS].flatMap((table) => Object.values(table));
 
     expect(instruments.toSorted()).toEqual(all.map(({ name }) => name).toSorted());
   });
 
-  it('asks for metrics that are exported', () => {
+  it('queries only exported metrics', () => {
     const unknown = queries.flatMap((query) => metricsIn(query).filter((name) => !exported.has(name)));
 
     expect(unknown).toEqual([]);
     expect(queries.filter((query) => metricsIn(query).length === 0)).toEqual([]);
   });
 
-  it('asks for labels that these metrics have', () => {
+  it('queries only labels that those metrics have', () => {
     const unknown = queries.flatMap((query) => {
       const labels = metricsIn(query).flatMap((name) => [...(exported.get(name) ?? []), ...TARGET_LABELS]);
       return labelsIn(query).flatMap((label) => (labels.includes(label) ? [] : [`${query.of}: ${label}`]));
@@ -55,14 +55,14 @@ describe('docs/grafana-dashboard.json', () => {
     expect(unknown).toEqual([]);
   });
 
-  it('shows every metric there is', () => {
+  it('shows every exported metric', () => {
     const asked = new Set(queries.flatMap(metricsIn).map(familyOf));
     const families = [...exported.keys()].map(familyOf).filter((family) => family !== 'target_info');
 
     expect(families.filter((family) => !asked.has(family))).toEqual([]);
   });
 
-  it('takes its data source from a variable, and says of each panel what it shows', () => {
+  it('takes its data source from a variable, and has a description for each panel', () => {
     const panels = dashboard.panels.filter(({ type }) => type !== 'row');
 
     expect(panels.filter(({ datasource }) => datasource?.uid !== '${datasource}')).toEqual([]);

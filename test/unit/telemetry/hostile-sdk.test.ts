@@ -55,7 +55,7 @@ async function counts(): Promise<Record<string, number>> {
 
 const ALL = { sent: 2, runs: 2, dropped: 1 };
 
-it.each(['onStart', 'onEnd'] as const)('a span processor that throws in %s costs no numbers', async (hook) => {
+it.each(['onStart', 'onEnd'] as const)('a span processor that throws in %s does not affect metrics', async (hook) => {
   const processor = { onStart: () => undefined, onEnd: () => undefined, [hook]: fail };
   const [forceFlush, shutdown] = [async (): Promise<void> => undefined, async (): Promise<void> => undefined];
   // Its probe at start is not sampled: only what follows throws.
@@ -65,7 +65,7 @@ it.each(['onStart', 'onEnd'] as const)('a span processor that throws in %s costs
   expect(await counts()).toEqual(ALL);
 });
 
-it('a span processor that throws at one span is told of the others as everything closes', async () => {
+it('a span processor that throws for one span still receives the others on close', async () => {
   let [begun, ended] = [0, 0];
   const onEnd = (): void => {
     ended += 1;
@@ -82,7 +82,7 @@ it('a span processor that throws at one span is told of the others as everything
   expect(telemetry.startRun?.(runStart())).toBeUndefined();
 });
 
-it('a propagator that throws costs the context, and neither spans nor numbers', async () => {
+it('a propagator that throws loses only the trace context, not spans or metrics', async () => {
   const telemetry = started({ propagator: { inject: fail, extract: fail, fields: () => [] } });
   playAll(telemetry);
   const sent = telemetry.startPublish?.({ kind: 'dead-letter', topic: TOPIC, message, run: undefined });
@@ -94,7 +94,7 @@ it('a propagator that throws costs the context, and neither spans nor numbers', 
   expect(new Set(failed.map(({ fields }) => fields?.['hook']))).toEqual(new Set(['inject', 'extract']));
 });
 
-it('a propagator that throws at one delivery of a batch leaves the others in their traces', () => {
+it("a propagator that throws for one delivery of a batch does not affect the others' spans", () => {
   let asked = 0;
   const extract: TextMapPropagator['extract'] = (...given) => {
     asked += 1;

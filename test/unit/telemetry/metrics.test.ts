@@ -38,8 +38,8 @@ afterEach(() => {
   OtelSdk.unregister();
 });
 
-describe('of runs', () => {
-  it('the duration is measured in seconds, with the error type where it failed', async () => {
+describe('run metrics', () => {
+  it('record the duration in seconds, with the error type of a failure', async () => {
     const { sdk, runtime, telemetry } = started();
     for (const [ms, report] of [
       [20, settled()],
@@ -66,7 +66,7 @@ describe('of runs', () => {
     expect((points?.[0]?.value as Histogram | undefined)?.buckets.boundaries.slice(0, 3)).toEqual([0.005, 0.01, 0.025]);
   });
 
-  it('the duration ends with the first call of the settlement that fails, and is measured once', async () => {
+  it('record the duration once, up to the first failed settlement call', async () => {
     const { sdk, runtime, telemetry } = started();
     const run = startRun(telemetry);
     await runtime.clock.advanceBy(10);
@@ -82,7 +82,7 @@ describe('of runs', () => {
     });
   });
 
-  it('attempts are counted by their number, deliveries by the conventions’ name', async () => {
+  it('count attempts by number, and deliveries as messaging.client.consumed.messages', async () => {
     const { sdk, telemetry } = started();
     for (const attempt of [1, 1, 2, 4, 5, 6, 99]) startRun(telemetry, { attempt });
 
@@ -92,7 +92,7 @@ describe('of runs', () => {
     });
   });
 
-  it('each of a batch counts', async () => {
+  it('count each delivery of a batch, and dropped runs', async () => {
     const { sdk, telemetry } = started();
     const run = startRun(telemetry);
     run.dropped();
@@ -107,8 +107,8 @@ describe('of runs', () => {
   });
 });
 
-describe('of settlements', () => {
-  it('outcomes, settlements and dead letters are counted by kind, also without a run', async () => {
+describe('settlement metrics', () => {
+  it('count outcomes, settlements and dead letters by kind, even without a run', async () => {
     const { sdk, telemetry } = started();
     const retry = { outcome: 'retry', settlement: 'redeliver' } as const;
     telemetry.onSettled?.(settled());
@@ -134,7 +134,7 @@ describe('of settlements', () => {
     });
   });
 
-  it('what is asked of coordinators is counted by call, what failed with its error type', async () => {
+  it('count transaction coordinator calls by kind, with the error type of failures', async () => {
     const { sdk, telemetry } = started();
     const run = startRun(telemetry);
     run.startTransaction?.('begin')?.done();
@@ -152,7 +152,7 @@ describe('of settlements', () => {
     ]);
   });
 
-  it('acknowledgements are measured only where asked for', async () => {
+  it('record acknowledgement durations only when enabled', async () => {
     const quiet = started();
     expect(startRun(quiet.telemetry).startAcknowledge?.()).toBeUndefined();
     const { sdk, runtime, telemetry } = started({ acknowledgeDuration: true });
@@ -168,8 +168,8 @@ describe('of settlements', () => {
   });
 });
 
-describe('of publishes', () => {
-  it('each try is counted and measured by topic', async () => {
+describe('publish metrics', () => {
+  it('count and time each attempt by topic', async () => {
     const { sdk, runtime, telemetry } = started();
     const message = { payload: null, properties: {} };
     const id = { ledgerId: 1, entryId: 1, partition: -1, batchIndex: -1, batchSize: 0, topic: 'a' };
@@ -192,8 +192,8 @@ describe('of publishes', () => {
   });
 });
 
-describe('of health', () => {
-  it('gauges are read when metrics are collected', async () => {
+describe('health gauges', () => {
+  it('are read when metrics are collected', async () => {
     const { sdk, runtime } = started();
     runtime.healths = [
       health({
@@ -237,7 +237,7 @@ describe('of health', () => {
     });
   });
 
-  it('counts stalls by kind, and reports 0 once they have ended', async () => {
+  it('count stalls by kind, and report 0 once they have ended', async () => {
     const { sdk, runtime } = started();
     const stalls = ['connection', 'connection', 'storage'].map((kind) => ({ kind, reason: 'down', durationMs: 5_000 }));
     Object.assign(runtime, { stalls: () => stalls });
@@ -248,14 +248,14 @@ describe('of health', () => {
     expect(await counts()).toMatchObject({ connection: 0, storage: 0 });
   });
 
-  it('a backlog that is unknown has no point', async () => {
+  it('omit an unknown backlog', async () => {
     const { sdk, runtime } = started();
     runtime.healths = [health()];
 
     expect((await sdk.points()).has('pulsework.subscription.backlog')).toBe(false);
   });
 
-  it('gauges add up over runtimes with the same handler; of a runtime that closed nothing is left', async () => {
+  it('add up across runtimes with the same handler, and drop a closed runtime', async () => {
     const first = started();
     const second = started({}, first.sdk);
     first.runtime.healths = [health({ held: 1, oldestFailureMs: 1_000 })];
@@ -273,7 +273,7 @@ describe('of health', () => {
   });
 });
 
-describe('of an outbox', () => {
+describe('outbox gauges', () => {
   const leading: OutboxHealth = {
     ...{ store: 'postgres pulsework', role: 'leading' as const, reason: undefined, relayed: 9, claimed: 1 },
     ...{ waiting: 12, refused: 3, oldestMs: 90_500 },
@@ -292,7 +292,7 @@ describe('of an outbox', () => {
     return names.map((name) => points.get(`pulsework.outbox.${name}`)?.map(({ value }) => value));
   };
 
-  it('gauges say what waits and since when', async () => {
+  it('report the waiting rows and the age of the oldest', async () => {
     const { sdk, runtime } = started();
     runtime.outbox = leading;
     const points = await sdk.points();
@@ -304,7 +304,7 @@ describe('of an outbox', () => {
     });
   });
 
-  it('gauges of processes add up to those of the one that leads, and read 0 where nobody has it any more', async () => {
+  it("sum to the leader's values, and report 0 once no runtime leads", async () => {
     const first = started();
     const second = started({}, first.sdk);
     first.runtime.outbox = standby;
@@ -317,15 +317,15 @@ describe('of an outbox', () => {
     expect(await valuesOf(first.sdk)).toEqual([[0], [0], [0], [0]]);
   });
 
-  it('there is none without an outbox', async () => {
+  it('are absent without an outbox', async () => {
     const { sdk } = started();
 
     expect(await valuesOf(sdk)).toEqual(names.map(() => undefined));
   });
 });
 
-describe('a runtime that closes', () => {
-  it('leaves its counts to be collected, and another one goes on counting', async () => {
+describe('the metrics of a closed runtime', () => {
+  it('can still be collected, and the next runtime adds to them', async () => {
     const first = started();
     first.telemetry.onSettled?.(settled());
     first.telemetry.onClose?.();
@@ -335,7 +335,7 @@ describe('a runtime that closes', () => {
     expect(await valuesBy(first.sdk, 'pulsework.outcomes', 'pulsework.outcome')).toEqual({ success: 2 });
   });
 
-  it('measures its drain', async () => {
+  it('include the duration of its shutdown', async () => {
     const { sdk, runtime, telemetry } = started();
     telemetry.onDrain?.();
     await runtime.clock.advanceBy(2_500);
@@ -347,8 +347,8 @@ describe('a runtime that closes', () => {
   });
 });
 
-describe('series are bounded', () => {
-  it('by pairs of handler and topic: further ones are counted together', async () => {
+describe('metric cardinality is bounded', () => {
+  it('by grouping handler and topic pairs beyond maxHandlers as _other', async () => {
     const { sdk, runtime, telemetry } = started({ maxHandlers: 2 });
     for (const [handler, topic] of ['a 1', 'a 2', 'a 3', 'b 1', 'a 1'].map((pair) => pair.split(' ')))
       telemetry.onSettled?.(settled({ handler: handler ?? '', topic: topic ?? '' }));
@@ -358,7 +358,7 @@ describe('series are bounded', () => {
     expect(await valuesBy(sdk, 'pulsework.deliveries.held', 'pulsework.handler')).toEqual({ a: 1, b: 1, _other: 2 });
   });
 
-  it('by the pattern of a handler, which stands for all of its topics', async () => {
+  it("by using a handler's pattern in place of its topics", async () => {
     const { sdk, telemetry } = started({ maxHandlers: 2 });
     const topicTemplate = 'public/default/orders-.+';
     for (const topic of ['a', 'b', 'c']) telemetry.onSettled?.(settled({ topic, topicTemplate }));
@@ -367,7 +367,7 @@ describe('series are bounded', () => {
     expect(await valuesBy(sdk, 'pulsework.outcomes', 'messaging.destination.name')).toEqual({ undefined: 3 });
   });
 
-  it('by topics published to', async () => {
+  it('by grouping publish topics beyond the limit as _other', async () => {
     const { sdk, telemetry } = started({ maxHandlers: 2 });
     const message = { payload: null, properties: {} };
     for (const topic of ['a', 'b', 'c', 'd', 'a'])
@@ -380,7 +380,7 @@ describe('series are bounded', () => {
     });
   });
 
-  it('by error types', async () => {
+  it('by grouping error types beyond the limit as _OTHER', async () => {
     const { sdk, telemetry } = started();
     for (let i = 0; i < 60; i++) {
       const error = Object.assign(new Error('x'), { name: `Error${i}` });

@@ -40,8 +40,8 @@ afterEach(() => {
   OtelSdk.unregister();
 });
 
-describe('the span of a publish', () => {
-  it('of a run is its child, and the message carries it', () => {
+describe('a publish span', () => {
+  it("in a run is a child of the run's span, and its context travels on the message", () => {
     const { sdk, telemetry } = started();
     const run = startRun(telemetry);
     const publish = startPublish(telemetry, { run, properties: { tenant: 'acme' } });
@@ -69,7 +69,7 @@ describe('the span of a publish', () => {
     });
   });
 
-  it('outside a run belongs to what is active', () => {
+  it('outside a run is a child of the active span', () => {
     const { sdk, telemetry } = started();
     trace.getTracer('app').startActiveSpan('request', (request) => {
       startPublish(telemetry).done(ID);
@@ -79,7 +79,7 @@ describe('the span of a publish', () => {
     expect(sdk.span(`send ${TO}`).parentSpanContext?.spanId).toBe(sdk.span('request').spanContext().spanId);
   });
 
-  it('of another observer than ours belongs to what is active', () => {
+  it('ignores a run from another telemetry implementation', () => {
     const { sdk, telemetry } = started();
     const run: RunObserver = {
       within: (call) => call(),
@@ -92,7 +92,7 @@ describe('the span of a publish', () => {
     expect(sdk.span(`send ${TO}`).parentSpanContext).toBeUndefined();
   });
 
-  it('of what is relayed belongs to what the message carries, whatever is active', () => {
+  it("of a relayed message continues the message's trace, not the active span", () => {
     const { sdk, telemetry } = started();
     trace.getTracer('app').startActiveSpan('somebody else', (other) => {
       startPublish(telemetry, { isRelayed: true, properties: { traceparent: TRACEPARENT } }).done(ID);
@@ -105,7 +105,7 @@ describe('the span of a publish', () => {
     expect(alone?.parentSpanContext).toBeUndefined();
   });
 
-  it('that fails is an error; the next try has its own span', () => {
+  it('has an error status on failure, and a retry gets its own span', () => {
     const { sdk, telemetry } = started();
     startPublish(telemetry).failed(new TransportError('CONNECTION_LOST', 'gone', { retriable: true }));
     startPublish(telemetry).done({ ...ID, partition: 4 });
@@ -116,14 +116,14 @@ describe('the span of a publish', () => {
     expect(done?.attributes['messaging.destination.partition.id']).toBe('4');
   });
 
-  it('that is not sampled still puts the context on', () => {
+  it('that is not sampled still injects its context', () => {
     const { telemetry } = started({}, new AlwaysOffSampler());
     const run = startRun(telemetry);
 
     expect(startPublish(telemetry, { run }).properties['traceparent']).toMatch(new RegExp(`^00-${TRACE}-\\w{16}-00$`));
   });
 
-  it('is not made where tracing is suppressed: the message goes as it is', () => {
+  it('is not created while tracing is suppressed, and the message is unchanged', () => {
     const { sdk, telemetry } = started();
     const properties = { traceparent: TRACEPARENT };
     const publish = context.with(suppressTracing(context.active()), () => startPublish(telemetry, { properties }));
@@ -133,8 +133,8 @@ describe('the span of a publish', () => {
   });
 });
 
-describe('a context that the message carries already', () => {
-  it('is replaced whole, whatever the case of its names, and linked', () => {
+describe('a trace context already on an outgoing message', () => {
+  it('is replaced in any letter case, and linked from the publish span', () => {
     const { sdk, telemetry } = started();
     const properties = {
       traceparent: TRACEPARENT,
@@ -166,7 +166,7 @@ describe('a context that the message carries already', () => {
     expect(span.links.map(({ context: { spanId } }) => spanId)).toEqual([CREATION]);
   });
 
-  it('is not the origin when a letter had one before', () => {
+  it('does not overwrite an earlier origin trace', () => {
     const { sdk, telemetry } = started();
     const origin = '00-33333333333333333333333333333333-4444444444444444-01';
     const properties = { traceparent: TRACEPARENT, 'pulsework-origin-traceparent': origin };
@@ -177,7 +177,7 @@ describe('a context that the message carries already', () => {
     expect(sdk.span(`send ${TO}`).links.map(({ context: { spanId } }) => spanId)).toEqual(['4444444444444444']);
   });
 
-  it('is where a letter without a run belongs, not what happens to be active', () => {
+  it('is the parent of a dead letter published outside a run', () => {
     const { sdk, telemetry } = started();
     trace.getTracer('app').startActiveSpan('boot', (boot) => {
       startPublish(telemetry, { kind: 'dead-letter', properties: { traceparent: TRACEPARENT } }).done(ID);
@@ -188,18 +188,18 @@ describe('a context that the message carries already', () => {
   });
 });
 
-describe('the context of a letter', () => {
+describe('the trace context of a dead letter', () => {
   const baggage = `x=${'y'.repeat(1_000)}`;
   const carried = { traceparent: TRACEPARENT, baggage };
 
-  it('is whole where the message that is copied had as much', () => {
+  it('includes the baggage if the original message carried it', () => {
     const { telemetry } = started();
     const run = startRun(telemetry, { properties: copyProperties(carried) });
     const letter = startPublish(telemetry, { kind: 'dead-letter', run, properties: carried });
     expect(letter.properties['baggage']).toBe(baggage);
   });
 
-  it('leaves out what the letter, cut to fit, has no room for; a message of a user does not', () => {
+  it('omits baggage that the original did not carry, unlike an ordinary message', () => {
     const { telemetry } = started();
     const run = startRun(telemetry, { properties: copyProperties(carried) });
     const letter = startPublish(telemetry, { kind: 'dead-letter', run });
@@ -208,8 +208,8 @@ describe('the context of a letter', () => {
   });
 });
 
-describe('properties of a message', () => {
-  it('with hostile names travel as they are', () => {
+describe('traced message properties', () => {
+  it('keep names such as __proto__', () => {
     const { telemetry } = started();
     const properties = copyProperties(JSON.parse('{"__proto__":"a","constructor":"b","toString":"c"}') as never);
     const publish = startPublish(telemetry, { properties });
@@ -218,7 +218,7 @@ describe('properties of a message', () => {
     expect(Object.getPrototypeOf(publish.properties)).toBeNull();
   });
 
-  it('are copied: the message of the caller stays', () => {
+  it("are copied, so the caller's message is unchanged", () => {
     const { telemetry } = started();
     const properties = copyProperties({ traceparent: TRACEPARENT });
     const message = { payload: null, properties };
@@ -228,14 +228,14 @@ describe('properties of a message', () => {
   });
 });
 
-describe('acknowledgements', () => {
+describe('acknowledgement spans', () => {
   const name = `ack ${TOPIC}`;
 
   it.each([
     ['off', 0, 0],
     ['errors', 0, 1],
     ['all', 1, 1],
-  ] as const)('with "settleSpans: %s": %i spans when done, %i when failed', (settleSpans, whenDone, whenFailed) => {
+  ] as const)('with "settleSpans: %s" number %i on success and %i on failure', (settleSpans, whenDone, whenFailed) => {
     const { sdk, telemetry } = started({ settleSpans });
     startRun(telemetry).startAcknowledge?.()?.done();
     expect(sdk.names.filter((each) => each === name)).toHaveLength(whenDone);
@@ -248,7 +248,7 @@ describe('acknowledgements', () => {
     );
   });
 
-  it('are children of the run', () => {
+  it("are children of the run's span", () => {
     const { sdk, telemetry } = started({ settleSpans: 'all' });
     const run = startRun(telemetry, { id: runStart().id });
     run.startAcknowledge?.()?.done();

@@ -35,7 +35,7 @@ describe('the span of a run', () => {
     expect(span.links.map(({ context: { spanId } }) => spanId)).toEqual([CREATION]);
   });
 
-  it('begins a trace of its own with "traceMode: link", and keeps the baggage', () => {
+  it('starts its own trace with "traceMode: link", and keeps the baggage', () => {
     const { sdk, telemetry } = started({ traceMode: 'link' });
     const run = startRun(telemetry, { properties: { traceparent: TRACEPARENT, baggage: 'tenant=acme' } });
     const tenant = run.within(() => propagation.getActiveBaggage()?.getEntry('tenant')?.value);
@@ -46,7 +46,7 @@ describe('the span of a run', () => {
     expect(span.links.map(({ context: { spanId } }) => spanId)).toEqual([CREATION]);
   });
 
-  it('is named by the pattern of its handler, and says which topic it was', () => {
+  it("is named after the handler's pattern, with the actual topic as an attribute", () => {
     const { sdk, telemetry } = started();
     startRun(telemetry, { topicTemplate: 'public/default/orders-.+' }).settled(settled());
 
@@ -56,7 +56,7 @@ describe('the span of a run', () => {
     });
   });
 
-  it('never belongs to what is active where the runtime calls', () => {
+  it('is never a child of the span that is active in the runtime', () => {
     const { sdk, telemetry } = started();
     trace.getTracer('app').startActiveSpan('boot', (boot) => {
       startRun(telemetry).settled(settled());
@@ -81,7 +81,7 @@ describe('the span of a run', () => {
     expect(run.logFields).toEqual({ trace_id: TRACE, span_id: seen });
   });
 
-  it('has the attributes of the conventions and our own', () => {
+  it("has the semantic convention attributes and Pulsework's own", () => {
     const { sdk, telemetry } = started({ serverAddress: 'pulsar.acme.dev', serverPort: 6650, payloadSize: true });
     const id = { ledgerId: 7, entryId: 8, partition: 3, batchIndex: 2, batchSize: 5, topic: `${TOPIC}-partition-3` };
     const properties = copyProperties({ 'pulsework-correlation-id': 'c-1' });
@@ -111,7 +111,7 @@ describe('the span of a run', () => {
     });
   });
 
-  it('of a letter names the topic the message came from first, and no partition of another one', () => {
+  it("of a retry topic message omits the retry topic's partition", () => {
     const { sdk, telemetry } = started();
     const id = { ...runStart().id, partition: 2, topic: `${TOPIC}-billing-RETRY-partition-2` };
     startRun(telemetry, { id }).settled(settled());
@@ -131,7 +131,7 @@ describe('the span of a run', () => {
     expect(Object.keys(attributes).filter((name) => attributes[name] === 'pulsar')).toEqual(expected);
   });
 
-  it('shows samplers where the message is and which attempt it is', () => {
+  it('gives samplers the topic, subscription, handler and attempt', () => {
     const seen: unknown[] = [];
     const sampler: Sampler = {
       shouldSample: (_context, _trace, name, kind, attributes) => {
@@ -157,7 +157,7 @@ describe('the span of a run', () => {
     expect(seen).toEqual([1, 3, 1].map((attempt) => ({ ...fixed, 'pulsework.attempt': attempt })));
   });
 
-  it('that is not sampled still carries its context on, and records nothing', () => {
+  it('that is not sampled still propagates its context, and records nothing', () => {
     const { sdk, telemetry } = started({}, new AlwaysOffSampler());
     const run = startRun(telemetry);
     const active = run.within(() => trace.getActiveSpan()?.spanContext());
@@ -168,7 +168,7 @@ describe('the span of a run', () => {
     expect([sdk.started, sdk.spans]).toEqual([0, []]);
   });
 
-  it('links to where the message was first published too, when it comes as a letter', () => {
+  it('of a retried or dead-lettered message also links to the original publish', () => {
     const { sdk, telemetry } = started();
     const origin = '00-33333333333333333333333333333333-4444444444444444-01';
     startRun(telemetry, {
@@ -180,7 +180,7 @@ describe('the span of a run', () => {
   });
 });
 
-describe('the status of a run', () => {
+describe("a run's span status", () => {
   class CardDeclined extends Error {}
   const withError = { reason: 'declined', error: new CardDeclined('declined') };
 
@@ -190,18 +190,18 @@ describe('the status of a run', () => {
     ['retry with a reason', { outcome: 'retry', settlement: 'redeliver', failure: { reason: 'x' } }, undefined],
     ['retry with an error', { outcome: 'retry', settlement: 'redeliver', failure: withError }, 'CardDeclined'],
     [
-      'retry, the last one',
+      'the last retry',
       { outcome: 'retry', settlement: 'dead-letter', cause: 'redeliveries-exhausted', failure: { reason: 'x' } },
       'redeliveries-exhausted',
     ],
     ['defer', { outcome: 'defer', settlement: 'redeliver', failure: withError }, undefined],
     [
-      'poison in words',
+      'poison with a string reason',
       { outcome: 'poison', settlement: 'dead-letter', cause: 'poison', failure: { reason: 'x' } },
       'poison',
     ],
     [
-      'an error of ours',
+      'a Pulsework error',
       {
         outcome: 'poison',
         settlement: 'dead-letter',
@@ -213,7 +213,7 @@ describe('the status of a run', () => {
     ['fatal', { outcome: 'fatal', settlement: 'leave', failure: { reason: 'x' } }, 'fatal'],
   ];
 
-  it.each(cases)('of %s', (_name, report, errorType) => {
+  it.each(cases)('and error type are correct for %s', (_name, report, errorType) => {
     const { sdk, telemetry } = started();
     startRun(telemetry).settled(settled(report));
 
@@ -222,7 +222,7 @@ describe('the status of a run', () => {
     expect(attributes['error.type']).toBe(errorType);
   });
 
-  it('comes with the exception, redacted', () => {
+  it('includes the redacted exception', () => {
     const { sdk, telemetry } = started({ redact: [/\d{16}/] });
     const error = new CardDeclined('card 4111111111111111 declined');
     const failure = { reason: error.message, error };
@@ -236,7 +236,7 @@ describe('the status of a run', () => {
     expect(JSON.stringify(events)).not.toContain('4111111111111111');
   });
 
-  it('survives an error whose getters throw', () => {
+  it('is set even for an error whose getters throw', () => {
     const { sdk, telemetry } = started();
     const error = new Error('x');
     for (const name of ['stack', 'name', 'message', 'code']) {
@@ -253,8 +253,8 @@ describe('the status of a run', () => {
   });
 });
 
-describe('a run ends its span', () => {
-  it('at the first call of the settlement that fails; what comes later adds nothing', () => {
+describe("a run's span ends", () => {
+  it('at the first failed settlement call, and ignores later events', () => {
     const { sdk, telemetry } = started();
     const run = startRun(telemetry);
     run.settlementFailed('acknowledging', new Error('connection lost'), settled());
@@ -271,7 +271,7 @@ describe('a run ends its span', () => {
     expect(sdk.span(NAME).attributes).toMatchObject({ 'pulsework.outcome': 'success' });
   });
 
-  it('without an outcome when it is dropped', () => {
+  it('without an outcome when the run is dropped', () => {
     const { sdk, telemetry } = started();
     startRun(telemetry).dropped();
 
@@ -279,7 +279,7 @@ describe('a run ends its span', () => {
     expect([attributes['pulsework.dropped'], attributes['pulsework.outcome']]).toEqual([true, undefined]);
   });
 
-  it('when the runtime closes, at the latest, and says that it was not finished', () => {
+  it('as unfinished when the runtime closes', () => {
     const { sdk, telemetry } = started();
     const run = startRun(telemetry);
     telemetry.onClose?.();
@@ -290,15 +290,18 @@ describe('a run ends its span', () => {
   });
 });
 
-describe('hostile properties', () => {
+describe('malformed trace properties', () => {
   it.each([
-    ['a traceparent that is none', { traceparent: 'x'.repeat(10_000) }],
-    ['names of the language', copyProperties(JSON.parse('{"__proto__":"a","constructor":"b","length":"c"}') as never)],
+    ['an invalid traceparent', { traceparent: 'x'.repeat(10_000) }],
+    [
+      'names of Object members',
+      copyProperties(JSON.parse('{"__proto__":"a","constructor":"b","length":"c"}') as never),
+    ],
     ['an inherited traceparent', Object.create({ traceparent: TRACEPARENT }) as Record<string, string>],
     ['an all-zero context', { traceparent: `00-${'0'.repeat(32)}-${'0'.repeat(16)}-01` }],
-    ['a tracestate and a baggage of garbage', { tracestate: '=,=,', baggage: ';;=\u0000%' }],
-    ['an origin that is none', { 'pulsework-origin-traceparent': '00-zz' }],
-  ])('(%s) give a span without parent and links', (_name, properties) => {
+    ['a malformed tracestate and baggage', { tracestate: '=,=,', baggage: ';;=\u0000%' }],
+    ['an invalid origin traceparent', { 'pulsework-origin-traceparent': '00-zz' }],
+  ])('give a span without parent or links: %s', (_name, properties) => {
     const { sdk, telemetry } = started();
     const run = startRun(telemetry, { properties });
     run.within(() => context.active());
@@ -308,7 +311,7 @@ describe('hostile properties', () => {
     expect([span.parentSpanContext, span.links]).toEqual([undefined, []]);
   });
 
-  it('do not leave their handler without its name', () => {
+  it('such as a handler named __proto__ still appear in the span', () => {
     const { sdk, telemetry } = started();
     startRun(telemetry, { handler: '__proto__', topic: '__proto__' }).settled(settled());
 
@@ -316,7 +319,7 @@ describe('hostile properties', () => {
   });
 });
 
-describe('a batch', () => {
+describe("a batch's span", () => {
   const deliveries = [0, 1, 2].map((batchIndex) =>
     runStart({
       id: { ...runStart().id, batchIndex },
@@ -326,7 +329,7 @@ describe('a batch', () => {
   );
   const batch = { handler: 'Billing.charge', subscription: 'billing', deliveries };
 
-  it('runs in one span that links to each creation; each delivery has its own, linked to the batch', () => {
+  it("links to each message's publish span, and each delivery's span links to it", () => {
     const { sdk, telemetry } = started();
     const observer = telemetry.startBatch?.(batch);
     const active = observer?.within(() => trace.getActiveSpan()?.spanContext().spanId);
@@ -348,7 +351,7 @@ describe('a batch', () => {
     expect(each.map(({ attributes }) => attributes['pulsework.attempt'])).toEqual([1, 2, 3]);
   });
 
-  it('whose handler throws says so', () => {
+  it('has an error status if the handler throws', () => {
     const { sdk, telemetry } = started();
     telemetry.startBatch?.(batch)?.ended(new RangeError('x'));
 
@@ -356,7 +359,7 @@ describe('a batch', () => {
     expect(sdk.spans[0]?.status.code).toBe(SpanStatusCode.ERROR);
   });
 
-  it('of several topics names none', () => {
+  it('has no destination if the batch spans several topics', () => {
     const { sdk, telemetry } = started();
     const mixed = [runStart(), runStart({ topic: 'persistent://a/b/c' })];
     telemetry.startBatch?.({ ...batch, deliveries: mixed })?.ended(undefined);
@@ -364,7 +367,7 @@ describe('a batch', () => {
     expect(sdk.span('process').attributes).not.toHaveProperty('messaging.destination.name');
   });
 
-  it('of more messages than a span may have links keeps the last 128, as the SDK does; each delivery keeps its own', () => {
+  it("keeps the last 128 links, while each delivery's span keeps its own", () => {
     const { sdk, telemetry } = started();
     const many = Array.from({ length: 200 }, (_, i) =>
       runStart({ properties: { traceparent: `00-${TRACE}-${String(i + 1).padStart(16, '0')}-01` } }),

@@ -66,7 +66,7 @@ afterEach(() => {
   diag.disable();
 });
 
-it('each span that started has ended once when everything is closed', () => {
+it('every started span has ended exactly once after close, under random event orders', () => {
   const complaints: string[] = [];
   const complain = (message: string): void => void complaints.push(message);
   const silent = (): void => undefined;

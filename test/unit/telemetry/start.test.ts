@@ -21,8 +21,8 @@ afterEach(() => {
   OtelSdk.unregister();
 });
 
-describe('without an SDK', () => {
-  it('nothing is observed, no span is asked for, and one warning says what to do', () => {
+describe('openTelemetry without an SDK', () => {
+  it('records nothing and logs one warning with the remedy', () => {
     let spans = 0;
     const noop = trace.getTracer('noop');
     const counting = { startSpan: (...given: Parameters<Tracer['startSpan']>) => (spans++, noop.startSpan(...given)) };
@@ -41,7 +41,7 @@ describe('without an SDK', () => {
     expect(runtime.lines[0]?.message).toContain('register an SDK before Runtime.start');
   });
 
-  it('at start, one that is registered later is not used: what was decided at start holds', () => {
+  it('ignores an SDK that is registered after the start', () => {
     const telemetry = openTelemetry();
     telemetry.onStart?.(new RuntimeStub());
     new OtelSdk().register();
@@ -49,7 +49,7 @@ describe('without an SDK', () => {
     expect(observed(telemetry)).toEqual([false, false, false]);
   });
 
-  it('nothing is observed after a close either', () => {
+  it('also records nothing after it is closed', () => {
     new OtelSdk().register();
     const telemetry = openTelemetry();
     telemetry.onStart?.(new RuntimeStub());
@@ -59,8 +59,8 @@ describe('without an SDK', () => {
   });
 });
 
-describe('with an SDK that is registered first', () => {
-  it('everything is observed without a warning, also by a telemetry made before', async () => {
+describe('openTelemetry with an SDK registered before the start', () => {
+  it('records everything without a warning, even if it was created before the SDK', async () => {
     const telemetry = openTelemetry();
     const sdk = new OtelSdk();
     sdk.register();
@@ -74,7 +74,7 @@ describe('with an SDK that is registered first', () => {
     expect(runtime.lines).toEqual([]);
   });
 
-  it('of traces alone, or of metrics alone, does the one and not the other', async () => {
+  it('records only traces or only metrics if only one provider is registered', async () => {
     const sdk = new OtelSdk();
     sdk.register();
     metrics.disable();
@@ -94,7 +94,7 @@ describe('with an SDK that is registered first', () => {
     expect([sdk.names.length, (await sdk.points()).has('messaging.process.duration')]).toEqual([1, true]);
   });
 
-  it('providers and propagator may be given instead of global ones', () => {
+  it('accepts explicit providers and a propagator instead of the global ones', () => {
     const { tracerProvider, meterProvider, propagator, spans } = new OtelSdk();
     const telemetry = openTelemetry({ tracerProvider, meterProvider, propagator });
     telemetry.onStart?.(new RuntimeStub());
@@ -103,7 +103,7 @@ describe('with an SDK that is registered first', () => {
     expect(spans[0]?.links).toHaveLength(1);
   });
 
-  it('a warning says so where traces would end at each message, or handlers would stand apart', () => {
+  it('warns about a missing propagator or context manager', () => {
     new OtelSdk().register();
     propagation.disable();
     context.disable();
@@ -116,7 +116,7 @@ describe('with an SDK that is registered first', () => {
     ]);
   });
 
-  it('the probe leaves no span behind', () => {
+  it('exports no span for its startup check', () => {
     const sdk = new OtelSdk();
     sdk.register();
     openTelemetry().onStart?.(new RuntimeStub());
@@ -125,8 +125,8 @@ describe('with an SDK that is registered first', () => {
   });
 });
 
-describe('one telemetry for two runtimes', () => {
-  it('is reported, and goes on until both are closed', () => {
+describe('one telemetry object shared by two runtimes', () => {
+  it('logs an error, and keeps working until both have closed', () => {
     new OtelSdk().register();
     const telemetry = openTelemetry();
     const second = new RuntimeStub();
@@ -141,8 +141,8 @@ describe('one telemetry for two runtimes', () => {
   });
 });
 
-describe('options', () => {
-  it('are checked all together', () => {
+describe('openTelemetry options', () => {
+  it('are validated together', () => {
     const wrong = {
       traceMode: 'child',
       semconv: '1.43',
@@ -174,18 +174,18 @@ describe('options', () => {
     [{ serverPort: 6650 }, /"serverPort" requires "serverAddress"/],
     [{ serverAddress: 'a', serverPort: 65_536 }, /"serverPort" must be an integer from 1 to 65535, got 65536/],
     [null, /"options" must be an object/],
-  ])('such as %j are refused', (options, reason) => {
+  ])('such as %j are rejected', (options, reason) => {
     expect(() => openTelemetry(options as OpenTelemetryOptions)).toThrow(reason);
   });
 
-  it('of another name do not compile', () => {
+  it('that are misspelt or invalid fail to compile', () => {
     // @ts-expect-error -- a misspelt option
     expect(() => openTelemetry({ maxHandler: 5 })).toThrow('did you mean "maxHandlers"');
     // @ts-expect-error -- a value that is none of them
     expect(() => openTelemetry({ traceMode: 'child' })).toThrow('"traceMode" must be one of parent, link');
   });
 
-  it('set to undefined are absent', () => {
+  it('set to undefined are treated as absent', () => {
     expect(() => openTelemetry({ traceMode: undefined, maxHandlers: undefined })).not.toThrow();
   });
 });

@@ -10,7 +10,7 @@ afterEach(() => {
 });
 
 describe('the span of a run', () => {
-  it('has the calls to the coordinator of its transaction below it, each with its end', () => {
+  it('has a child span for each transaction coordinator call, with its result', () => {
     const sdk = new OtelSdk();
     sdk.register();
     const telemetry = openTelemetry();
