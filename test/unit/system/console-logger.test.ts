@@ -29,7 +29,7 @@ describe('consoleLogger', () => {
     expect([logger.isEnabled?.('debug'), logger.isEnabled?.('warn')]).toEqual([false, true]);
   });
 
-  it('shows an error with its code and the chain of its causes, once', () => {
+  it('shows an error with its code and cause chain', () => {
     const { logger, written } = lines('info');
     logger.error('failed', {
       error: new PulseworkError('CALL_TIMED_OUT', 'no answer', { cause: new TypeError('socket') }),
@@ -39,7 +39,7 @@ describe('consoleLogger', () => {
     });
   });
 
-  it('writes a line also for fields that cannot be shown', () => {
+  it('still writes a line with circular or unreadable fields', () => {
     const { logger, written } = lines('info');
     const circle: Record<string, unknown> = {};
     circle['self'] = circle;
@@ -55,7 +55,7 @@ describe('consoleLogger', () => {
     ]);
   });
 
-  it('writes all fields but the one that cannot be read, or not be shown, and what is there twice', () => {
+  it('replaces only the unreadable field, and shows a repeated object in full', () => {
     const { logger, written } = lines('info');
     const shared = { a: 1 };
     const deep = {
@@ -77,13 +77,13 @@ describe('consoleLogger', () => {
     ]);
   });
 
-  it('keeps its own level and message beside fields of these names', () => {
+  it('renames fields called level or message instead of overwriting its own', () => {
     const { logger, written } = lines('info');
     logger.error('failed', { level: 'debug', message: 'of the user' });
     expect(written).toEqual([{ level: 'error', message: 'failed', level_: 'debug', message_: 'of the user' }]);
   });
 
-  it('cuts what an error says, and its stack', () => {
+  it("truncates an error's message, stack and causes", () => {
     const { logger, written } = lines('info');
     logger.error('failed', { error: new Error('x'.repeat(1e6), { cause: new Error('y'.repeat(1e6)) }) });
     const { error } = written[0] as { error: { message: string; stack: string; causes: string } };
@@ -91,7 +91,7 @@ describe('consoleLogger', () => {
     expect(error.message).toMatch(/x \[cut\]$/);
   });
 
-  it('takes its level from the environment, and refuses one it does not know', () => {
+  it('takes its level from the environment and rejects an unknown level', () => {
     vi.stubEnv('PULSEWORK_LOG_LEVEL', 'error');
     expect(lines(undefined).logger.isEnabled?.('warn')).toBe(false);
     vi.stubEnv('PULSEWORK_LOG_LEVEL', 'verbose');

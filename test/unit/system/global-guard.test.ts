@@ -28,22 +28,25 @@ const CALLS: readonly [string, () => unknown, string][] = [
   ['setImmediate()', () => clearImmediate(setImmediate(() => undefined)), 'flow.sleep()'],
 ];
 
-it.each(CALLS)('%s is told once, with its place, also after an await', async (what, call, instead) => {
-  release = systemGlobalGuard.install();
-  const uses = await usesOf(async () => {
-    call();
-    await Promise.resolve();
-    call();
-  });
+it.each(CALLS)(
+  'the global guard reports each use of %s with its call site, even after an await',
+  async (what, call, instead) => {
+    release = systemGlobalGuard.install();
+    const uses = await usesOf(async () => {
+      call();
+      await Promise.resolve();
+      call();
+    });
 
-  const place = expect.stringMatching(/^global-guard\.test\.ts:\d+$/) as string;
-  expect(uses).toEqual([
-    { what, instead, place },
-    { what, instead, place },
-  ]);
-});
+    const place = expect.stringMatching(/^global-guard\.test\.ts:\d+$/) as string;
+    expect(uses).toEqual([
+      { what, instead, place },
+      { what, instead, place },
+    ]);
+  },
+);
 
-it('outside nothing is told, and everything does what it did', async () => {
+it('the global guard reports nothing outside workflow code, and the globals still work', async () => {
   release = systemGlobalGuard.install();
   const uses = await usesOf(() => undefined);
   const before = performance.timeOrigin;
@@ -58,7 +61,7 @@ it('outside nothing is told, and everything does what it did', async () => {
   expect(uses).toEqual([]);
 });
 
-it('a Date of a number is the same each time, and no use', async () => {
+it('the global guard does not report a Date built from a fixed value', async () => {
   release = systemGlobalGuard.install();
 
   expect(
@@ -66,7 +69,7 @@ it('a Date of a number is the same each time, and no use', async () => {
   ).toEqual([]);
 });
 
-it('what Node does of its own is no use', async () => {
+it("the global guard does not report Node's internal use of timers", async () => {
   release = systemGlobalGuard.install();
 
   expect(await usesOf(() => AbortSignal.timeout(1_000))).toEqual([]);
@@ -78,7 +81,7 @@ function now(): unknown[] {
   return [Date, Date.now, Math.random, setTimeout, ofCrypto, nodeCrypto.randomBytes, fetch];
 }
 
-it('the last one of those who put it there takes it out, once', () => {
+it('the global guard restores the globals only when its last user releases it', () => {
   const originals = now();
   const first = systemGlobalGuard.install();
   const second = systemGlobalGuard.install();

@@ -10,7 +10,7 @@ function logged(level = 'info'): { logger: ReturnType<typeof pinoLogger>; lines:
 }
 
 describe('pinoLogger', () => {
-  it('writes fields and message, and an error as pino names it, its causes told once', () => {
+  it("writes the message, fields and error in pino's format, with the causes once", () => {
     const { logger, lines } = logged();
     class CardDeclined extends Error {}
     const error = new CardDeclined('no', { cause: new Error('limit', { cause: new TypeError('deep') }) });
@@ -30,7 +30,7 @@ describe('pinoLogger', () => {
     expect(JSON.stringify(lines).split('TypeError: deep')).toHaveLength(2);
   });
 
-  it('asks pino for its level, so that lines nobody reads cost nothing', () => {
+  it("follows pino's level in isEnabled and in its output", () => {
     const { logger, lines } = logged('warn');
     expect([logger.isEnabled?.('info'), logger.isEnabled?.('warn')]).toEqual([false, true]);
     logger.info('no');
@@ -39,7 +39,7 @@ describe('pinoLogger', () => {
     expect(lines.map(({ msg }) => msg)).toEqual(['yes']);
   });
 
-  it('takes errors that were shown already, and lines without fields', () => {
+  it('accepts already formatted errors and lines without fields', () => {
     const { logger, lines } = logged();
     logger.error('a', { error: { name: 'Error', message: '[redacted]' } });
     logger.info('b');
@@ -47,7 +47,7 @@ describe('pinoLogger', () => {
     expect(lines[1]).toMatchObject({ msg: 'b' });
   });
 
-  it('writes all fields but one that cannot be read, cut, and none in place of what pino writes itself', () => {
+  it("replaces unreadable fields, truncates long ones and renames pino's reserved names", () => {
     const { logger, lines } = logged();
     const error = new Error('x'.repeat(1e6));
     logger.error('a', {
@@ -66,7 +66,7 @@ describe('pinoLogger', () => {
     expect(JSON.stringify(lines[0]).length).toBeLessThan(12_000);
   });
 
-  it('refuses what has not its methods', () => {
+  it('rejects an argument that is not a pino logger', () => {
     expect(() => pinoLogger(undefined as never)).toThrow(/pinoLogger expects a pino logger/);
     expect(() => pinoLogger({ info: () => undefined } as never)).toThrow(/pinoLogger expects a pino logger/);
   });

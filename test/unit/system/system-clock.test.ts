@@ -4,7 +4,7 @@ import { systemClock } from '../../../src/index.js';
 import { timeOfDay } from '../../../src/system/system-clock.js';
 
 describe('the system clock', () => {
-  it('tells the time of day', () => {
+  it('returns the current time', () => {
     expect(Math.abs(systemClock.now() - Date.now())).toBeLessThan(60_000);
   });
 
@@ -15,7 +15,7 @@ describe('the system clock', () => {
     wall.mockRestore();
   });
 
-  it('follows a wall clock that is put on, and waits for one that is put back, at half its pace', () => {
+  it('follows forward jumps of the wall clock, and runs at half speed after a backward jump', () => {
     let wall = 1_000_000;
     let elapsed = 50.5;
     const now = timeOfDay(
@@ -38,7 +38,7 @@ describe('the system clock', () => {
     expect(times).toEqual([1_000_000, 1_000_010, 1_090_010, 1_090_015, 1_090_017, 1_091_017, 1_106_015, 1_106_016]);
   });
 
-  it('tells how much time passes, whatever the wall clock is set to', () => {
+  it('measures elapsed time independently of the wall clock', () => {
     const before = systemClock.elapsedMs();
     const wall = vi.spyOn(Date, 'now').mockReturnValue(Date.now() + 3_600_000);
     const passedMs = systemClock.elapsedMs() - before;
@@ -47,7 +47,7 @@ describe('the system clock', () => {
     expect(passedMs).toBeLessThan(60_000);
   });
 
-  it('never runs a timer early, and never inside the call', async () => {
+  it('never runs a timer early or synchronously', async () => {
     for (let i = 0; i < 5; i++) {
       const startMs = performance.now();
       let inside = true;
@@ -69,7 +69,7 @@ describe('the system clock', () => {
     expect(ran).toEqual([]);
   });
 
-  it('takes a delay longer than Node can: it does not fire at once', async () => {
+  it("does not fire immediately for a delay above Node's limit", async () => {
     let fired = false;
     const timer = systemClock.setTimer(2 ** 40, () => (fired = true));
     await new Promise<void>((resolve) => systemClock.setTimer(3, resolve));
@@ -77,7 +77,7 @@ describe('the system clock', () => {
     expect(fired).toBe(false);
   });
 
-  it('lets input and promises have their turn before the next one', async () => {
+  it('runs nextTurn callbacks after pending promises', async () => {
     const order: string[] = [];
     await new Promise<void>((resolve) => {
       systemClock.nextTurn(() => {
