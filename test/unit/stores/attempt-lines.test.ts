@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { HEADER, attemptLine, parseAttempts } from '../../../src/stores/file/attempt-lines.js';
 
-it('reads keys that contain line separators', () => {
+it('the attempt file parser reads keys that contain line separators', () => {
   const key = 'a\u2028b\u2029c\r\n';
   const stored = { state: 'closed', attempts: 1, deaths: 0, notBeforeMs: undefined } as const;
   const text = HEADER + attemptLine(key, stored);

@@ -8,12 +8,12 @@ let processes: StoreProcesses;
 beforeEach(() => void (processes = new StoreProcesses()));
 afterEach(() => processes.end());
 
-describe.each(['file', 'sqlite'] as const)('attempts in a store of kind %s', (kind) => {
+describe.each(['file', 'sqlite'] as const)('the %s attempt store', (kind) => {
   const place = (): StorePlace => ({ kind, path: join(processes.folder, 'attempts') });
 
   // Different lengths, so that the death comes at different places, also after the file was written anew.
   it.each([20, kind === 'file' ? 30_000 : 3_000])(
-    'after %i steps: what ran when the process died is known to the next one',
+    'marks running messages as crash suspects after a SIGKILL at step %i',
     async (steps) => {
       await processes.kill(await processes.churning(place(), steps));
 
@@ -32,7 +32,7 @@ describe.each(['file', 'sqlite'] as const)('attempts in a store of kind %s', (ki
     },
   );
 
-  it('a process that lives keeps them to itself; once it was killed they are taken over', async () => {
+  it('is locked by a live process, and taken over after that process is killed', async () => {
     const holder = await processes.churning(place(), 20);
     await expect(attemptStoreAt(place()).open()).rejects.toMatchObject({
       code: 'STORE_LOCKED',

@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { runDurableKills } from '../../campaign/durable-kills/durable-kills.js';
 
-it('what a receipt was given for is there after kill -9: messages, and acknowledgements', async () => {
+it('confirmed messages and acknowledgements survive kill -9', async () => {
   const totals = { kills: 0, published: 0, acknowledged: 0 };
 
   expect(await runDurableKills(1, 5, totals)).toEqual([]);

@@ -203,7 +203,7 @@ async function onSubscription(side: BrokerSide, one: Made<typeof ofSubscription>
 }
 
 it.each(Object.keys(sqliteDrivers))(
-  'a broker by %s that is another process after each restart is the broker that lives on',
+  'a durable broker on %s that is reopened at each restart behaves like one that keeps running',
   { timeout: 120_000 },
   async (driver) => {
     let program = 0;

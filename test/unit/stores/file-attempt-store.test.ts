@@ -53,8 +53,8 @@ afterEach(async () => {
   await rm(folder, { recursive: true });
 });
 
-describe('the text of the file', () => {
-  it('names its format and version, and is the same as version 1 always was', async () => {
+describe('the attempt file', () => {
+  it('has a version header and the unchanged version 1 line format', async () => {
     const store = await openStore();
     await store.begin('a', { attempt: 3, alone: false });
     await store.begin('b"', { attempt: 1, alone: true });
@@ -66,14 +66,14 @@ describe('the text of the file', () => {
     );
   });
 
-  it('is written anew at opening, with the verdict on what a dead process left', async () => {
+  it("is compacted on open, with a crashed process's runs marked as suspects", async () => {
     await writeFile(path, 'pulsework-attempts 1\nopen 2 0 - "a"\nalone 0 0 - "b"\nclosed 1 0 - "c"\ndeleted "c"\n');
     await openStore();
 
     expect(await readFile(path, 'utf8')).toBe('pulsework-attempts 1\nsuspect 2 0 - "a"\nsuspect 1 1 - "b"\n');
   });
 
-  it.each(['open 5 0', 'closed 5 0 - "b', '\0\0\0\0'])('a last line torn like %j is left out', async (torn) => {
+  it.each(['open 5 0', 'closed 5 0 - "b', '\0\0\0\0'])('ignores the truncated last line %j', async (torn) => {
     await writeFile(path, `pulsework-attempts 1\nclosed 2 0 - "a"\n${torn}`);
     const store = await openStore();
 
@@ -84,7 +84,7 @@ describe('the text of the file', () => {
   });
 
   it.each(['open 5 0', 'wrong 1 0 - "b"', 'closed -1 0 - "b"', 'closed 1 0 - b', ''])(
-    'a line %j that others follow is refused by its number',
+    'is rejected with the line number if the corrupt line %j is not the last',
     async (line) => {
       await writeFile(path, `pulsework-attempts 1\nclosed 2 0 - "a"\n${line}\nclosed 2 0 - "c"\n`);
 
@@ -95,7 +95,7 @@ describe('the text of the file', () => {
     },
   );
 
-  it('a newer version is refused by its number, and left as it is', async () => {
+  it('of a newer version is rejected with the version and left unchanged', async () => {
     const text = 'pulsework-attempts 2\nsomething new\n';
     await writeFile(path, text);
 
@@ -108,7 +108,7 @@ describe('the text of the file', () => {
     expect(await readFile(path, 'utf8')).toBe(text);
   });
 
-  it('a file of something else is refused and left as it is', async () => {
+  it('is rejected and left unchanged if it has foreign contents', async () => {
     await writeFile(path, 'root:x:0:0\n');
 
     await expect(newStore().open()).rejects.toMatchObject({ code: 'STORE_FORMAT_UNKNOWN' });
@@ -116,8 +116,8 @@ describe('the text of the file', () => {
   });
 });
 
-describe('its writes', () => {
-  it('what is begun together goes out in one write, and what comes meanwhile in the next', async () => {
+describe('the file attempt store', () => {
+  it('groups concurrent calls into one write, and later calls into the next', async () => {
     const store = await openStore();
     const write = vi.spyOn(await handlePrototype(), 'write');
     const begun = Array.from({ length: 64 }, (_, n) => store.begin(`key-${n}`, { attempt: 1, alone: false }));
@@ -128,7 +128,7 @@ describe('its writes', () => {
     expect(write).toHaveBeenCalledTimes(2);
   });
 
-  it('a begin resolves only after its write', async () => {
+  it('resolves begin only after its write', async () => {
     const store = await openStore();
     let letThrough: () => void = () => undefined;
     const gate = new Promise<void>((resolve) => (letThrough = resolve));
@@ -148,7 +148,7 @@ describe('its writes', () => {
     expect(await readFile(path, 'utf8')).toContain('open 0 0 - "a"\n');
   });
 
-  it('stays small under any number of runs, and keeps what is still known', async () => {
+  it('keeps its file small over many runs without losing records', async () => {
     const store = await openStore();
     await store.end('waits', { attempts: 4 });
     for (let round = 0; round < 500; round++) {
@@ -165,7 +165,7 @@ describe('its writes', () => {
     expect(await (await reopened(store)).find('waits')).toMatchObject({ attempts: 4 });
   });
 
-  it('goes on in the old file where a new one cannot be written', async () => {
+  it('keeps appending to the old file if compaction cannot write a new one', async () => {
     const store = await openStore();
     await mkdir(`${path}.new`);
     for (let n = 0; n < 200; n++) {
@@ -178,8 +178,8 @@ describe('its writes', () => {
   });
 });
 
-describe('a disk that fails', () => {
-  it('in the middle of a write: the call says so, has changed nothing, and nothing follows a torn line', async () => {
+describe('a disk failure in the file attempt store', () => {
+  it('during a write fails the call, changes no record and leaves no partial line', async () => {
     const store = await openStore();
     await store.end('a', { attempts: 1 });
     const prototype = await handlePrototype();
@@ -201,7 +201,7 @@ describe('a disk that fails', () => {
     expect(await readFile(path, 'utf8')).toBe('pulsework-attempts 1\nclosed 1 0 - "a"\nclosed 9 0 - "c"\n');
   });
 
-  it('at a delete: the record stays, and the delete can be made again', async () => {
+  it('during a delete keeps the record, and the delete can be retried', async () => {
     const store = await openStore();
     await store.end('a', { attempts: 1 });
     vi.spyOn(await handlePrototype(), 'write').mockRejectedValueOnce(failure('EIO'));
@@ -219,7 +219,7 @@ describe('a disk that fails', () => {
     ['EROFS', 'STORE_NOT_WRITABLE'],
     ['EACCES', 'STORE_NOT_WRITABLE'],
     ['EIO', 'STORE_FAILED'],
-  ])('%s is %s', async (errno, code) => {
+  ])('with %s is reported as %s', async (errno, code) => {
     const store = await openStore();
     vi.spyOn(await handlePrototype(), 'write').mockRejectedValueOnce(failure(errno));
 
@@ -229,7 +229,7 @@ describe('a disk that fails', () => {
     });
   });
 
-  it('at opening: the lock is let go, and the file is as before', async () => {
+  it('during open releases the lock and leaves the file unchanged', async () => {
     await writeFile(path, 'pulsework-attempts 1\nclosed 1 0 - "a"\n');
     vi.spyOn(await handlePrototype(), 'write').mockRejectedValueOnce(failure('ENOSPC'));
 
@@ -238,20 +238,20 @@ describe('a disk that fails', () => {
     expect(await (await openStore()).find('a')).toMatchObject({ attempts: 1 });
   });
 
-  it('a folder that is missing is not made on its own', async () => {
+  it('is reported for a missing folder, which is not created', async () => {
     path = join(folder, 'missing', 'attempts.log');
 
     await expect(newStore().open()).rejects.toMatchObject({ code: 'STORE_NOT_WRITABLE' });
     expect(await readdir(folder)).toEqual([]);
   });
 
-  it('a path that is a folder is refused', async () => {
+  it('is reported if the path is a folder', async () => {
     path = folder;
 
     await expect(newStore().open()).rejects.toMatchObject({ code: 'STORE_NOT_WRITABLE' });
   });
 
-  it('a folder that may not be written is refused', async ({ skip }) => {
+  it('is reported for a read-only folder', async ({ skip }) => {
     skip(process.platform !== 'linux', 'needs a folder that not even root may write to, such as /sys');
     path = '/sys/kernel/attempts.log';
 
@@ -259,7 +259,7 @@ describe('a disk that fails', () => {
   });
 });
 
-describe('its lock', () => {
+describe("the attempt file's lock", () => {
   /** The id of a process that lived a moment ago. */
   const deadProcess = (): number => spawnSync(process.execPath, ['-e', '']).pid;
   const locks = async (): Promise<string[]> => (await readdir(folder)).filter((name) => name.includes('.lock-'));
@@ -271,13 +271,13 @@ describe('its lock', () => {
     expect(await locks()).toEqual([`attempts.log.lock-${hostname()}-${process.pid}`]);
   });
 
-  it('is taken over from a dead process that had the id of this one, as in a container that starts again', async () => {
+  it('is taken over from a dead process with the same pid, as after a container restart', async () => {
     await writeFile(`${path}.lock-${hostname()}-${process.pid}`, '');
 
     await expect(newStore().open()).resolves.toBeDefined();
   });
 
-  it('of a living process is respected, and the error names it', async () => {
+  it('of a live process is respected, and the error names that process', async () => {
     await writeFile(`${path}.lock-${hostname()}-${process.ppid}`, '');
 
     await expect(newStore().open()).rejects.toMatchObject({
@@ -287,7 +287,7 @@ describe('its lock', () => {
     expect(await locks()).toEqual([`attempts.log.lock-${hostname()}-${process.ppid}`]);
   });
 
-  it('of another host is respected unless that is allowed', async () => {
+  it('of another host is respected unless takeOverFromOtherHosts is set', async () => {
     await writeFile(`${path}.lock-pod-a-1`, '');
 
     await expect(newStore().open()).rejects.toMatchObject({
@@ -298,14 +298,14 @@ describe('its lock', () => {
     expect(await locks()).toEqual([`attempts.log.lock-${hostname()}-${process.pid}`]);
   });
 
-  it('is gone after the last close', async () => {
+  it('is removed after the last close', async () => {
     const store = await openStore();
     await store.close();
 
     expect(await locks()).toEqual([]);
   });
 
-  it('is one for all ways to write the path', async () => {
+  it('applies to every spelling of the path', async () => {
     await openStore();
 
     await expect(
@@ -314,8 +314,8 @@ describe('its lock', () => {
   });
 });
 
-describe('its options', () => {
-  it('are all checked at once', () => {
+describe('fileAttemptStore options', () => {
+  it('are validated together', () => {
     expect(() =>
       fileAttemptStore({ path: ' ', maxRecords: 0, takeOverFromOtherHosts: 'yes', pth: 1 } as never),
     ).toThrow(
@@ -330,7 +330,7 @@ describe('its options', () => {
     );
   });
 
-  it('need a path', () => {
+  it('must include a path', () => {
     expect(() => fileAttemptStore({} as never)).toThrow('"path" is missing; it must be the path of a file');
     expect(() => fileAttemptStore('a.log' as never)).toThrow(
       'must be an object such as { path: "a.log" }, got "a.log"',

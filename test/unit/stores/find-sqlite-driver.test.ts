@@ -32,7 +32,7 @@ function loader(installed: Readonly<Record<string, unknown>>): (name: string) =>
   };
 }
 
-it('takes the first that is there, better-sqlite3 before libsql before node:sqlite', async () => {
+it('findSqliteDriver prefers better-sqlite3, then libsql, then node:sqlite', async () => {
   const [first, second, third] = [class extends Works {}, class extends Works {}, class extends Works {}];
   const all = {
     'better-sqlite3': { default: first },
@@ -45,20 +45,20 @@ it('takes the first that is there, better-sqlite3 before libsql before node:sqli
   expect(await findSqliteDriver(loader({ 'node:sqlite': all['node:sqlite'] }))).toBe(third);
 });
 
-it('goes on to the next when one is installed but does not work', async () => {
+it('findSqliteDriver skips a driver that is installed but broken', async () => {
   const installed = { 'better-sqlite3': { default: HasNoBinary }, libsql: { default: Works } };
 
   expect(await findSqliteDriver(loader(installed))).toBe(Works);
 });
 
-it('says what to install when there is none', async () => {
+it('findSqliteDriver says what to install when there is no driver', async () => {
   await expect(findSqliteDriver(loader({}))).rejects.toMatchObject({
     code: 'PEER_NOT_INSTALLED',
     message: expect.stringContaining('npm install libsql') as string,
   });
 });
 
-it('says which does not work when none does, also when a file of its own is missing', async () => {
+it('findSqliteDriver names the broken driver when none works, even if only its binary is missing', async () => {
   const broken = { 'better-sqlite3': { default: HasNoBinary } };
   await expect(findSqliteDriver(loader(broken))).rejects.toMatchObject({
     code: 'PEER_NOT_LOADABLE',
@@ -69,7 +69,7 @@ it('says which does not work when none does, also when a file of its own is miss
   await expect(findSqliteDriver(loader(inside))).rejects.toMatchObject({ code: 'PEER_NOT_LOADABLE' });
 });
 
-it('finds the one that this repository has', async () => {
+it('findSqliteDriver finds a working driver in this repository', async () => {
   const Database = await findSqliteDriver();
 
   new Database(':memory:').close();

@@ -21,7 +21,7 @@ async function knows(store: MemoryIdempotencyStore, key: string, nowMs: number):
   return kind === 'recorded';
 }
 
-it('forgets the outcome recorded first beyond maxEntries, and counts it', async () => {
+it('the memory idempotency store evicts the oldest outcome beyond maxEntries, and counts it', async () => {
   const store = memoryIdempotencyStore({ maxEntries: 3 });
   for (const key of ['a', 'b', 'c', 'd']) await recordAt(store, key, 0);
 
@@ -31,7 +31,7 @@ it('forgets the outcome recorded first beyond maxEntries, and counts it', async 
   expect(await knows(store, 'a', 1)).toBe(false);
 });
 
-it('forgets what is expired first, which does not count', async () => {
+it('the memory idempotency store drops expired outcomes first, without counting them as evicted', async () => {
   const store = memoryIdempotencyStore({ maxEntries: 3 });
   for (const key of ['a', 'b', 'c']) await recordAt(store, key, 0);
   await recordAt(store, 'd', 10_000);
@@ -40,7 +40,7 @@ it('forgets what is expired first, which does not count', async () => {
   expect(store.forgotten).toBe(0);
 });
 
-it('never gives up a claim that holds: there is no room then', async () => {
+it('the memory idempotency store reports that it is full instead of evicting a live claim', async () => {
   const store = memoryIdempotencyStore({ maxEntries: 2 });
   await store.claim('a', 'one', { nowMs: 0, ...LEASE });
   await store.claim('b', 'two', { nowMs: 500, ...LEASE });
@@ -53,7 +53,7 @@ it('never gives up a claim that holds: there is no room then', async () => {
   expect(await store.renew('a', 'one', { nowMs: 1_001, ...LEASE })).toBe(false);
 });
 
-it('forgets the outcomes recorded first beyond maxBytes', async () => {
+it('the memory idempotency store evicts the oldest outcomes beyond maxBytes', async () => {
   const store = memoryIdempotencyStore({ maxBytes: 25_000 });
   for (const key of ['a', 'b', 'c', 'd']) await recordAt(store, key, 0, success(10_000));
 
@@ -62,7 +62,7 @@ it('forgets the outcomes recorded first beyond maxBytes', async () => {
   expect(await knows(store, 'b', 1)).toBe(false);
 });
 
-it('refuses an outcome that is larger than maxBytes, and keeps the claim', async () => {
+it('the memory idempotency store rejects an outcome above maxBytes and keeps the claim', async () => {
   const store = memoryIdempotencyStore({ maxBytes: 5_000 });
   await store.claim('a', 'one', { nowMs: 0, ...LEASE });
 
@@ -72,7 +72,7 @@ it('refuses an outcome that is larger than maxBytes, and keeps the claim', async
   expect(await store.renew('a', 'one', { nowMs: 1, ...LEASE })).toBe(true);
 });
 
-it('checks its options', () => {
+it('the memory idempotency store validates its options', () => {
   expect(() => memoryIdempotencyStore({ maxEntries: 0, maxByte: 1 } as never)).toThrow(
     expect.objectContaining({
       problems: [

@@ -5,7 +5,7 @@ import { seeded } from '../../support/seeded.js';
 
 const byNumber = (a: number, b: number): number => a - b;
 
-it('holds each item once and in order while 5,000 come and all go again', () => {
+it('SortedList keeps its items unique and ordered through 5,000 inserts and deletes', () => {
   const random = seeded(7);
   const list = new SortedList<number>(byNumber);
   const plain = new Set<number>();
@@ -33,7 +33,7 @@ it('holds each item once and in order while 5,000 come and all go again', () => 
 it.each([
   ['upwards', (n: number) => n],
   ['downwards', (n: number) => 3_000 - n],
-])('takes what comes %s', (_how, of) => {
+])('SortedList sorts items that are added %s', (_how, of) => {
   const list = new SortedList<number>(byNumber);
   for (let n = 0; n < 3_000; n++) list.add(of(n));
 

@@ -71,8 +71,8 @@ function change(act: (database: SqliteDatabase) => void): void {
   database.close();
 }
 
-describe('the folder', () => {
-  it('is made, for this user alone, but not what is above it', async () => {
+describe("the broker's data folder", () => {
+  it('is created with owner-only permissions, but its parents are not', async () => {
     await newStore().open();
     expect(statSync(dir).mode & 0o777).toBe(0o700);
     expect(statSync(path).mode & 0o777).toBe(0o600);
@@ -84,12 +84,12 @@ describe('the folder', () => {
     });
   });
 
-  it('is refused where it is a file', async () => {
+  it('is rejected if it is a file', async () => {
     writeFileSync(dir, '');
     await expect(newStore().open()).rejects.toMatchObject({ code: 'STORE_NOT_WRITABLE' });
   });
 
-  it('is refused by name where it may not be written, and what it holds is there when it may', async () => {
+  it('is rejected with its path while it is read-only, and keeps its data', async () => {
     await brokerWithAMessage();
     chmodSync(folder, 0o755);
     chmodSync(dir, 0o555);
@@ -105,7 +105,7 @@ describe('the folder', () => {
     expect(await entriesOf(newStore())).toEqual(['kept']);
   });
 
-  it('belongs to one broker: another one is told so, in this process and in others, until that one is killed', async () => {
+  it('is locked against other brokers in any process until its owner is killed', async () => {
     const run = await bundledProgram('test/campaign/durable-kills/durable-load.ts');
     const args = [...run, dir, join(folder, 'told'), '1'];
     child = spawn(process.execPath, args, { cwd: ROOT, stdio: ['ignore', 'pipe', 'inherit'] });
@@ -129,7 +129,7 @@ describe('the folder', () => {
   });
 });
 
-it('one object of it belongs to one broker at a time: another transport that is given it is told so', async () => {
+it('cannot be opened by two brokers through the same store object', async () => {
   const store = newStore();
   const [one, two] = [embedded({ store }), embedded({ store })];
   await one.publisher('orders');
@@ -141,8 +141,8 @@ it('one object of it belongs to one broker at a time: another transport that is 
   await one.close();
 });
 
-describe('the file', () => {
-  it('of an older version, with metadata alone, is brought up to date with what it holds', async () => {
+describe("the broker's database file", () => {
+  it('from an older, metadata-only version is migrated with its data', async () => {
     mkdirSync(dir);
     const old = sqliteMetadataStore({ path, driver });
     await old.open();
@@ -160,7 +160,7 @@ describe('the file', () => {
     expect([...((await store.metadata.get('/kept'))?.value ?? [])]).toEqual([1]);
   });
 
-  it('of a newer version is refused with both versions, and stays as it is', async () => {
+  it('from a newer version is rejected with both versions and left unchanged', async () => {
     await brokerWithAMessage();
     change((database) => database.exec(`PRAGMA user_version = ${MIGRATIONS.length + 1}`));
     await expect(newStore().open()).rejects.toMatchObject({
@@ -175,14 +175,14 @@ describe('the file', () => {
   });
 
   it.each([
-    ['is no database', () => writeFileSync(path, 'x'.repeat(10_000))],
-    ['holds an entry that is cut', () => change((db) => db.exec("UPDATE broker_block SET entries = x'00'"))],
+    ['is not a database', () => writeFileSync(path, 'x'.repeat(10_000))],
+    ['has a truncated entry', () => change((db) => db.exec("UPDATE broker_block SET entries = x'00'"))],
     [
-      'holds an entry with a flag that is not known',
+      'has an entry with an unknown flag',
       () => change((db) => db.exec("UPDATE broker_block SET entries = CAST(x'f0' || substr(entries, 2) AS BLOB)")),
     ],
-    ['holds a name that is none', () => change((db) => db.exec("UPDATE broker_cursor SET name = 'x'"))],
-  ])('that %s is named, and not written to', async (_, damage) => {
+    ['has an invalid name', () => change((db) => db.exec("UPDATE broker_cursor SET name = 'x'"))],
+  ])('that %s is rejected with its path and not written to', async (_, damage) => {
     await brokerWithAMessage();
     damage();
     const before = statSync(path).size;
@@ -195,10 +195,10 @@ describe('the file', () => {
   });
 });
 
-describe('a broker on such a store', () => {
+describe('a broker on a SQLite store', () => {
   const newBroker = (): EmbeddedBroker => new EmbeddedBroker({ clock: systemClock, store: newStore() });
 
-  it('can do nothing before it is open and after it was closed, and says so', async () => {
+  it('rejects calls before open and after close', async () => {
     const broker = newBroker();
     expect(broker.isOpen).toBe(false);
     expect(() => broker.topics()).toThrow(expect.objectContaining({ code: 'ILLEGAL_STATE' }));
@@ -214,7 +214,7 @@ describe('a broker on such a store', () => {
     await expect(broker.open()).rejects.toMatchObject({ code: 'ALREADY_CLOSED' });
   });
 
-  it('stores what was published before it was closed, awaited or not', async () => {
+  it('stores pending publishes before it closes', async () => {
     const broker = newBroker();
     await broker.open();
     const publishing = ['a', 'b', 'c'].map((text) => broker.publish('orders', message(text)));
@@ -228,7 +228,7 @@ describe('a broker on such a store', () => {
     await again.close();
   });
 
-  it('has metadata in the same file, which go with it', async () => {
+  it('keeps metadata in the same file, and closes the metadata store with it', async () => {
     const store = newStore();
     const broker = new EmbeddedBroker({ clock: systemClock, store });
     await broker.open();
@@ -242,7 +242,7 @@ describe('a broker on such a store', () => {
   });
 });
 
-it('all that is wrong with the options is said at once', () => {
+it('sqliteStore reports all invalid options together', () => {
   const options = { dir: '', driver: 'libsql', bussyTimeoutMs: 1 } as never;
   expect(() => sqliteStore(options)).toThrow(/"busyTimeoutMs"\?[^]*"dir" must be[^]*"driver" must be/);
   expect(() => sqliteStore('/var/lib/broker' as never)).toThrow(/\{ dir: "\/var\/lib\/broker" \}/);

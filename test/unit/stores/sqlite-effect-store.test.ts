@@ -13,7 +13,7 @@ const DONE = recordedOutcome(success(), []);
 const TIMES = { ttlMs: 60_000, waitMs: 5_000 };
 const [OFF, NORMAL, FULL, EXTRA] = [0, 1, 2, 3];
 
-describe.each(Object.entries(sqliteDrivers))('effects in SQLite (%s)', (driverName, Database) => {
+describe.each(Object.entries(sqliteDrivers))('the SQLite effect store (%s)', (driverName, Database) => {
   function newPlace(settings: readonly string[] = []) {
     const folder = mkdtempSync(join(tmpdir(), 'pulsework-effects-'));
     const path = join(folder, 'service.db');
@@ -40,7 +40,7 @@ describe.each(Object.entries(sqliteDrivers))('effects in SQLite (%s)', (driverNa
     return { store, transaction: answer.transaction };
   }
 
-  it('does not wait longer than it is told for another process that writes, nor blocks this one', async () => {
+  it('waits at most waitMs for another writer, without blocking the event loop', async () => {
     const { database, connection, connect } = newPlace(['busy_timeout = 60000']);
     const store = sqliteEffects({ database });
     await store.open();
@@ -55,21 +55,24 @@ describe.each(Object.entries(sqliteDrivers))('effects in SQLite (%s)', (driverNa
   });
 
   it.each([
-    ['a log', 'WAL', NORMAL],
-    ['a log', 'WAL', OFF],
+    ['a write-ahead log', 'WAL', NORMAL],
+    ['a write-ahead log', 'WAL', OFF],
     ['a rollback journal', 'DELETE', FULL],
-  ])('forces its commits to the disk where the user has set less: with %s, %s, %i', async (_kind, mode, less) => {
-    const { database, connection } = newPlace([`journal_mode = ${mode}`, `synchronous = ${less}`]);
-    const { store, transaction } = await begunIn(database);
-    expect(connection.pragma('synchronous')).toBe(EXTRA);
-    await transaction.commit(DONE);
-    expect(connection.pragma('synchronous')).toBe(less);
-    const again = await store.begin('other', TIMES);
-    if (again.kind === 'begun') await again.transaction.rollback();
-    expect(connection.pragma('synchronous')).toBe(less);
-  });
+  ])(
+    'syncs its commits despite a weaker user setting, and restores that setting: %s, %s, %i',
+    async (_kind, mode, less) => {
+      const { database, connection } = newPlace([`journal_mode = ${mode}`, `synchronous = ${less}`]);
+      const { store, transaction } = await begunIn(database);
+      expect(connection.pragma('synchronous')).toBe(EXTRA);
+      await transaction.commit(DONE);
+      expect(connection.pragma('synchronous')).toBe(less);
+      const again = await store.begin('other', TIMES);
+      if (again.kind === 'begun') await again.transaction.rollback();
+      expect(connection.pragma('synchronous')).toBe(less);
+    },
+  );
 
-  it('puts the settings back where the handler has rolled back by itself, or the file is taken', async () => {
+  it("restores the user's settings after a handler's own rollback or a busy database", async () => {
     const { database, connection, connect } = newPlace(['synchronous = 1']);
     const { store, transaction } = await begunIn(database);
     database.exec('ROLLBACK');
@@ -81,7 +84,7 @@ describe.each(Object.entries(sqliteDrivers))('effects in SQLite (%s)', (driverNa
     expect(connection.pragma('synchronous')).toBe(NORMAL);
   });
 
-  it.each(['OFF', 'MEMORY'])('refuses a file that a crash would damage: journal_mode = %s', async (mode) => {
+  it.each(['OFF', 'MEMORY'])('rejects the crash-unsafe journal_mode = %s', async (mode) => {
     const { database, connection } = newPlace();
     // By default, better-sqlite3 ignores a request to turn the journal off.
     if (driverName === 'better-sqlite3') (database as SqliteDatabase & { unsafeMode(): void }).unsafeMode();
@@ -90,14 +93,14 @@ describe.each(Object.entries(sqliteDrivers))('effects in SQLite (%s)', (driverNa
     await expect(sqliteOutbox({ database }).open()).rejects.toThrow(/PRAGMA journal_mode = WAL/);
   });
 
-  it('takes a database in memory, which ends with its process anyway', async () => {
+  it('accepts an in-memory database', async () => {
     const database = new Database(':memory:');
     onTestFinished(() => void database.close());
     const { transaction } = await begunIn(database);
     await transaction.commit(DONE);
   });
 
-  it('says that nobody knows what became of a commit when the disk gave an error; the next one finds out', async () => {
+  it('reports an unknown commit outcome after a disk error, and the next transaction can begin', async () => {
     const { database } = newPlace();
     let fails = false;
     const faulty = failing(database, (sql) => {
@@ -112,7 +115,7 @@ describe.each(Object.entries(sqliteDrivers))('effects in SQLite (%s)', (driverNa
     expect(await store.begin('k', TIMES)).toMatchObject({ kind: 'begun' });
   });
 
-  it('waits with a commit for those who read where there is no log', async () => {
+  it('waits for readers before committing with a rollback journal', async () => {
     const { database, connect } = newPlace(['journal_mode = DELETE', 'busy_timeout = 0']);
     const { store, transaction } = await begunIn(database);
     const reader = connect();
@@ -125,7 +128,7 @@ describe.each(Object.entries(sqliteDrivers))('effects in SQLite (%s)', (driverNa
     expect(await store.begin('k', TIMES)).toMatchObject({ kind: 'recorded' });
   });
 
-  it('a commit that waited and was given up commits nothing of whoever comes next', async () => {
+  it("does not let an abandoned commit commit the next transaction's writes", async () => {
     const { database, connect } = newPlace(['journal_mode = DELETE', 'busy_timeout = 0']);
     const { store, transaction } = await begunIn(database);
     const reader = connect();
@@ -140,7 +143,7 @@ describe.each(Object.entries(sqliteDrivers))('effects in SQLite (%s)', (driverNa
     expect(await store.begin('next', TIMES)).toMatchObject({ kind: 'begun' });
   });
 
-  it('the relay of an outbox forces what it claims to the disk before it is sent, and waits for transactions of the user', async () => {
+  it("syncs the outbox relay's claims to disk, after waiting for the user's transaction", async () => {
     const { database, connection } = newPlace(['journal_mode = WAL', 'synchronous = 1']);
     const commits: unknown[] = [];
     const watched = failing(database, (sql) => {

@@ -63,7 +63,7 @@ function lines(stdout: string): readonly Readonly<Record<string, unknown>>[] {
     .map((line) => JSON.parse(line) as Readonly<Record<string, unknown>>);
 }
 
-it('two processes that raise one counter lose no step, and one hears of what the other appends', async () => {
+it("two processes increment one SQLite counter without loss, and one is notified of the other's appends", async () => {
   const mine = await opened({ pollIntervalMs: 5 });
   await mine.put('/counter', new TextEncoder().encode('0'));
   let hear: () => void = () => undefined;
@@ -85,7 +85,7 @@ it('two processes that raise one counter lose no step, and one hears of what the
   if (child.exitCode === null) await once(child, 'exit');
 });
 
-it('a process that has the file for itself keeps others out until it dies', async () => {
+it('an exclusive SQLite store locks out other processes until its process dies', async () => {
   const holder = await started('hold', path);
   const others = [false, true].map((exclusive) => sqliteMetadataStore({ path, exclusive, busyTimeoutMs: 50 }));
   for (const other of others)
@@ -102,7 +102,7 @@ it('a process that has the file for itself keeps others out until it dies', asyn
   }
 });
 
-it('who has it for itself keeps another process out until it closes, and gets it only when nobody has it', async () => {
+it('an exclusive SQLite store locks out other processes until it closes, and cannot open a file in use', async () => {
   const run = await bundledProgram(PROGRAM);
   const tryToOpen = (): string =>
     spawnSync(process.execPath, [...run, 'open', path], { cwd: ROOT, encoding: 'utf8' }).stdout;
@@ -129,7 +129,7 @@ function toldOf(file: string): ReadonlyMap<string, number | 'gone' | 'going'> {
   return told;
 }
 
-it('whatever was confirmed is there after each of five kills, and nothing that was deleted', async () => {
+it('a SQLite metadata store keeps every confirmed write and delete across five kills', async () => {
   const told = join(folder, 'told');
   for (const [run, after] of [40, 300, 1, 800, 130].entries()) {
     await kill(await started('churn', path, told, String(run), String(after)));
@@ -152,7 +152,7 @@ it('whatever was confirmed is there after each of five kills, and nothing that w
   }
 });
 
-describe('where writing ends', () => {
+describe('a SQLite metadata store that cannot write', () => {
   /** Runs the program under another user or in a world of its own; gives what it wrote. */
   async function run(wrap: readonly string[], user: number | undefined, ...args: readonly string[]): Promise<string> {
     const [command, ...rest] = [...wrap, process.execPath, ...(await bundledProgram(PROGRAM)), ...args];
@@ -165,7 +165,7 @@ describe('where writing ends', () => {
     return stdout;
   }
 
-  it('a read-only folder and a read-only file are refused by name', async () => {
+  it('rejects a read-only folder or file with STORE_NOT_WRITABLE', async () => {
     const user = isRoot ? NOBODY : undefined;
     chmodSync(folder, 0o555);
     const [inFolder] = lines(await run([], user, 'open', path));
@@ -183,7 +183,7 @@ describe('where writing ends', () => {
     expect(await (await opened()).get('/confirmed')).toBeDefined();
   });
 
-  it('a file that may not grow further loses nothing that was confirmed', async () => {
+  it('loses no confirmed write at a file size limit', async () => {
     // In blocks of 512 or 1,024 bytes, by the shell.
     const limited = ['sh', '-c', 'ulimit -f 600; exec "$@"', 'sh'];
     const [refused] = lines(await run(limited, undefined, 'fill', path, 'limited'));
@@ -208,8 +208,8 @@ describe('where writing ends', () => {
   const canMount =
     isRoot && spawnSync('unshare', ['-m', 'sh', '-c', 'mount -t tmpfs -o size=64k tmpfs /mnt']).status === 0;
 
-  it('a full disk is told as such, and what was confirmed is still read, also when opened again', async ({ skip }) => {
-    skip(!canMount, 'a small disk can be mounted by root only, where the machine lets it');
+  it('reports a full disk as STORE_FULL, and confirmed writes stay readable after a reopen', async ({ skip }) => {
+    skip(!canMount, 'needs root and permission to mount a small disk');
     mkdirSync(disk());
     const store = join(disk(), 'store.db');
     const full = await run(onSmallDisk('"$@" first && "$@" second'), undefined, 'fill', store);

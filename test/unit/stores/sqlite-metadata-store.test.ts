@@ -62,7 +62,7 @@ function sqliteFailure(code: string): Error {
 }
 
 describe.each(Object.entries(sqliteDrivers))('a metadata store in SQLite (%s)', (_name, driver) => {
-  it('holds after it was closed and opened again what was put, and goes on counting', async () => {
+  it('keeps its entries and continues its counters after a reopen', async () => {
     const first = await opened({ path, driver });
     await first.put('/a', bytes('1'), { indexes: [{ index: 'i', key: 'k' }] });
     const { path: appended, version } = await first.append('/s', bytes('2'));
@@ -75,7 +75,7 @@ describe.each(Object.entries(sqliteDrivers))('a metadata store in SQLite (%s)', 
     expect((await second.append('/s', NOTHING)).path > appended).toBe(true);
   });
 
-  it('two stores of one process on a file see each other, and hear of each other', async () => {
+  it('sees the writes of another store on the same file, and is notified of its appends', async () => {
     const [one, other] = [await opened({ path, driver, pollIntervalMs: 1 }), await opened({ path, driver })];
     let calls = 0;
     let hear: () => void = () => undefined;
@@ -92,7 +92,7 @@ describe.each(Object.entries(sqliteDrivers))('a metadata store in SQLite (%s)', 
     expect(calls).toBe(1);
   });
 
-  it('is locked by who has it for itself, and free again when that is closed', async () => {
+  it('is locked while an exclusive store has it open', async () => {
     const holder = await opened({ path, driver, exclusive: true });
     await holder.put('/a', NOTHING);
     await expect(newStore({ path, driver }).open()).rejects.toMatchObject({ code: 'STORE_LOCKED' });
@@ -101,7 +101,7 @@ describe.each(Object.entries(sqliteDrivers))('a metadata store in SQLite (%s)', 
     expect(await (await opened({ path, driver, exclusive: true })).get('/a')).toBeDefined();
   });
 
-  it('takes an open database, and leaves it open', async () => {
+  it('accepts an open database and leaves it open', async () => {
     const database = new driver(path);
     const store = await opened({ database });
     await store.put('/a', NOTHING);
@@ -112,7 +112,7 @@ describe.each(Object.entries(sqliteDrivers))('a metadata store in SQLite (%s)', 
     expect(existsSync(path)).toBe(true);
   });
 
-  it('waits for another that writes, and says STORE_LOCKED when that takes too long; nothing has changed then', async () => {
+  it('waits for another writer, and fails with STORE_LOCKED and no change after busyTimeoutMs', async () => {
     const store = await opened({ path, driver, busyTimeoutMs: 30 });
     const patient = await opened({ path, driver, busyTimeoutMs: 60_000 });
     const other = new driver(path);
@@ -127,7 +127,7 @@ describe.each(Object.entries(sqliteDrivers))('a metadata store in SQLite (%s)', 
     expect((await store.scan({})).map((entry) => entry.path)).toEqual(['/b']);
   });
 
-  it('refuses a folder that is not there, a file that is no database, and a database of somebody else, which stays as it is', async () => {
+  it('rejects a missing folder, a non-database file and a foreign database, which it leaves unchanged', async () => {
     const missing = newStore({ path: join(folder, 'none', 'store.db'), driver });
     await expect(missing.open()).rejects.toMatchObject({ code: 'STORE_NOT_WRITABLE' });
     const garbage = join(folder, 'garbage');
@@ -145,7 +145,7 @@ describe.each(Object.entries(sqliteDrivers))('a metadata store in SQLite (%s)', 
     expect(readFileSync(path).equals(before)).toBe(true);
   });
 
-  it('a file that SQLite says is full is STORE_FULL, and everything confirmed stays', async () => {
+  it('reports a full database as STORE_FULL and keeps confirmed writes', async () => {
     const database = new driver(path);
     const store = await opened({ database });
     await store.put('/a', new Uint8Array(20_000));
@@ -160,7 +160,7 @@ describe.each(Object.entries(sqliteDrivers))('a metadata store in SQLite (%s)', 
   });
 });
 
-describe('the version of a file', () => {
+describe('a SQLite metadata file', () => {
   const NEXT = [...MIGRATIONS, 'CREATE TABLE later (x); INSERT INTO later SELECT path FROM metadata_entry'];
   const file = (migrations: readonly string[]): SqliteFile => {
     const opening = new SqliteFile({
@@ -175,7 +175,7 @@ describe('the version of a file', () => {
     return opening;
   };
 
-  it('an older one is brought up to date with all it holds, once', async () => {
+  it('from an older version is migrated once, with its data', async () => {
     const old = await opened();
     await old.put('/kept', NOTHING);
     await old.close();
@@ -186,7 +186,7 @@ describe('the version of a file', () => {
     }
   });
 
-  it('a newer one is refused with both versions named, and stays as it is', async () => {
+  it('from a newer version is rejected with both versions and left unchanged', async () => {
     const newer = file(NEXT);
     await newer.open();
     await newer.close();
@@ -201,7 +201,7 @@ describe('the version of a file', () => {
     expect((await again.open()).pragma('user_version')).toBe(NEXT.length);
   });
 
-  it('a file that was refused is not kept from others, also by who wanted it for itself', async () => {
+  it('is not left locked after it is rejected, even in exclusive mode', async () => {
     const newer = file(NEXT);
     await newer.open();
     await newer.close();
@@ -211,7 +211,7 @@ describe('the version of a file', () => {
     expect((await again.open()).pragma('user_version')).toBe(NEXT.length);
   });
 
-  it('a migration that fails leaves the older one, which still opens', async () => {
+  it('stays at its old version and still opens after a failed migration', async () => {
     const old = await opened();
     await old.put('/kept', NOTHING);
     await old.close();
@@ -226,8 +226,8 @@ describe('the version of a file', () => {
   });
 });
 
-describe('its transactions', () => {
-  it('writes of one turn share one, up to 500', async () => {
+describe('the SQLite metadata store', () => {
+  it('groups up to 500 writes of one event loop turn into a transaction', async () => {
     const statements: string[] = [];
     const store = await opened({ path, driver: watched((sql) => statements.push(sql)) });
     statements.length = 0;
@@ -244,7 +244,7 @@ describe('its transactions', () => {
     ['SQLITE_READONLY', 'STORE_NOT_WRITABLE'],
     ['SQLITE_ERROR', 'STORE_FAILED'],
     ['SQLITE_CORRUPT_VTAB', 'STORE_FORMAT_UNKNOWN'],
-  ])('a commit that fails with %s fails all of its writes with %s, and none has happened', async (given, code) => {
+  ])('fails all writes of a transaction whose commit gets %s with %s, and applies none', async (given, code) => {
     let failing = false;
     const driver = watched((sql) => {
       if (failing && sql === 'COMMIT') throw sqliteFailure(given);
@@ -260,7 +260,7 @@ describe('its transactions', () => {
     expect((await store.scan({})).map((entry) => entry.path)).toEqual(['/after', '/before']);
   });
 
-  it('after a fault of the disk nothing is believed any more until the file is opened anew', async () => {
+  it('rejects all calls after a disk error until it is reopened', async () => {
     let failing = false;
     const driver = watched((sql) => {
       if (failing && sql === 'COMMIT') throw sqliteFailure('SQLITE_IOERR_FSYNC');
@@ -277,7 +277,7 @@ describe('its transactions', () => {
     expect(await (await opened()).get('/before')).toBeDefined();
   });
 
-  it('are forced to the disk at each commit: WAL, synchronous FULL', async () => {
+  it('uses WAL and synchronous FULL', async () => {
     const Database = sqliteDrivers['libsql'] as SqliteDatabaseClass;
     const database = new Database(path) as SqliteDatabase & { pragma(source: string): readonly object[] };
     const store = await opened({ database });
@@ -289,13 +289,13 @@ describe('its transactions', () => {
   });
 });
 
-it('the file is for nobody else: its keys may name customers', async () => {
+it('creates its file with owner-only permissions', async () => {
   await opened();
 
   expect(statSync(path).mode & 0o777).toBe(0o600);
 });
 
-it('asks for what others appended only while somebody watches, and never where nobody else can write', async () => {
+it('polls for appends only while something watches, and never in exclusive mode', async () => {
   const clock = new FakeClock();
   const shared = await opened({ path, clock });
   const watch = await shared.watch('/s', () => undefined);
@@ -312,7 +312,7 @@ it('asks for what others appended only while somebody watches, and never where n
   await appended;
 });
 
-it('names every problem of its options at once', () => {
+it('reports all invalid options together', () => {
   const wrong = { path: '', drivr: 1, busyTimeoutMs: -1, pollIntervalMs: 0, exclusive: 'yes', database: {} };
 
   expect(() => sqliteMetadataStore(wrong as unknown as SqliteMetadataStoreOptions)).toThrow(

@@ -28,61 +28,71 @@ beforeEach(() => {
 });
 afterEach(() => rmSync(folder, { recursive: true }));
 
-describe.each(Object.entries(sqliteDrivers))('tables in a database of the user (%s)', (_name, driver) => {
-  let database: SqliteDatabase;
-  beforeEach(() => {
-    database = new driver(path);
-    database.exec('PRAGMA user_version = 7; CREATE TABLE receipt (id)');
-  });
-  afterEach(() => void database.close());
-  const sql = () => sqliteConnection(database);
-
-  it('leave what is there and how it is set up as it is, and the database open', async () => {
-    const settings = ['user_version', 'application_id', 'journal_mode', 'synchronous', 'busy_timeout', 'locking_mode'];
-    const before = settings.map((name) => sql().pragma(name));
-    const keys = sqliteIdempotencyStore({ database });
-    const attempts = sqliteAttemptStore({ database });
-    await keys.claim('k', 'one', LEASE);
-    await attempts.open();
-    await attempts.close();
-    await keys.close();
-
-    expect(settings.map((name) => sql().pragma(name))).toEqual(before);
-    expect(sql().prepare('SELECT key FROM pulsework_idempotency').all()).toMatchObject([{ key: 'k' }]);
-    expect(sql().prepare('SELECT * FROM receipt').all()).toEqual([]);
-  });
-
-  it('wait for a transaction of the user on the same connection, and are not in it', async () => {
-    const clock = new FakeClock();
-    const keys = sqliteIdempotencyStore({ database, clock });
-    const before = keys.claim('before', 'one', LEASE);
-    await clock.advanceBy(1);
-    await before;
-    database.exec('BEGIN; INSERT INTO receipt VALUES (1)');
-    const claim = keys.claim('meanwhile', 'one', LEASE);
-    await clock.advanceBy(100);
-    database.exec('ROLLBACK');
-    await clock.advanceBy(100);
-
-    expect(await claim).toEqual({ kind: 'claimed' });
-    expect(sql().prepare('SELECT key FROM pulsework_idempotency').all()).toHaveLength(2);
-    expect(sql().prepare('SELECT * FROM receipt').all()).toEqual([]);
-  });
-
-  it('are refused by name while such a transaction goes on for longer than busyTimeoutMs', async () => {
-    const keys = sqliteIdempotencyStore({ database, busyTimeoutMs: 20 });
-    await keys.claim('before', 'one', LEASE);
-    database.exec('BEGIN');
-
-    await expect(keys.claim('k', 'one', LEASE)).rejects.toMatchObject({
-      code: 'STORE_LOCKED',
-      message: expect.stringContaining('by an open transaction') as string,
+describe.each(Object.entries(sqliteDrivers))(
+  "Pulsework's tables in the user's SQLite database (%s)",
+  (_name, driver) => {
+    let database: SqliteDatabase;
+    beforeEach(() => {
+      database = new driver(path);
+      database.exec('PRAGMA user_version = 7; CREATE TABLE receipt (id)');
     });
-    database.exec('COMMIT');
-  });
-});
+    afterEach(() => void database.close());
+    const sql = () => sqliteConnection(database);
 
-describe('the version of the tables', () => {
+    it("leave the user's tables and settings unchanged, and the database open", async () => {
+      const settings = [
+        'user_version',
+        'application_id',
+        'journal_mode',
+        'synchronous',
+        'busy_timeout',
+        'locking_mode',
+      ];
+      const before = settings.map((name) => sql().pragma(name));
+      const keys = sqliteIdempotencyStore({ database });
+      const attempts = sqliteAttemptStore({ database });
+      await keys.claim('k', 'one', LEASE);
+      await attempts.open();
+      await attempts.close();
+      await keys.close();
+
+      expect(settings.map((name) => sql().pragma(name))).toEqual(before);
+      expect(sql().prepare('SELECT key FROM pulsework_idempotency').all()).toMatchObject([{ key: 'k' }]);
+      expect(sql().prepare('SELECT * FROM receipt').all()).toEqual([]);
+    });
+
+    it("are written after the user's open transaction, not inside it", async () => {
+      const clock = new FakeClock();
+      const keys = sqliteIdempotencyStore({ database, clock });
+      const before = keys.claim('before', 'one', LEASE);
+      await clock.advanceBy(1);
+      await before;
+      database.exec('BEGIN; INSERT INTO receipt VALUES (1)');
+      const claim = keys.claim('meanwhile', 'one', LEASE);
+      await clock.advanceBy(100);
+      database.exec('ROLLBACK');
+      await clock.advanceBy(100);
+
+      expect(await claim).toEqual({ kind: 'claimed' });
+      expect(sql().prepare('SELECT key FROM pulsework_idempotency').all()).toHaveLength(2);
+      expect(sql().prepare('SELECT * FROM receipt').all()).toEqual([]);
+    });
+
+    it("fail with STORE_LOCKED if the user's transaction outlasts busyTimeoutMs", async () => {
+      const keys = sqliteIdempotencyStore({ database, busyTimeoutMs: 20 });
+      await keys.claim('before', 'one', LEASE);
+      database.exec('BEGIN');
+
+      await expect(keys.claim('k', 'one', LEASE)).rejects.toMatchObject({
+        code: 'STORE_LOCKED',
+        message: expect.stringContaining('by an open transaction') as string,
+      });
+      database.exec('COMMIT');
+    });
+  },
+);
+
+describe("Pulsework's SQLite tables", () => {
   const LATER = [
     ...TABLE_MIGRATIONS,
     'CREATE TABLE later (x); INSERT INTO later SELECT key FROM pulsework_idempotency',
@@ -97,7 +107,7 @@ describe('the version of the tables', () => {
       format: tablesFormat(migrations),
     });
 
-  it('an older one is brought up to date with all it holds, by one of several at once', async () => {
+  it('from an older version are migrated once with their data, even when opened concurrently', async () => {
     const keys = sqliteIdempotencyStore({ path });
     await keys.claim('kept', 'one', LEASE);
     await keys.close();
@@ -108,7 +118,7 @@ describe('the version of the tables', () => {
     for (const each of files) await each.close();
   });
 
-  it('a newer one is refused with both versions named, also by who opens it with attempts', async () => {
+  it('from a newer version are rejected with both versions, by the idempotency and attempt stores', async () => {
     const newer = file(LATER);
     await newer.open();
     await newer.close();
@@ -125,7 +135,7 @@ describe('the version of the tables', () => {
     await keys.close();
   });
 
-  it('a file of these tables is none of a metadata store', async () => {
+  it('cannot be opened as a metadata store', async () => {
     const keys = sqliteIdempotencyStore({ path });
     await keys.claim('k', 'one', LEASE);
     await keys.close();
@@ -137,7 +147,7 @@ describe('the version of the tables', () => {
 });
 
 describe('idempotency keys in SQLite', () => {
-  it('of two processes that claim the same 400 keys each key goes to one', async () => {
+  it('are each claimed by exactly one of two competing processes', async () => {
     const processes = new StoreProcesses();
     try {
       const place = { kind: 'sqlite', path } as const;
@@ -151,7 +161,7 @@ describe('idempotency keys in SQLite', () => {
     }
   });
 
-  it('go by the clock of the machine, whatever callers believe', async () => {
+  it("expire by the machine's clock, not by the caller's time", async () => {
     const keys = sqliteIdempotencyStore({ path });
     await keys.claim('k', 'one', { nowMs: 0, leaseMs: 60_000 });
 
@@ -161,7 +171,7 @@ describe('idempotency keys in SQLite', () => {
     await keys.close();
   });
 
-  it('are removed once they are over, but for a claim that may still be asked for', async () => {
+  it('are removed after they expire, except for a claim that may still be renewed', async () => {
     const keys = sqliteIdempotencyStore({ path });
     await keys.claim('ended', 'one', { nowMs: 0, leaseMs: 0 });
     for (let n = 0; n < 100; n++) {
@@ -177,7 +187,7 @@ describe('idempotency keys in SQLite', () => {
     database.close();
   });
 
-  it('check their options', () => {
+  it('and attempts in SQLite validate their store options', () => {
     expect(() => sqliteIdempotencyStore({ paths: 'x' } as never)).toThrow(
       expect.objectContaining({
         problems: [
@@ -190,7 +200,7 @@ describe('idempotency keys in SQLite', () => {
   });
 });
 
-describe('attempts in SQLite', () => {
+describe('the SQLite attempt store', () => {
   function storeOf(host: string, processId: number, takeOverFromOtherHosts = false): SqliteAttemptStore {
     const processes = { host, processId, isAlive: () => false };
     return new SqliteAttemptStore(
@@ -198,7 +208,7 @@ describe('attempts in SQLite', () => {
     );
   }
 
-  it('are locked by a process of another host, which cannot be seen from here, unless told otherwise', async () => {
+  it('respects the lock of a process on another host, unless told to take over', async () => {
     const theirs = storeOf('there', 1);
     await theirs.open();
     await theirs.begin('k', { attempt: 2, alone: false });
@@ -213,7 +223,7 @@ describe('attempts in SQLite', () => {
     await theirs.close();
   });
 
-  it('of a dead process are taken over, also by one that has its number', async () => {
+  it('takes over from a dead process, even one with the same pid', async () => {
     const dead = storeOf('here', 1);
     await dead.open();
     await dead.begin('k', { attempt: 1, alone: true });

@@ -42,13 +42,13 @@ function planOf(filter: Partial<WorkflowFilter>): string {
 describe.each([
   ['newest', 'created_ms<?'],
   ['oldest', 'created_ms>?'],
-] as const)('%s first', (order, beyond) => {
+] as const)('a SQLite workflow list with %s first', (order, beyond) => {
   it.each([
     [{}, 'created ('],
     [{ name: 'order' }, 'name (name=? AND '],
     [{ status: 'completed' }, 'status (status=? AND '],
     [{ name: 'order', status: 'completed' }, 'status_name (status=? AND name=? AND '],
-  ] as const)('%o reads one index range in order', (filter, range) => {
+  ] as const)('reads one index range in order for the filter %o', (filter, range) => {
     const page = { ...filter, order, after: records[1_150] };
     const plans = [planOf(page), planOf({ ...page, attributes: { even: 'true' } }), planOf({ ...filter, order })];
     expect(plans[0]).toContain(`pulsework_workflow_${range}${beyond})`);
@@ -57,14 +57,14 @@ describe.each([
     expect(planOf({ ...page, attributes: { even: 'true', customer: '8' } })).toContain('(rowid=?)');
   });
 
-  it('finds a common attribute across windows', async () => {
+  it('finds a common attribute across several scan windows', async () => {
     const found = await store.list({ attributes: { odd: 'true' }, order, limit: 1_100 });
     const odd = records.filter((_, n) => n % 2 === 1).map(({ id }) => id);
     expect(found.map(({ id }) => id)).toEqual((order === 'newest' ? odd.toReversed() : odd).slice(0, 1_100));
   });
 });
 
-it('lets other work run during a long search', async () => {
+it('a long SQLite workflow search yields to the event loop', async () => {
   let hasYielded = false;
   setImmediate(() => (hasYielded = true));
   expect(await store.list({ attributes: { even: 'true', odd: 'true' }, limit: 1 })).toEqual([]);
