@@ -42,7 +42,7 @@ it.each([
   ['Date', z.date(), new Date(0)],
   ['Set', z.set(z.int()), new Set([1])],
   ['Map', z.any(), new Map([['a', 1]])],
-])('rejects a %s that would not arrive', async (kind, field, value) => {
+])('a publisher and the outbox reject a %s that JSON would lose', async (kind, field, value) => {
   const source = topic('in', { payload: z.object({ field }) });
   const { publisher, outbox } = await consuming(source);
 
@@ -50,7 +50,7 @@ it.each([
   await expect(outbox.prepare(source.message({ field: value }))).rejects.toThrow(`payload.field is a ${kind}`);
 });
 
-it('warns once about a Date that no local handler reads', async () => {
+it('publishing a Date that no local handler reads warns once', async () => {
   const { kit, problems } = await consuming(topic('in'));
   const out = topic('out', { payload: z.object({ at: z.date() }) });
 
@@ -60,7 +60,7 @@ it('warns once about a Date that no local handler reads', async () => {
   expect(problems().match(/payload\.at is a Date.*z\.coerce\.date/g)).toHaveLength(1);
 });
 
-it('accepts a Date that is parsed again, and a Set that the validator strips', async () => {
+it('a publisher accepts a Date that the schema parses again, and a Set that the schema strips', async () => {
   const { kit, publisher, seen, problems } = await consuming(
     topic('in', { payload: z.object({ at: z.coerce.date() }) }),
   );
@@ -87,7 +87,7 @@ const onceBy = (key: (order: z.infer<typeof Order>) => string) => ({
 it.each([
   ['directly', (id: string) => id],
   ['through a hash', (id: string) => createHash('sha256').update(id).digest('hex')],
-])('never deduplicates on a rounded id that is used %s', async (_, keyOf) => {
+])('an idempotent handler never deduplicates on a rounded id that is used %s', async (_, keyOf) => {
   const { kit, receive } = await consuming(
     orders,
     onceBy(({ id }) => keyOf(String(id))),
@@ -98,7 +98,7 @@ it.each([
   expect(kit.deadLetters(orders)).toMatchObject([letter, letter]);
 });
 
-it('warns once about lost digits, and still deduplicates on another field', async () => {
+it('an idempotent handler warns once about lost digits, and still deduplicates on another field', async () => {
   const { seen, receive, problems } = await consuming(
     orders,
     onceBy(({ ref }) => ref),
@@ -123,7 +123,7 @@ it('the lossless codec keeps 64-bit ids apart', async () => {
   expect(seen).toMatchObject([{ id: 1_234_567_890_123_456_789n }, { id: 1_234_567_890_123_456_790n }]);
 });
 
-it("publishes the validator's output on request, unless it cannot be read back", async () => {
+it("a topic can publish the validator's output, unless it cannot be read back", async () => {
   const payload = z.object({ role: z.string().default('guest'), age: z.string().transform(Number).optional() });
   const users = topic('users', { payload, encode: 'output' });
   const { kit, publisher } = await consuming(users);
@@ -134,7 +134,7 @@ it("publishes the validator's output on request, unless it cannot be read back",
   await expect(publisher.publish({ age: '3' })).rejects.toThrow('not valid as its input');
 });
 
-it('publishes and receives tombstones, and keeps the JSON null of other topics', async () => {
+it('a tombstone topic publishes and receives null payloads, and other topics keep JSON null', async () => {
   const names = topic('names', { payload: z.string(), tombstones: true });
   const { kit, seen, publisher } = await consuming(names);
   await publisher.publish(null, { key: 'k' });
@@ -149,7 +149,7 @@ it('publishes and receives tombstones, and keeps the JSON null of other topics',
   expectTypeOf(names).toEqualTypeOf<Topic<string | null, string | null>>();
 });
 
-it('dead-letters an oversized payload without validating it', async () => {
+it('an oversized payload is dead-lettered without being validated', async () => {
   const validate = vi.fn((value: number) => value > 0);
   const { kit, receive } = await consuming(topic('in', { payload: z.number().refine(validate) }), {
     maxPayloadBytes: 3,

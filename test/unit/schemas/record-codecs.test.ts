@@ -125,20 +125,20 @@ describe.each([
   });
 });
 
-it("reads a decimal with the writer's scale, and never microseconds as milliseconds", () => {
+it("the Avro codec reads a decimal with the writer's scale, and never microseconds as milliseconds", () => {
   const micros = avroCodec(single({ type: 'long', logicalType: 'timestamp-micros' }));
 
   expect(transfer({ a: '1.25' }, avroCodec(single(decimal(2))), avroCodec(single(decimal(4))))).toEqual({ a: '1.25' });
   expect(() => transfer({ a: 1n }, micros, avroCodec(single(MILLIS)))).toThrow('a is written as timestamp-micros');
 });
 
-it('rejects a corrupt array length', () => {
+it('the Avro codec rejects a corrupt array length', () => {
   const codec = avroCodec(single({ type: 'array', items: 'string' }));
 
   expect(() => codec.decode(Buffer.from('feffffff0f', 'hex'))).toThrow('more items than the payload can hold');
 });
 
-it('derives a stable definition with named types', () => {
+it('the Avro codec derives a stable definition with named types', () => {
   const Address = z.object({ zip: z.int32() }).meta({ title: 'Address' });
   const Order = z.object({ from: Address, to: Address, id: z.string().default(() => crypto.randomUUID()) });
 
@@ -160,16 +160,16 @@ it.each([
   z.looseObject({}),
   z.object({ 'a-b': z.int() }),
   z.union([z.date(), z.bigint()]),
-])('names a field that cannot be derived (%#)', (extra) => {
+])('the Avro codec names a field whose type cannot be derived (case %#)', (extra) => {
   expect(() => avroCodec(z.object({ buyer: z.object({ extra }) }), NAMED)).toThrow('payload.buyer.extra');
 });
 
-it('rejects an invalid definition and a validator without JSON Schema', () => {
+it('the Avro codec rejects an invalid definition and a validator without JSON Schema', () => {
   expect(() => avroCodec(single('text'))).toThrow('unknown Avro type "text"');
   expect(() => avroCodec(v.object({}) as never, NAMED)).toThrow('does not implement Standard JSON Schema');
 });
 
-it('rejects primitives of the wrong size or range', () => {
+it('primitive codecs reject values of the wrong size or range', () => {
   expect(() => int8Codec.encode(128)).toThrow('out of range');
   expect(() => int8Codec.encode(1.5)).toThrow('not a valid int8');
   expect(() => int64Codec.decode(new Uint8Array(4))).toThrow('expected 8 bytes');

@@ -34,7 +34,7 @@ function recording(source: Topic<never>) {
   return { seen, handlers: [handler] };
 }
 
-it("resolves to the reader's schema and dead-letters with the writer's", async () => {
+it("a handler reads with its own schema, and its dead letters keep the writer's schema", async () => {
   const { seen, handlers } = recording(v1);
   await using kit = await testRuntime(handlers);
   await kit.publish(v2, { name: 'Ann', age: 3 });
@@ -89,7 +89,7 @@ it('a workflow publishes with the schema', async () => {
   expect(seen).toEqual([{ id: 2n ** 53n + 1n }]);
 });
 
-it('a separated pair with a null value keeps its key', async () => {
+it('a separated KeyValue pair with a null value keeps its key', async () => {
   const stock = topic('stock', { codec: keyValueCodec(stringCodec, int32Codec, { encoding: 'separated' }) });
   const { seen, handlers } = recording(stock);
   await using kit = await testRuntime(handlers);
@@ -144,7 +144,7 @@ async function withRegistry(lookup: NonNullable<Transport['schemaOf']>) {
   return { clock, runtime, seen, broker: inner.broker };
 }
 
-it('a failed lookup stalls the handler without using attempts, and a successful one is cached', async () => {
+it('a failed schema lookup stalls the handler without using attempts, and a successful one is cached', async () => {
   const lookup = vi.fn().mockRejectedValue(new Error('registry is down'));
   const { clock, runtime, seen } = await withRegistry(lookup);
   expect(runtime.health()).toMatchObject([{ state: 'degraded', reason: expect.stringContaining('registry is down') }]);
@@ -160,7 +160,7 @@ it('a failed lookup stalls the handler without using attempts, and a successful 
   expect(runtime.health()).toMatchObject([{ state: 'running' }]);
 });
 
-it('dead-letters a message whose schema version was deleted', async () => {
+it('a message whose schema version was deleted is dead-lettered', async () => {
   const { runtime, seen, broker } = await withRegistry(async () => undefined);
 
   expect(seen).toEqual([]);
