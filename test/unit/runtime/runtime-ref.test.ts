@@ -5,7 +5,7 @@ import { expect, it } from 'vitest';
 
 const orders = topic<string>('orders');
 
-it('publishes waiting messages once the runtime is set, and leaves no timer', async () => {
+it('a RuntimeRef publishes waiting messages once the runtime is set, and leaves no timer', async () => {
   const clock = new FakeClock();
   const ref = new RuntimeRef({ clock });
   const early = ref.publisher(orders).publish('early');
@@ -18,7 +18,7 @@ it('publishes waiting messages once the runtime is set, and leaves no timer', as
   expect(clock.pendingTimers).toEqual([]);
 });
 
-it('fails instead of hanging when the runtime is never set', async () => {
+it('a RuntimeRef fails instead of hanging when the runtime is never set', async () => {
   const clock = new FakeClock();
   const result = new RuntimeRef({ clock }).get().catch(String);
 

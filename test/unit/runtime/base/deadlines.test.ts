@@ -4,7 +4,7 @@ import { FakeClock } from 'pulsework/testing';
 import { expect, it } from 'vitest';
 import { Deadlines } from '../../../../src/runtime/base/deadlines.js';
 
-it('each expires once its time is over, in the order in which they were added, but for those that were removed', async () => {
+it('deadlines expire on time in insertion order, except those that were removed', async () => {
   const time = new FakeClock();
   const deadlines = new Deadlines(time, seconds(60));
   const expired: string[] = [];
@@ -22,7 +22,7 @@ it('each expires once its time is over, in the order in which they were added, b
   expect(time.pendingTimers).toEqual([]);
 });
 
-it('a clock of the machine that is put on, back or on and back again changes none of them', async () => {
+it('deadlines are unaffected by changes to the wall clock', async () => {
   const time = new FakeClock();
   let setByMs = 0;
   const clock: Clock = {

@@ -13,7 +13,7 @@ beforeEach(() => {
 
 const down = (): Promise<never> => Promise.reject(new Error('the database is down'));
 
-describe('a lease that was lost', () => {
+describe('an idempotent run that loses its lease', () => {
   /** Runs while another takes the key over, then ends with `outcome`. */
   async function outlived(other: (claimKey: string) => Promise<void>, outcome: Outcome = success()): Promise<Outcome> {
     const slow = slowRun();
@@ -28,7 +28,7 @@ describe('a lease that was lost', () => {
     return first;
   }
 
-  it('gives way to what the other has recorded', async () => {
+  it('returns the outcome that the new owner recorded', async () => {
     const recorded = { version: 1, kind: 'skip', reason: 'by the other' } as const;
     const outcome = await outlived(async (key) => {
       await world.store.record(key, 'other', recorded, { nowMs: world.clock.now(), ttlMs: TTL_MS });
@@ -38,20 +38,20 @@ describe('a lease that was lost', () => {
     expect(await world.run(() => expect.unreachable('it must not run again'))).toEqual(skip('by the other'));
   });
 
-  it('waits for the other while it works: no success, and nothing of the other is overwritten', async () => {
+  it('is deferred while the new owner is still working', async () => {
     expect((await outlived(async () => undefined)).kind).toBe('defer');
 
     expect((await world.run(() => success())).kind).toBe('defer');
   });
 
-  it('records what was done where the other gave up', async () => {
+  it('records its own outcome if the new owner released the key', async () => {
     const outcome = await outlived((key) => world.store.release(key, 'other'));
 
     expect(outcome.kind).toBe('success');
     expect(await world.run(() => expect.unreachable('it must not run again'))).toEqual(success());
   });
 
-  it('is reported while the run goes on, and the run is not aborted', async () => {
+  it('logs a warning and is not aborted', async () => {
     const slow = slowRun();
     const first = world.run(slow.next);
     await settlePromises();
@@ -65,7 +65,7 @@ describe('a lease that was lost', () => {
     expect((await first).kind).toBe('success');
   });
 
-  it('twice is a failed run', async () => {
+  it('twice fails with IDEMPOTENCY_LEASE_LOST', async () => {
     world.store.record = async () => false;
     world.store.claim = async () => ({ kind: 'claimed' });
 
@@ -73,10 +73,10 @@ describe('a lease that was lost', () => {
   });
 });
 
-describe('a store that fails', () => {
+describe('an idempotency store that fails', () => {
   const failures = (): unknown[] => world.logged.filter(({ level }) => level === 'error').map(({ message }) => message);
 
-  it('at the claim: the handler does not run, the store is reported as down, and it is world.logged at error', async () => {
+  it('on claim is logged and reported as an outage, and the handler does not run', async () => {
     world.store = brokenStore('claim', down);
 
     await expect(world.run(() => expect.unreachable('it must not run'))).resolves.toMatchObject({
@@ -86,7 +86,7 @@ describe('a store that fails', () => {
     expect(failures()).toEqual(['claiming an idempotency key failed']);
   });
 
-  it('by never answering: the store is reported as down when the time for calls is over', async () => {
+  it('by hanging is reported as an outage after the call timeout', async () => {
     world.store = brokenStore('claim', () => new Promise(() => undefined));
     const idempotency = idempotent({ key: () => 'order-1', store: world.store, ttlMs: TTL_MS });
     const limited = {
@@ -102,7 +102,7 @@ describe('a store that fails', () => {
     });
   });
 
-  it('at the record: no success, the key is freed, and it is world.logged at error', async () => {
+  it('on record fails the run, frees the key and logs an error', async () => {
     let runs = 0;
     world.store = brokenStore('record', down);
     const work = (): Outcome => {
@@ -116,7 +116,7 @@ describe('a store that fails', () => {
     expect(failures()).toEqual(['recording an idempotency key failed', 'recording an idempotency key failed']);
   });
 
-  it('after it has recorded: the repeat gets what was recorded', async () => {
+  it('after recording gives the retry the recorded outcome', async () => {
     const inner = memoryIdempotencyStore();
     world.store = {
       ...brokenStore('record', down),
@@ -132,7 +132,7 @@ describe('a store that fails', () => {
     expect(await world.run(() => expect.unreachable('it must not run again'))).toEqual(skip('done'));
   });
 
-  it('at a renewal: the run goes on, and it is renewed at the next time', async () => {
+  it('on renew does not stop the run, and the renewal is retried', async () => {
     const inner = memoryIdempotencyStore();
     let renewals = 0;
     world.store = {
@@ -154,7 +154,7 @@ describe('a store that fails', () => {
     expect(failures()).toEqual(['renewing an idempotency key failed']);
   });
 
-  it('at a release: the outcome of the run stays, and the key is free when its lease ends', async () => {
+  it("on release keeps the run's outcome, and the key is freed when its lease expires", async () => {
     world.store = brokenStore('release', down);
 
     expect(await world.run(() => retry('later'))).toMatchObject({ kind: 'retry' });
@@ -163,7 +163,7 @@ describe('a store that fails', () => {
     expect((await world.run(() => success())).kind).toBe('success');
   });
 
-  it('because it is full says so with its own code', async () => {
+  it('because it is full is reported as an outage with STORE_FULL', async () => {
     world.store = memoryIdempotencyStore({ maxEntries: 1 });
     void world.run(slowRun().next, { key: 'a' });
     await settlePromises();

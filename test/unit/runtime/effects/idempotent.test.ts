@@ -27,8 +27,8 @@ beforeEach(() => {
   world = new IdempotencyWorld();
 });
 
-describe('a key that was worked on', () => {
-  it('is answered with the recorded outcome, its messages the very same, ids included', async () => {
+describe('an idempotency key with a recorded outcome', () => {
+  it('returns that outcome with identical outgoing messages and ids', async () => {
     const first = await world.run(() => success(receipts.message({ n: 1 }), receipts.message({ n: 2 })));
     // The process dies between the record and the settlement; the message comes again to another one.
     const repeat = await world.run(() => expect.unreachable('it must not run again'), { process: 'host/2' });
@@ -45,26 +45,26 @@ describe('a key that was worked on', () => {
     ['skip', skip('not for us')],
     ['poison', poison('never')],
     ['a success without messages', success()],
-  ])('%s is recorded too', async (_title, outcome) => {
+  ])('is also created by %s', async (_title, outcome) => {
     expect(await world.run(() => outcome)).toEqual(outcome);
 
     expect(await world.run(() => expect.unreachable('it must not run again'))).toEqual(outcome);
   });
 
-  it('is worked on again once its time is over', async () => {
+  it('runs again after its TTL', async () => {
     await world.run(() => success());
     await world.clock.advanceBy(TTL_MS);
 
     expect(await world.run(() => skip('again'))).toMatchObject({ kind: 'skip' });
   });
 
-  it('of another handler is another key', async () => {
+  it('does not apply to another handler', async () => {
     await world.run(() => success(), { handler: 'Billing.charge' });
 
     expect(await world.run(() => skip('ran'), { handler: 'Billing.refund' })).toMatchObject({ kind: 'skip' });
   });
 
-  it('is the same key under the same scope, whatever the handler is called', async () => {
+  it('applies to a differently named handler with the same scope', async () => {
     const scoped = idempotent<Order>({
       key: ({ payload }) => payload.id,
       store: world.store,
@@ -77,8 +77,8 @@ describe('a key that was worked on', () => {
   });
 });
 
-describe('a key that is claimed', () => {
-  it('puts others off until its lease ends, and never answers success', async () => {
+describe('a claimed idempotency key', () => {
+  it('defers duplicates until its lease expires', async () => {
     const slow = slowRun();
     const first = world.run(slow.next);
     await world.clock.advanceBy(400);
@@ -89,7 +89,7 @@ describe('a key that is claimed', () => {
     expect(second).toMatchObject({ kind: 'defer', until: LEASE_MS - 400 });
   });
 
-  it('of two that come at once one runs', async () => {
+  it('lets only one of two concurrent deliveries run', async () => {
     let runs = 0;
     const work = async (): Promise<Outcome> => {
       runs += 1;
@@ -102,7 +102,7 @@ describe('a key that is claimed', () => {
     expect(outcomes.map(({ kind }) => kind).sort()).toEqual(['defer', 'success']);
   });
 
-  it('stays claimed for a run much longer than its lease', async () => {
+  it('stays claimed during a run much longer than its lease', async () => {
     const slow = slowRun();
     const first = world.run(slow.next);
     for (let n = 0; n < 20; n++) {
@@ -117,7 +117,7 @@ describe('a key that is claimed', () => {
     expect(getEventListeners(world.aborts.signal, 'abort').length).toBe(0);
   });
 
-  it('is no longer renewed once the run was told to end, so that a handler that hangs does not keep it', async () => {
+  it('is no longer renewed after the run is aborted, so a hanging handler loses it', async () => {
     void world.run(slowRun().next);
     await world.clock.advanceBy(LEASE_MS * 2);
     world.aborts.abort();
@@ -128,7 +128,7 @@ describe('a key that is claimed', () => {
     expect(world.clock.pendingTimers).toEqual([]);
   });
 
-  it('of a process that died is free when the lease ends', async () => {
+  it('of a crashed process is freed when the lease expires', async () => {
     await world.store.claim('billing/Billing.charge\torder-1', 'dead', { nowMs: world.clock.now(), leaseMs: LEASE_MS });
     expect(await world.run(() => success())).toMatchObject({ kind: 'defer', until: LEASE_MS });
     await world.clock.advanceBy(LEASE_MS);
@@ -137,20 +137,20 @@ describe('a key that is claimed', () => {
   });
 });
 
-describe('a run that fails', () => {
+describe('an idempotent run that fails', () => {
   it.each([
     ['retry', retry('later')],
     ['retry-after', retryAfter(5)],
     ['defer', defer(5)],
     ['dependency-down', dependencyDown('gateway')],
     ['fatal', fatal('stop')],
-  ])('with %s frees its key at once', async (_kind, outcome) => {
+  ])('with %s frees its key immediately', async (_kind, outcome) => {
     expect(await world.run(() => outcome)).toBe(outcome);
 
     expect((await world.run(() => skip('ran'))).kind).toBe('skip');
   });
 
-  it('by throwing frees its key at once, and the error stays what it was', async () => {
+  it('by throwing frees its key immediately and rethrows the error', async () => {
     const error = new Error('from the handler');
     await expect(world.run(() => Promise.reject(error))).rejects.toBe(error);
     await expect(
@@ -163,13 +163,13 @@ describe('a run that fails', () => {
     expect(world.clock.pendingTimers).toEqual([]);
   });
 
-  it('by returning what is no outcome gives that back, and frees its key', async () => {
+  it('by returning an invalid outcome passes that value on and frees its key', async () => {
     expect(await world.run(() => undefined as never)).toBeUndefined();
 
     expect((await world.run(() => skip('ran'))).kind).toBe('skip');
   });
 
-  it('because a message can never be published is a failed run with that cause, and frees its key', async () => {
+  it('on an invalid outgoing message gets the cause publish-refused and frees its key', async () => {
     const refused = new PulseworkError('PUBLISH_REFUSED', 'too large');
     const idempotency = idempotent({ key: () => 'order-1', store: world.store, ttlMs: TTL_MS });
     const refusing = { ...world.context(), prepare: () => Promise.reject(refused) };
@@ -180,8 +180,8 @@ describe('a run that fails', () => {
   });
 });
 
-describe('the options', () => {
-  it('are all checked at once', () => {
+describe('idempotent()', () => {
+  it('reports all invalid options together', () => {
     expect(() => idempotent({ kee: 1, store: {}, ttlMs: 0, leaseMs: 5, scope: '' } as never)).toThrow(
       expect.objectContaining({
         problems: [
@@ -196,7 +196,7 @@ describe('the options', () => {
     );
   });
 
-  it('that are missing are named, and a first argument that is no topic', () => {
+  it('names missing options and an invalid topic argument', () => {
     expect(() => idempotent({} as never)).toThrow(
       expect.objectContaining({
         problems: [
@@ -215,10 +215,10 @@ describe('the options', () => {
 
   it.each([
     ['throws', () => expect.unreachable('no id')],
-    ['gives nothing', () => undefined as never],
-    ['gives an empty text', () => ''],
-    ['gives a text without end', () => 'x'.repeat(1_025)],
-  ])('a key that %s fails the run before the handler', async (_title, key) => {
+    ['returns undefined', () => undefined as never],
+    ['returns an empty string', () => ''],
+    ['returns more than 1,024 characters', () => 'x'.repeat(1_025)],
+  ])('fails the run before the handler if the key function %s', async (_title, key) => {
     const idempotency = idempotent({ key, store: world.store, ttlMs: TTL_MS });
     const next = (): Outcome => expect.unreachable('it must not run');
 

@@ -35,8 +35,8 @@ function line(name: string, { text }: HandlerExplanation): string | undefined {
 const consequences = ({ crashes }: HandlerExplanation): readonly string[] =>
   crashes.map(({ consequence }) => consequence);
 
-describe('of topics that are not persistent', () => {
-  it('says that waits are kept in place, whoever keeps delays, and that a crash loses the message', () => {
+describe('explain for non-persistent topics', () => {
+  it('says that delays wait in memory and that a crash loses the message', () => {
     const worker = explained(fleeting);
     expect(worker).toMatchObject({ keptByBroker: 'none', waits: [{ strategies: ['local'] }] });
     expect(line('waits', worker)).toBe('after delivery 1: 1 s, kept in memory');
@@ -49,7 +49,7 @@ describe('of topics that are not persistent', () => {
     expect(consequences(worker)).toEqual(['the message is lost because the broker does not store it']);
   });
 
-  it('says both where some are', () => {
+  it('describes both cases when only some topics are non-persistent', () => {
     const worker = explained([topic('jobs'), topic(fleeting)]);
     expect(worker.keptByBroker).toBe('some');
     expect(line('waits', worker)).toBe('after delivery 1: 1 s, delayed nack or kept in memory');
@@ -60,7 +60,7 @@ describe('of topics that are not persistent', () => {
   it.each([
     [/non-persistent:\/\/public\/default\/t.*/, 'none'],
     [/t.*/, 'all'],
-  ])('goes by the domain that the pattern %s names', (pattern, keptByBroker) => {
+  ])('takes persistence from the scheme of the pattern %s', (pattern, keptByBroker) => {
     expect(explained({ pattern }).keptByBroker).toBe(keptByBroker);
   });
 });

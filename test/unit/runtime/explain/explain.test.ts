@@ -40,8 +40,8 @@ function section(name: string, options: Partial<HandlerOptions> = {}): readonly 
   return [lines[start]?.slice(name.length + 2) ?? '', ...rest.slice(0, more)].map((line) => line.trim());
 }
 
-describe('the text', () => {
-  it('says everything about a handler with defaults', () => {
+describe('the text of explain', () => {
+  it('describes a handler with default options', () => {
     expect(explain([worker()]).text).toMatchInlineSnapshot(`
       "worker
         from          persistent://public/default/jobs
@@ -83,7 +83,7 @@ describe('the text', () => {
     `);
   });
 
-  it('says what a handler with a retry letter topic, a time limit and rules does', () => {
+  it('describes a handler with a retry topic, timeouts and error rules', () => {
     const text = explained({
       type: 'key-shared',
       retryTopic: true,
@@ -136,7 +136,7 @@ describe('the text', () => {
     `);
   });
 
-  it('says what order costs', () => {
+  it('describes the consequences of ordering', () => {
     const text = explained({
       type: 'failover',
       ordering: 'partition',
@@ -177,7 +177,7 @@ describe('the text', () => {
     `);
   });
 
-  it('of several handlers is one page with a gap between them', () => {
+  it('joins several handlers with blank lines', () => {
     const second = { ...worker({ deadLetter: 'skip' }), name: 'second', subscription: 'others' };
     const { handlers, text } = explain([worker(), second]);
 
@@ -185,7 +185,7 @@ describe('the text', () => {
     expect(text).toBe(handlers.map((each) => each.text).join('\n\n'));
   });
 
-  it('tells of a crash once where it does the same to several handlers', () => {
+  it("does not repeat a crash section that matches an earlier handler's", () => {
     const second = { ...worker(), name: 'second', subscription: 'others' };
     const third = { ...worker({ deadLetter: 'block' }), name: 'third', subscription: 'yet others' };
     const { handlers, text } = explain([worker(), second, third]);
@@ -198,8 +198,8 @@ describe('the text', () => {
   });
 });
 
-describe('a wait', () => {
-  it('with jitter has both ends of it', () => {
+describe('a retry delay in explain', () => {
+  it('with jitter shows its minimum and maximum', () => {
     const backoff = exponentialBackoff({ minMs: 1_000, maxMs: 4_000, jitter: 'equal' });
     const { waits, worstCaseMs } = explained({ redelivery: { maxDeliveries: 4, backoff } });
 
@@ -211,7 +211,7 @@ describe('a wait', () => {
     expect(worstCaseMs).toBe(7_000);
   });
 
-  it('that only its jitter makes long always uses the retry topic', () => {
+  it('with jitter uses the retry topic across its whole range', () => {
     const backoff = exponentialBackoff({ minMs: minutes(20), maxMs: minutes(20), jitter: 'full' });
 
     expect(section('waits', { retryTopic: true, redelivery: { maxDeliveries: 2, backoff } })).toEqual([
@@ -219,7 +219,7 @@ describe('a wait', () => {
     ]);
   });
 
-  it('that is long and has no retry letter topic says that it is held', () => {
+  it('that is long suggests a retry topic if there is none', () => {
     const backoff = fixedBackoff(minutes(11));
 
     expect(section('waits', { redelivery: { maxDeliveries: 3, backoff } })).toEqual([
@@ -227,7 +227,7 @@ describe('a wait', () => {
     ]);
   });
 
-  it('whose policy fails is the default one, there only', () => {
+  it('falls back to the default only for the attempt whose backoff throws', () => {
     const backoff = (redeliveries: number): number => {
       if (redeliveries === 1) throw new Error('no such step');
       return 5_000;
@@ -241,7 +241,7 @@ describe('a wait', () => {
     );
   });
 
-  it('is not asked for when there are more than anybody reads', () => {
+  it('is listed for at most 1,000 deliveries', () => {
     const { waits, worstCaseMs, text } = explained({ redelivery: { maxDeliveries: Number.MAX_SAFE_INTEGER } });
 
     expect([waits.length, worstCaseMs]).toEqual([1_000, undefined]);
@@ -250,7 +250,7 @@ describe('a wait', () => {
 });
 
 describe('explain', () => {
-  it('uses names and policy as the runtime would', () => {
+  it("applies the runtime's namespace, topic mapping and redelivery policy", () => {
     const options = {
       namespace: 'acme/prod',
       topics: (name: string) => `test-${name}`,
@@ -266,7 +266,7 @@ describe('explain', () => {
     });
   });
 
-  it('tells of transactions: what goes into one, and that a crash leaves all of it or nothing', () => {
+  it('describes a transactional handler and what a crash does to its transaction', () => {
     const [handler] = explain([
       worker({ publishes: [topic('done')], transactional: { timeoutMs: seconds(5) } }),
     ]).handlers;
@@ -280,7 +280,7 @@ describe('explain', () => {
     });
   });
 
-  it('tells what an attempt store changes', () => {
+  it('describes the effect of an attempt store', () => {
     const consequences = (options = {}): string[] =>
       explain([worker()], options).handlers[0]?.crashes.map(({ consequence }) => consequence) ?? [];
     const changed = consequences({ attemptStore: memoryAttemptStore() }).filter((c, i) => c !== consequences()[i]);
@@ -295,7 +295,7 @@ describe('explain', () => {
     `);
   });
 
-  it('tells of a runtime what it tells of its handlers', async () => {
+  it('gives the same result for a runtime as for its handlers', async () => {
     const world = new World();
     const handlers = [worker({ retryTopic: true })];
     const runtime = await world.start({ handlers });
@@ -304,7 +304,7 @@ describe('explain', () => {
     await world.end();
   });
 
-  it('refuses what a runtime would refuse, all at once', () => {
+  it('rejects the same invalid handlers as a runtime, all together', () => {
     const wrong = [worker({ ordering: 'key' }), worker({ retryTopic: true, type: 'exclusive' }), class Plain {}];
 
     expect(() => explain(wrong)).toThrow(/class Plain(.|\n)*ordering: key(.|\n)*retryTopic/);
@@ -315,17 +315,17 @@ describe('explain', () => {
     [[], { namespaces: 'a/b' }, /unknown option "namespaces", did you mean "namespace"\?/],
     [[], { namespace: 'acme', topics: 'x' }, /"namespace" must be(.|\n)*"topics" must be a function/],
     [[], null, /"options" must be an object/],
-  ])('refuses %j with %j', (handlers, options, reason) => {
+  ])('rejects %j with the options %j', (handlers, options, reason) => {
     const explaining = (): unknown => explain(handlers as never, options as never);
     expect(explaining).toThrow(ConfigurationError);
     expect(explaining).toThrow(reason);
   });
 });
 
-describe('of a batch handler', () => {
+describe('explain for a batch handler', () => {
   const batch = { maxMessages: 5, maxWaitMs: 200 };
 
-  it('the text says how batches are collected', () => {
+  it('describes how batches are collected', () => {
     const handler = defineHandler({ ...jobs, batch, handle: (deliveries) => deliveries.map(() => success()) });
 
     expect(explain([handler]).text).toContain(

@@ -12,7 +12,7 @@ import {
 import { World } from '../../../support/fixtures/runtime-world.js';
 
 describe('the start-up report', () => {
-  it('says for each handler how its delays wait', async () => {
+  it("describes each handler's retry delays", async () => {
     const world = new World();
     const backoff = exponentialBackoff({ minMs: minutes(4), maxMs: hours(1) });
     const redelivery = { maxDeliveries: 4, backoff };

@@ -22,8 +22,8 @@ class Lines {
   }
 }
 
-describe('lines that repeat', () => {
-  it('are written up to the limit, then counted, and the number is told when the 10 s are over', async () => {
+describe('repeated log lines', () => {
+  it('are written up to the limit, and the suppressed count is logged after 10 s', async () => {
     const { log, lines, clock } = new Lines();
     for (let i = 0; i < 10; i++) log.warn('receiving failed');
     expect(lines).toHaveLength(3);
@@ -39,7 +39,7 @@ describe('lines that repeat', () => {
     expect(clock.pendingTimers).toEqual([]);
   });
 
-  it('of other kinds are written: another message, another level, another class of error', () => {
+  it('are limited separately per message, level and error class', () => {
     class Other extends Error {}
     const lines = new Lines({ maxRepeats: 1 });
     lines.log.error('a', { error: new Error('1') });
@@ -50,7 +50,7 @@ describe('lines that repeat', () => {
     expect(lines.messages).toEqual(['a', 'a', 'b', 'b']);
   });
 
-  it('after the end are all written, and leave no timer', () => {
+  it('are no longer limited after close, and leave no timer', () => {
     const { log, lines, clock } = new Lines({ maxRepeats: 1 });
     for (let i = 0; i < 3; i++) log.warn('a');
     log.close();
@@ -59,7 +59,7 @@ describe('lines that repeat', () => {
     expect(clock.pendingTimers).toEqual([]);
   });
 
-  it('at debug are all written, and without a limit everything is', () => {
+  it('are not limited at debug level or with an infinite limit', () => {
     const limited = new Lines({ maxRepeats: 1 });
     const unlimited = new Lines({ maxRepeats: Infinity });
     for (let i = 0; i < 500; i++) {
@@ -69,7 +69,7 @@ describe('lines that repeat', () => {
     expect([limited.lines.length, unlimited.lines.length]).toEqual([500, 500]);
   });
 
-  it('are told at the end too, and leave no timer', () => {
+  it('have their suppressed count logged on close, and leave no timer', () => {
     const { log, lines, clock } = new Lines({ maxRepeats: 1 });
     for (let i = 0; i < 5; i++) log.info('a');
     log.close();
@@ -77,7 +77,7 @@ describe('lines that repeat', () => {
     expect(clock.pendingTimers).toEqual([]);
   });
 
-  it('of endless kinds are bounded in memory: the oldest kind is told and forgotten', () => {
+  it('are tracked for a bounded number of kinds, and the oldest is summarised on eviction', () => {
     const { log, lines } = new Lines({ maxRepeats: 1 });
     log.error('first');
     log.error('first');
@@ -86,10 +86,10 @@ describe('lines that repeat', () => {
   });
 });
 
-describe('secrets', () => {
+describe('log redaction', () => {
   const secret = /pw=\w+/;
 
-  it('are taken out of reasons and errors with their causes, as from dead letters', () => {
+  it('removes secrets from reasons, errors and their causes', () => {
     const { log, lines } = new Lines({ redact: [secret] });
     const error = new Error('login pw=abc', { cause: new Error('pw=def') });
     log.error('delivery dead-lettered', { reason: 'pw=abc', error, attempt: 1 });
@@ -101,7 +101,7 @@ describe('secrets', () => {
     });
   });
 
-  it('leave an error as it is where nothing is to be redacted', () => {
+  it('passes an error through unchanged when there are no rules', () => {
     const { log, lines } = new Lines();
     const error = new Error('x');
     log.error('a', { error });
@@ -109,8 +109,8 @@ describe('secrets', () => {
   });
 });
 
-describe('long texts', () => {
-  it('are cut, redacted or not: a reason may be megabytes long', () => {
+describe('long log fields', () => {
+  it('are truncated, with or without redaction', () => {
     const reason = 'x'.repeat(1e6);
     const [plain, redacting] = [new Lines(), new Lines({ redact: [/y+/g] })];
     plain.log.error('a', { reason });

@@ -66,7 +66,7 @@ class Bench {
 }
 
 describe('a batch starts', () => {
-  it('at once when it is full', async () => {
+  it('immediately when it is full', async () => {
     const bench = new Bench({ maxMessages: 3, maxWaitMs: 1_000 });
     void bench.joinAll('a b c');
     await bench.clock.advanceBy(0);
@@ -74,7 +74,7 @@ describe('a batch starts', () => {
     expect(bench.batches).toEqual(['0: a b c']);
   });
 
-  it('when its first delivery has waited, not its last', async () => {
+  it('maxWaitMs after its first delivery, not its last', async () => {
     const bench = new Bench({ maxWaitMs: 100 });
     void bench.join('a');
     await bench.clock.advanceBy(60);
@@ -86,7 +86,7 @@ describe('a batch starts', () => {
     expect(bench.batches).toEqual(['100: a b']);
   });
 
-  it('with what is there where nothing is to be waited for', async () => {
+  it('on the next turn when maxWaitMs is 0', async () => {
     const bench = new Bench({ maxWaitMs: 0 });
     void bench.joinAll('a b');
     expect(bench.batches).toEqual([]);
@@ -95,7 +95,7 @@ describe('a batch starts', () => {
     expect(bench.batches).toEqual(['0: a b']);
   });
 
-  it('before its bytes are exceeded', async () => {
+  it('before it would exceed maxBytes', async () => {
     const bench = new Bench({ maxBytes: 10, maxWaitMs: 100 });
     for (const [name, bytes] of [
       ['a', 4],
@@ -108,7 +108,7 @@ describe('a batch starts', () => {
     expect(bench.batches).toEqual(['0: a b', '100: c']);
   });
 
-  it('with one message alone where that is larger than a batch may be', async () => {
+  it('with a single message that exceeds maxBytes', async () => {
     const bench = new Bench({ maxBytes: 10, concurrency: 9 });
     void bench.join('small', 1);
     void bench.join('large', 50);
@@ -117,7 +117,7 @@ describe('a batch starts', () => {
     expect(bench.batches).toEqual(['0: small', '0: large']);
   });
 
-  it('at once when nothing more is to come, and so does each that joins later', async () => {
+  it('immediately after a flush, as do later batches', async () => {
     const bench = new Bench({ maxWaitMs: 1_000 });
     void bench.joinAll('a b');
     bench.collector.flush();
@@ -128,7 +128,7 @@ describe('a batch starts', () => {
     expect(bench.batches).toEqual(['0: a b', '1: c']);
   });
 
-  it('only when a slot is free, with all that came meanwhile', async () => {
+  it('only when a slot is free, with the deliveries that arrived meanwhile', async () => {
     const bench = new Bench({ maxMessages: 4, maxWaitMs: 10, takesMs: 100 });
     void bench.join('a');
     await bench.clock.advanceBy(20);
@@ -140,7 +140,7 @@ describe('a batch starts', () => {
     expect(bench.batches).toEqual(['10: a', '110: b c d e', '210: f']);
   });
 
-  it('beside others, up to the limit', async () => {
+  it('alongside others, up to the concurrency limit', async () => {
     const bench = new Bench({ maxMessages: 1, concurrency: 3, takesMs: 100 });
     void bench.joinAll('a b c d e');
     await bench.clock.advanceBy(500);
@@ -148,7 +148,7 @@ describe('a batch starts', () => {
     expect(bench.batches).toEqual(['0: a', '0: b', '0: c', '100: d', '100: e']);
   });
 
-  it('again after each that ends by a throw at once', async () => {
+  it('even after earlier batches threw synchronously', async () => {
     const boom = new Error('boom');
     const thrower: Answer = () => {
       throw boom;
@@ -161,31 +161,31 @@ describe('a batch starts', () => {
   });
 });
 
-describe('each delivery gets', () => {
+describe('each delivery of a batch gets', () => {
   const outcomesOf = async (answer: Answer): Promise<[string[], Bench]> => {
     const bench = new Bench({ maxMessages: 3, answer });
     return [await bench.joinAll('a b c'), bench];
   };
 
-  it('the one outcome for all', async () => {
+  it('the single outcome returned for the batch', async () => {
     const [outcomes] = await outcomesOf(() => retry('later'));
     expect(outcomes).toEqual(['retry: later', 'retry: later', 'retry: later']);
   });
 
-  it('its own', async () => {
+  it('its own outcome from a returned array', async () => {
     const [outcomes, bench] = await outcomesOf(() => [success(), poison('bad'), skip('seen')]);
     expect(outcomes).toEqual(['success', 'poison: bad', 'skip: seen']);
     expect(bench.errors).toEqual([]);
   });
 
-  it('what the handler threw', async () => {
+  it('the error that the handler threw', async () => {
     const [outcomes] = await outcomesOf(() => {
       throw new Error('boom');
     });
     expect(outcomes).toEqual(['error: boom', 'error: boom', 'error: boom']);
   });
 
-  it('a failure where the list is too short for it; the others keep theirs', async () => {
+  it('a failure if the returned array is too short to include it', async () => {
     const [outcomes, bench] = await outcomesOf(() => [success()]);
     const missing =
       'retry: handler "h": it returned 1 outcomes for 3 deliveries and none for this one; return a single outcome or one per delivery';
@@ -195,7 +195,7 @@ describe('each delivery gets', () => {
     ]);
   });
 
-  it('a failure where the list is too long: whose are which is unknown', async () => {
+  it('a failure if the returned array is too long', async () => {
     const [outcomes, bench] = await outcomesOf(() => [success(), skip('b'), success(), retry()]);
     const unknown =
       'retry: handler "h": it returned 4 outcomes for 3 deliveries, so they cannot be matched to messages; return a single outcome or one per delivery';
@@ -203,7 +203,7 @@ describe('each delivery gets', () => {
     expect(bench.errors).toHaveLength(1);
   });
 
-  it('a failure where its element is no outcome; a promise among them is contained', async () => {
+  it('a failure if its element is not an outcome, without an unhandled rejection', async () => {
     const [outcomes] = await outcomesOf(() => [success(), undefined, Promise.reject(new Error('unheard'))]);
     expect(outcomes).toEqual([
       'success',
@@ -214,19 +214,19 @@ describe('each delivery gets', () => {
 
   it.each([
     ['nothing', undefined, 'got undefined'],
-    ['a look-alike', { kind: 'success', messages: [] }, 'got an object'],
-  ])('a failure where the handler returned %s', async (_, result, said) => {
+    ['a lookalike outcome', { kind: 'success', messages: [] }, 'got an object'],
+  ])('a failure if the handler returned %s', async (_, result, said) => {
     const [outcomes] = await outcomesOf(() => result);
     expect(new Set(outcomes).size).toBe(1);
     expect(outcomes[0]).toContain('must return a single outcome or an array with one per delivery, ' + said);
   });
 
-  it('a failure where messages would be published once for each', async () => {
+  it("a failure if the batch's single outcome has outgoing messages", async () => {
     const [outcomes] = await outcomesOf(() => success(topic('receipts').message(1)));
     expect(outcomes[2]).toMatch(/^retry: .*add the message to one of them$/);
   });
 
-  it('an error where reading the list throws', async () => {
+  it('an error if reading the returned array throws', async () => {
     const hostile = new Proxy([], {
       get: (target, name) => {
         if (name === 'length') throw new Error('no length');
@@ -238,8 +238,8 @@ describe('each delivery gets', () => {
   });
 });
 
-describe('what has not started', () => {
-  it('never does when it is interrupted, and keeps no timer', async () => {
+describe('a delivery that waits for its batch', () => {
+  it('never starts after the collector is interrupted, and leaves no timer', async () => {
     const bench = new Bench({ takesMs: 100, maxMessages: 1 });
     const outcomes = bench.joinAll('a b');
     bench.collector.interrupt(new Error('the end'));
@@ -250,7 +250,7 @@ describe('what has not started', () => {
     expect(bench.clock.pendingTimers).toEqual([]);
   });
 
-  it('does not, where its run was interrupted before it joined', async () => {
+  it('is rejected if its run was interrupted before it joined', async () => {
     const bench = new Bench({ maxMessages: 1 });
     const run = new HandlerRun();
     run.interrupt(new Error('too late'));
@@ -260,7 +260,7 @@ describe('what has not started', () => {
     expect(bench.batches).toEqual([]);
   });
 
-  it('is left out where its run has ended meanwhile', async () => {
+  it('is left out if its run has ended meanwhile', async () => {
     const bench = new Bench({ maxWaitMs: 100 });
     void bench.joinAll('a b');
     bench.runs.get('a')?.end();
@@ -270,7 +270,7 @@ describe('what has not started', () => {
   });
 });
 
-it('a batch that is given up frees its slot, once, and is counted once', async () => {
+it('an abandoned batch frees its slot once and counts as one abandoned run', async () => {
   const bench = new Bench({ maxMessages: 2, takesMs: 1_000 });
   void bench.joinAll('a b c d e f');
   const run = (name: string): HandlerRun => bench.runs.get(name)!;
@@ -282,7 +282,7 @@ it('a batch that is given up frees its slot, once, and is counted once', async (
   expect(bench.batches).toEqual(['0: a b', '0: c d', '1000: e f']);
 });
 
-it('whatever joins when: each is in one batch, in order, and no limit is passed', async () => {
+it('under random arrivals each delivery joins one batch, in order and within all limits', async () => {
   const joins = fc.array(fc.record({ afterMs: fc.nat(30), bytes: fc.nat(12) }), { minLength: 1, maxLength: 40 });
   const limits = fc.record({
     maxMessages: fc.integer({ min: 1, max: 5 }),

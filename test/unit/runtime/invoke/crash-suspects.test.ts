@@ -29,20 +29,20 @@ class Runs {
   }
 }
 
-describe('the gate for suspects', () => {
+describe('the crash suspect gate', () => {
   let runs: Runs;
   beforeEach(() => {
     runs = new Runs();
   });
 
-  it('lets ordinary deliveries run together at once', () => {
+  it('runs ordinary deliveries concurrently without delay', () => {
     runs.come('a');
     runs.come('b');
 
     expect(runs.log).toEqual(['a starts at 0', 'b starts at 0']);
   });
 
-  it('lets a suspect run at once where nothing runs, and others only after it', async () => {
+  it('runs a suspect immediately when idle, and others only after it', async () => {
     runs.come('suspect', { suspect: true });
     runs.come('a');
     runs.come('b');
@@ -54,7 +54,7 @@ describe('the gate for suspects', () => {
     expect(runs.gate.alone).toBeUndefined();
   });
 
-  it('lets a suspect wait until the last of the others has ended', async () => {
+  it('makes a suspect wait until all other runs have ended', async () => {
     runs.come('short', { forMs: 50 });
     runs.come('long', { forMs: 400 });
     runs.come('suspect', { suspect: true });
@@ -63,7 +63,7 @@ describe('the gate for suspects', () => {
     expect(runs.log.at(-1)).toBe('suspect starts at 400');
   });
 
-  it('lets nobody who comes later pass a suspect that waits', async () => {
+  it('does not let later deliveries overtake a waiting suspect', async () => {
     runs.come('long', { forMs: 400 });
     runs.come('suspect', { suspect: true });
     runs.come('later', { forMs: 10 });
@@ -72,7 +72,7 @@ describe('the gate for suspects', () => {
     expect(runs.log).toEqual(['long starts at 0', 'suspect starts at 400', 'later starts at 500']);
   });
 
-  it('lets those who came before the next suspect run before it, together', async () => {
+  it('runs the deliveries between two suspects concurrently', async () => {
     runs.come('suspect 1', { suspect: true });
     runs.come('a');
     runs.come('b');
@@ -89,14 +89,14 @@ describe('the gate for suspects', () => {
     ]);
   });
 
-  it('lets suspects run one by one', async () => {
+  it('runs suspects one at a time', async () => {
     for (const key of ['1', '2', '3']) runs.come(key, { suspect: true });
     await runs.clock.advanceBy(1_000);
 
     expect(runs.log).toEqual(['1 starts at 0', '2 starts at 100', '3 starts at 200']);
   });
 
-  it('a suspect that is withdrawn while it waits holds nobody back', async () => {
+  it('unblocks others when a waiting suspect is withdrawn', async () => {
     runs.come('long', { forMs: 400 });
     const suspect = runs.come('suspect', { suspect: true });
     runs.come('later');
@@ -106,7 +106,7 @@ describe('the gate for suspects', () => {
     expect(runs.log).toEqual(['long starts at 0', 'later starts at 0']);
   });
 
-  it('leaving twice is leaving once', async () => {
+  it('ignores a second release of the same run', async () => {
     const a = runs.come('a', { forMs: 300 });
     runs.come('b', { forMs: 300 });
     runs.come('suspect', { suspect: true });
@@ -117,14 +117,14 @@ describe('the gate for suspects', () => {
     expect(runs.log).toEqual(['a starts at 0', 'b starts at 0', 'suspect starts at 300']);
   });
 
-  it('takes a run that ends within its start', () => {
+  it('handles a run that ends synchronously', () => {
     const gate = new SuspectGate();
     gate.admit('suspect', true, (pass) => pass.release());
 
     expect(gate.alone).toBeUndefined();
   });
 
-  it('takes waiting runs that end within their start, however many', () => {
+  it('handles 20,000 waiting runs that end synchronously', () => {
     const gate = new SuspectGate();
     const suspect = gate.admit('suspect', true, () => undefined);
     let ended = 0;
@@ -140,7 +140,7 @@ describe('the gate for suspects', () => {
     expect(gate.waiting).toBe(0);
   });
 
-  it('in any mix: suspects alone, everyone once and in the end, ordinary ones not one by one', async () => {
+  it('runs suspects alone and every delivery exactly once, under random arrivals', async () => {
     const come = fc.record({ suspect: fc.boolean(), atMs: fc.nat(500), forMs: fc.nat(200), withdrawn: fc.boolean() });
     await fc.assert(
       fc.asyncProperty(fc.array(come, { maxLength: 40 }), async (arrivals) => {
@@ -166,7 +166,7 @@ describe('the gate for suspects', () => {
     );
   });
 
-  it('is one for all runtimes of the process that share a store', () => {
+  it('is shared by all runtimes that use the same attempt store', () => {
     const store = memoryAttemptStore();
 
     expect(gateOf(store)).toBe(gateOf(store));

@@ -16,50 +16,50 @@ function problemsOf(...handlers: Parameters<typeof explain>[0] & readonly unknow
   }
 }
 
-describe('a handler by pattern', () => {
-  it('is known by its pattern, and its dead letters by the name of each topic', () => {
+describe('a pattern handler', () => {
+  it('is explained with its pattern and a dead letter topic per matched topic', () => {
     const { handlers } = explain([handler(/orders-.+/)], { namespace: 'acme/prod' });
     expect(handlers.map(({ from, deadLetters }) => [from, deadLetters])).toEqual([
       [['/acme\\/prod\\/orders-.+/'], ['<topic>-s-DLQ']],
     ]);
   });
 
-  it('keeps the namespace that its pattern names', () => {
+  it('keeps the namespace in its pattern', () => {
     const { handlers } = explain([handler(/^persistent:\/\/acme\/dev\/orders-.+$/i)], { namespace: 'acme/prod' });
     expect(handlers[0]?.from).toEqual(['/persistent:\\/\\/acme\\/dev\\/orders-.+/i']);
   });
 
   it.each([
     [
-      'its own dead letters (G-19: a dead letter topic that the subscription takes from is refused)',
+      'a dead letter topic that matches its pattern (G-19)',
       { deadLetterTopic: 'orders-dead' },
       'handler "h": "deadLetterTopic" orders-dead matches the source pattern public/default/orders-.+; choose a topic outside the pattern',
     ],
     [
-      'its own retry letters',
+      'a retry topic that matches its pattern',
       { retryTopic: 'orders-again' },
       'handler "h": "retryTopic" orders-again matches the source pattern public/default/orders-.+; choose a topic outside the pattern',
     ],
     [
-      'a retry letter topic for each',
+      'retryTopic: true',
       { retryTopic: true },
       'handler "h": "retryTopic: true" cannot be used with a pattern; set "retryTopic" to a topic name',
     ],
-  ])('is refused with %s', (_, options, problem) => {
+  ])('is rejected with %s', (_, options, problem) => {
     expect(problemsOf(handler(/orders-.+/, options))).toEqual([problem]);
   });
 
-  it('takes letter topics that it does not mean', () => {
+  it('accepts retry and dead letter topics outside its pattern', () => {
     expect(problemsOf(handler(/orders-.+/, { deadLetterTopic: 'dead', retryTopic: 'again' }))).toEqual([]);
   });
 
-  it('is refused with a pattern of an unknown form', () => {
+  it('is rejected with a malformed pattern', () => {
     expect(problemsOf(handler(/a\/b/))).toEqual([
       'handler "h": its pattern must be like "orders-.*", "tenant/namespace/orders-.*" or "persistent://tenant/namespace/orders-.*", got "/a\\\\/b/"',
     ]);
   });
 
-  it('does not share a subscription with another one on its topics', () => {
+  it('cannot share a subscription with another handler on a matching topic', () => {
     const named = defineHandler({ name: 'other', source: 'orders-eu', subscription: 's', handle });
     const elsewhere = defineHandler({ name: 'elsewhere', source: 'orders-us', subscription: 'own', handle });
     expect(problemsOf(handler(/orders-.+/), named, elsewhere, handler(/orders-.+/, { name: 'again' }))).toEqual([

@@ -40,8 +40,8 @@ function record(name: string, key: string | undefined): DeliveryRecord {
 }
 const nameOf = ({ message }: DeliveryRecord): string => Buffer.from(message.payload ?? []).toString();
 
-describe('runs of a key at a time', () => {
-  it('are as many as may; what is beyond waits in its order, and other keys pass', () => {
+describe('fairness with maxConcurrent', () => {
+  it("queues a key's excess runs in order, while other keys continue", () => {
     const shares = fairness({ maxConcurrent: 2 });
     const [a1, a2, a3, a4, b1] = ['a1', 'a2', 'a3', 'a4', 'b1'].map((name) => record(name, name[0]));
     for (const one of [a1, a2, a3, a4, b1, record('free', undefined)]) shares.enter(one as DeliveryRecord);
@@ -55,7 +55,7 @@ describe('runs of a key at a time', () => {
     expect([shares.waiting, shares.waitingBytes, clock.pendingTimers]).toEqual([0, 0, []]);
   });
 
-  it('a key with nothing here is forgotten', () => {
+  it('forgets a key with no messages', () => {
     const shares = fairness({ maxConcurrent: 1 });
     for (let i = 0; i < 100; i++) {
       const one = record('x', `key-${i}`);
@@ -67,7 +67,7 @@ describe('runs of a key at a time', () => {
     expect(shares.size).toBe(0);
   });
 
-  it('what is taken before its turn counts, and those that wait go on waiting for all of them', () => {
+  it("counts a run that is taken out of turn towards the key's limit", () => {
     const shares = fairness({ maxConcurrent: 1 });
     const [a1, a2, a3] = ['a1', 'a2', 'a3'].map((name) => record(name, 'a')) as [
       DeliveryRecord,
@@ -85,7 +85,7 @@ describe('runs of a key at a time', () => {
     expect(turns).toEqual(['a1', 'a2']);
   });
 
-  it('a key is full from as many waiting as may until it has come to nine tenths of them', () => {
+  it('reports a key as full from its queue limit until the queue falls to 90 %', () => {
     const shares = fairness({ maxConcurrent: 1 }, 10);
     const all = Array.from({ length: 11 }, () => record('x', 'noisy'));
     for (const one of all.slice(0, 10)) shares.enter(one);
@@ -103,8 +103,8 @@ describe('runs of a key at a time', () => {
   });
 });
 
-describe('runs of a key per second', () => {
-  it('one second of them may start at once, then as time goes; one timer, and only while one waits for time', async () => {
+describe('fairness with ratePerSecond', () => {
+  it('allows a one-second burst, then paces runs with one timer that exists only while needed', async () => {
     const shares = fairness({ ratePerSecond: 4 });
     const all = Array.from({ length: 7 }, (_, i) => record(`a${i}`, 'a'));
     for (const one of all) shares.enter(one);
@@ -121,7 +121,7 @@ describe('runs of a key per second', () => {
     expect(clock.pendingTimers).toEqual([]);
   });
 
-  it('no timer while it waits for a run to end, too', () => {
+  it('sets no timer while a key also waits for a run to end', () => {
     const shares = fairness({ ratePerSecond: 1, maxConcurrent: 1 });
     const [a1, a2] = [record('a1', 'a'), record('a2', 'a')];
     shares.enter(a1);
@@ -132,7 +132,7 @@ describe('runs of a key per second', () => {
     expect(clock.pendingTimers).toEqual([1_000]);
   });
 
-  it('less than one a second starts one at once', async () => {
+  it('admits the first run immediately at rates below one per second', async () => {
     const shares = fairness({ ratePerSecond: 0.5 });
     for (let i = 0; i < 3; i++) shares.enter(record(`a${i}`, 'a'));
     expect(turns).toEqual(['a0']);
@@ -140,7 +140,7 @@ describe('runs of a key per second', () => {
     expect(turns).toEqual(['a0']); // it has not started: its token is still there for it
   });
 
-  it('never more than a second of them and the rate, whatever the starts and ends between (seeded)', async () => {
+  it('never exceeds the burst and rate under random starts and ends', async () => {
     const steps = fc.array(fc.record({ wait: fc.nat(400), come: fc.nat(6), slots: fc.nat(6) }), { maxLength: 40 });
     await fc.assert(
       fc.asyncProperty(fc.constantFrom(0.7, 1, 3, 10), steps, async (ratePerSecond, program) => {
@@ -176,7 +176,7 @@ describe('runs of a key per second', () => {
     );
   });
 
-  it('keys are forgotten once their buckets are full again: what is remembered is bounded', async () => {
+  it('forgets keys whose token buckets have refilled, so memory is bounded', async () => {
     const shares = fairness({ ratePerSecond: 10 });
     for (let i = 0; i < 20_000; i++) {
       const one = record('x', `key-${i}`);
@@ -190,8 +190,8 @@ describe('runs of a key per second', () => {
   });
 });
 
-describe('by', () => {
-  it('gets topic, key and properties, and says whose share it is; undefined has no limit', () => {
+describe('the fairness.by function', () => {
+  it('gets the topic, key and properties, and returning undefined means no limit', () => {
     const seen: unknown[] = [];
     const shares = fairness({ maxConcurrent: 1, by: (message) => (seen.push(message), message.properties['tenant']) });
     shares.enter(record('a', 'k'));
@@ -210,10 +210,10 @@ describe('by', () => {
         throw new Error('boom');
       },
     ],
-    ['gives a number', () => 7 as never],
+    ['returns a number', () => 7 as never],
     // Nobody awaits it: unless its rejection is contained it ends the process, and this test.
-    ['gives a promise that rejects', (() => Promise.reject(new Error('no database'))) as never],
-  ])('that %s is told at error, and the order key decides', (_, by) => {
+    ['returns a promise that rejects', (() => Promise.reject(new Error('no database'))) as never],
+  ])('that %s is logged as an error, and the message key is used instead', (_, by) => {
     const shares = fairness({ maxConcurrent: 1, by });
     shares.enter(record('a1', 'a'));
     shares.enter(record('a2', 'a'));
@@ -223,7 +223,7 @@ describe('by', () => {
   });
 });
 
-it('all problems of the option are named at once', () => {
+it('all fairness option problems are reported together', () => {
   const check = new OptionChecker();
   fairnessOption.check(check, 'fairness', { by: 'tenant', maxConcurrent: 0, ratePerSecond: -1, ratePerSeconds: 3 });
   fairnessOption.check(check, 'fairness', { by: () => 'x' });

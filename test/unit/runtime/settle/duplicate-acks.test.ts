@@ -31,7 +31,7 @@ beforeEach(() => {
   });
 });
 
-it('is repeated, ever more slowly, until the broker has it', async () => {
+it("a duplicate's failed ack is retried with backoff until it succeeds", async () => {
   copies.add(ID);
   await clock.advanceBy(seconds(8));
   expect(calls).toBe(4);
@@ -40,7 +40,7 @@ it('is repeated, ever more slowly, until the broker has it', async () => {
   expect(calls).toBe(5);
 });
 
-it('is not repeated once the message is here anew: it may fail', async () => {
+it("a duplicate's failed ack is not retried once the message is being handled again", async () => {
   copies.add(ID);
   await clock.advanceBy(0);
   unsettled = true;
@@ -49,7 +49,7 @@ it('is not repeated once the message is here anew: it may fail', async () => {
   expect(clock.pendingTimers).toEqual([]);
 });
 
-it('another copy of the message takes the place of the one before', async () => {
+it("a second duplicate of a message replaces the first one's pending ack retry", async () => {
   copies.add(ID);
   await clock.advanceBy(0);
   copies.add(ID);

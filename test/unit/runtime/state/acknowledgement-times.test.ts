@@ -4,7 +4,7 @@ import { AcknowledgementTimes } from '../../../../src/runtime/state/acknowledgem
 const ENTRY = { ledgerId: 7, entryId: 20, partition: 1 };
 
 it.each([{ ledgerId: 8 }, { entryId: 21 }, { entryId: 36 }, { partition: 2 }])(
-  'keeps an entry apart from one with %o',
+  'acknowledgement times are kept separately for an entry with a different %o',
   (difference) => {
     const times = new AcknowledgementTimes();
     const other = { ...ENTRY, ...difference };
@@ -17,7 +17,7 @@ it.each([{ ledgerId: 8 }, { entryId: 21 }, { entryId: 36 }, { partition: 2 }])(
   },
 );
 
-it('forgets the latest entry when it is cleared, and can store it again', () => {
+it('acknowledgement times forget the latest entry on clear, and can store it again', () => {
   const times = new AcknowledgementTimes();
   times.set(ENTRY, 100);
 

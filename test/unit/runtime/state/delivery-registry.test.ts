@@ -51,8 +51,8 @@ function admitNew(arrived: ReceivedMessage): DeliveryRecord {
 const fail = (record: DeliveryRecord): void =>
   record.scheduleRetry({ delayMs: 0, spendsAttempt: true, outage: undefined }, clock.now());
 
-describe('copies', () => {
-  it('of a waiting or running message are taken over, not run', () => {
+describe('duplicates', () => {
+  it('of a waiting or running message update its record and do not run', () => {
     const record = admitNew(message(1));
     const copy = message(1, {}, 0, 2);
     expect(registry.admit(copy)).toEqual({ duplicateOf: 'in-progress', record });
@@ -61,7 +61,7 @@ describe('copies', () => {
     expect(record.message).toBe(copy);
   });
 
-  it('of an acknowledged message are recognised for the duplicate window, later they run', async () => {
+  it('of an acknowledged message are recognised within the duplicate window, and run after it', async () => {
     registry.settled(admitNew(message(1)));
     await clock.advanceBy(WINDOW_MS);
     expect(registry.admit(message(1))).toEqual({ duplicateOf: 'acknowledged' });
@@ -69,7 +69,7 @@ describe('copies', () => {
     expect(registry.admit(message(1))).toBeInstanceOf(DeliveryRecord);
   });
 
-  it('of a held message stay held until it is due', async () => {
+  it('of a message with a delayed nack keep waiting until it is due', async () => {
     const record = admitNew(message(1));
     fail(record);
     registry.scheduleNack(record, clock.now() + 500);
@@ -79,7 +79,7 @@ describe('copies', () => {
     expect(admitNew(message(1, {}, 1)).attempt).toBe(2);
   });
 
-  it('that come while redelivery is being asked for are the answer, and the request is not repeated', async () => {
+  it('that arrive during a redelivery request count as the redelivery, and the request is not repeated', async () => {
     let answer: () => void = () => undefined;
     registry = new DeliveryRegistry({
       clock,
@@ -101,8 +101,8 @@ describe('copies', () => {
   });
 });
 
-describe('attempts', () => {
-  it('are never lower than what was seen here, though the broker forgot its count', async () => {
+describe('attempt numbers', () => {
+  it("keep rising even if the broker's redelivery count resets", async () => {
     const record = admitNew(message(1));
     fail(record);
     registry.scheduleNack(record, clock.now() + 10);
@@ -110,16 +110,16 @@ describe('attempts', () => {
     expect(admitNew(message(1, {}, 0)).attempt).toBe(2);
   });
 
-  it('take the broker count of another process', () => {
+  it('follow a redelivery count raised by another process', () => {
     expect(admitNew(message(1, {}, 4)).attempt).toBe(5);
   });
 
-  it('in a producer batch ignore the count of the entry, which may be a neighbour failing', () => {
+  it("in a producer batch ignore the entry's redelivery count, which a neighbour may have raised", () => {
     expect(admitNew(message(1, { batchIndex: 0, batchSize: 2 }, 4)).attempt).toBe(1);
     expect(admitNew(message(2, { batchIndex: 0, batchSize: 1 }, 4)).attempt).toBe(5);
   });
 
-  it('are forgotten with the acknowledgement', async () => {
+  it('reset after the acknowledgement', async () => {
     const record = admitNew(message(1));
     fail(record);
     registry.settled(record);
@@ -129,7 +129,7 @@ describe('attempts', () => {
 });
 
 describe('a lost connection', () => {
-  it('drops what waits, keeps what runs, and lets held ids sleep until their copy comes', async () => {
+  it('drops waiting messages, keeps running ones, and suspends delayed nacks until redelivery', async () => {
     const waiting = admitNew(message(1));
     const running = admitNew(message(2));
     running.beginRun(0);
@@ -146,7 +146,7 @@ describe('a lost connection', () => {
     expect(asked).toEqual(['3']);
   });
 
-  it('asks for nothing before the copy has come, and runs it at once when it is due by then', async () => {
+  it('sends no delayed nack, and an overdue message runs as soon as it is redelivered', async () => {
     const held = admitNew(message(3));
     fail(held);
     registry.scheduleNack(held, clock.now() + 100);
@@ -156,7 +156,7 @@ describe('a lost connection', () => {
     expect(admitNew(message(3, {}, 0, 2)).attempt).toBe(2);
   });
 
-  it('keeps the failures seen of what was kept in place', () => {
+  it('keeps the attempt count of an in-memory retry', () => {
     const kept = admitNew(message(1));
     fail(kept);
     registry.connectionLost('persistent://public/default/t');
@@ -165,7 +165,7 @@ describe('a lost connection', () => {
 });
 
 describe('producer batches', () => {
-  it('an entry is asked back only when none of its messages waits or runs', async () => {
+  it('an entry is nacked only when none of its messages is waiting or running', async () => {
     const [a, b] = [admitNew(inBatch(1, 0)), admitNew(inBatch(1, 1))];
     a.beginRun(0);
     b.beginRun(0);
@@ -177,7 +177,7 @@ describe('producer batches', () => {
     expect(asked).toEqual(['1']);
   });
 
-  it('a message kept in place does not hold up its entry', async () => {
+  it('an in-memory retry does not delay the nack of its entry', async () => {
     const [a, b] = [admitNew(inBatch(1, 0)), admitNew(inBatch(1, 1))];
     b.beginRun(0);
     registry.scheduleNack(a, clock.now() + 100);
@@ -189,7 +189,7 @@ describe('producer batches', () => {
     expect(registry.admit(inBatch(1, 1))).toEqual({ duplicateOf: 'in-progress', record: b });
   });
 
-  it('on redelivery, finished messages do not run again and those not yet due are held again', async () => {
+  it('on redelivery, finished messages do not run again and those not yet due keep waiting', async () => {
     const [a, b, c] = [admitNew(inBatch(1, 0)), admitNew(inBatch(1, 1)), admitNew(inBatch(1, 2))];
     registry.settled(a);
     fail(b);
@@ -207,14 +207,14 @@ describe('producer batches', () => {
     expect(admitNew(inBatch(1, 2)).attempt).toBe(2);
   });
 
-  it('a whole entry that is done is recognised like a single message', async () => {
+  it('a fully acknowledged entry is deduplicated like a single message', async () => {
     for (const index of [0, 1, 2]) registry.settled(admitNew(inBatch(1, index)));
     expect(registry.admit(inBatch(1, 1))).toEqual({ duplicateOf: 'acknowledged' });
     await clock.advanceBy(WINDOW_MS + 1);
     expect(registry.admit(inBatch(1, 1))).toBeInstanceOf(DeliveryRecord);
   });
 
-  it('partly done entries are remembered, but not without bound', () => {
+  it('a bounded number of partly acknowledged entries is remembered', () => {
     for (let entry = 0; entry < 10_001; entry++) registry.settled(admitNew(inBatch(entry, 0)));
     expect(registry.admit(inBatch(10_000, 0))).toEqual({ duplicateOf: 'acknowledged' });
     expect(registry.admit(inBatch(0, 0))).toBeInstanceOf(DeliveryRecord);
@@ -228,7 +228,7 @@ function aliveRecord(copy: ReceivedMessage): DeliveryRecord {
   return arrival.record;
 }
 
-describe('a message of a batch that comes while the entry is being asked back', () => {
+describe("a batch message that arrives during its entry's redelivery request", () => {
   /** The first of three waits; the request that asks for it fails after a second. */
   async function askedBack(): Promise<void> {
     answer = () => new Promise((_, reject) => clock.setTimer(1_000, () => reject(new Error('no answer'))));
@@ -239,7 +239,7 @@ describe('a message of a batch that comes while the entry is being asked back', 
     answer = () => Promise.resolve();
   }
 
-  it('for the first time is no answer: when the request fails, it is made again', async () => {
+  it('for the first time does not stop a failed request from being retried', async () => {
     await askedBack();
     registry.settled(admitNew(inBatch(1, 1)));
     await clock.advanceBy(5_000);
@@ -247,7 +247,7 @@ describe('a message of a batch that comes while the entry is being asked back', 
     expect(asked).toEqual(['1', '1']);
   });
 
-  it('again is the answer: nothing more is asked', async () => {
+  it('as a redelivery stops a failed request from being retried', async () => {
     await askedBack();
     registry.settled(admitNew(inBatch(1, 0)));
     await clock.advanceBy(5_000);

@@ -14,8 +14,8 @@ const id = (entryId: number, more: Partial<MessageId> = {}): MessageId => ({
 });
 const failed = (times: number) => afterFailure(NO_FAILURES, times, 1_000);
 
-describe('histories of failures', () => {
-  it('are of one message: another entry, partition or place in a batch has its own', () => {
+describe('failure histories', () => {
+  it('are separate per entry, partition and batch index', () => {
     const histories = new FailureHistories(() => false);
     const all = [
       id(1),
@@ -33,7 +33,7 @@ describe('histories of failures', () => {
     expect(all.map((each) => histories.get(each).failures)).toEqual([1, 2, 3, 4, 5, 0, 7]);
   });
 
-  it('are the newest of a message, however long ago the one before was', () => {
+  it("keep only a message's latest record, however old the previous one is", () => {
     const histories = new FailureHistories(() => false);
     histories.remember(id(0), failed(1));
     for (let entry = 1; entry <= 50_000; entry++) histories.remember(id(entry), failed(1));
