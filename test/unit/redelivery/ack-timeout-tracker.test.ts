@@ -22,8 +22,8 @@ function bench(options: Partial<AckTimeoutTrackerOptions> = {}) {
   return { clock, requests, tracker };
 }
 
-describe('the time limit', () => {
-  it('asks for a message back that is not settled in time, once, and forgets it (A-05)', async () => {
+describe('the ack timeout', () => {
+  it('requests redelivery of an unsettled message once, then stops tracking it (A-05)', async () => {
     const { clock, requests, tracker } = bench();
     tracker.add({ id: idOf(1) });
     await clock.advanceBy(100_000);
@@ -31,7 +31,7 @@ describe('the time limit', () => {
     expect([tracker.size, clock.pendingTimers]).toEqual([0, []]);
   });
 
-  it('is kept to the millisecond: never early, and not late by a tick (A-02)', async () => {
+  it('fires exactly on time, to the millisecond (A-02)', async () => {
     const { clock, requests, tracker } = bench({ timeoutMs: 1_234 });
     await clock.advanceBy(777);
     tracker.add({ id: idOf(1) });
@@ -41,7 +41,7 @@ describe('the time limit', () => {
     expect(requests).toEqual([[777 + 1_234, '1:1:-1']]);
   });
 
-  it('runs from the call, which the owner makes when it hands the message on (A-03)', async () => {
+  it('starts when the message is added to the tracker (A-03)', async () => {
     const { clock, requests, tracker } = bench();
     await clock.advanceBy(60_000);
     expect(requests).toEqual([]);
@@ -50,7 +50,7 @@ describe('the time limit', () => {
     expect(requests).toEqual([[70_000, '1:1:-1']]);
   });
 
-  it('is not extended for a message that is tracked (A-04)', async () => {
+  it('is not extended when a tracked message is added again (A-04)', async () => {
     const { clock, requests, tracker } = bench();
     tracker.add({ id: idOf(1) });
     await clock.advanceBy(9_000);
@@ -59,7 +59,7 @@ describe('the time limit', () => {
     expect(requests).toEqual([[10_000, '1:1:-1']]);
   });
 
-  it('is one for the messages of a batch: it runs from the first (A-04)', async () => {
+  it('is shared by a batch and starts with its first message (A-04)', async () => {
     const { clock, requests, tracker } = bench();
     tracker.add({ id: batch(1, 0) });
     await clock.advanceBy(4_000);
@@ -68,7 +68,7 @@ describe('the time limit', () => {
     expect(requests).toEqual([[10_000, '1:1:-1']]);
   });
 
-  it('runs anew for a copy that comes after the request', async () => {
+  it('restarts for a redelivered message', async () => {
     const { clock, requests, tracker } = bench();
     for (const waitMs of [10_500, 100_000]) {
       tracker.add({ id: idOf(1) });
@@ -80,7 +80,7 @@ describe('the time limit', () => {
     ]);
   });
 
-  it('has one timer for all entries, and none while nothing is tracked', () => {
+  it('uses one timer for all entries, and none while nothing is tracked', () => {
     const { clock, tracker } = bench();
     expect(clock.pendingTimers).toEqual([]);
     for (const entry of [1, 2, 3]) tracker.add({ id: idOf(entry) });
@@ -89,7 +89,7 @@ describe('the time limit', () => {
     expect(clock.pendingTimers).toEqual([]);
   });
 
-  it('asks again after 500 ms when the request fails', async () => {
+  it('retries a failed redelivery request after 500 ms', async () => {
     const redeliver = vi.fn(() => Promise.resolve()).mockImplementationOnce(refused);
     const onRequestFailed = vi.fn();
     const { clock, tracker } = bench({ redeliver, onRequestFailed });
@@ -102,8 +102,8 @@ describe('the time limit', () => {
   });
 });
 
-describe('the backoff', () => {
-  it('is added to the timeout, by redelivery count: 10+1, 10+2, 10+4 s (A-06)', async () => {
+describe('the ack timeout backoff', () => {
+  it('is added to the timeout by redelivery count: 10+1, 10+2, 10+4 s (A-06)', async () => {
     const { clock, requests, tracker } = bench({ backoff: exponentialBackoff(), random });
     for (const redeliveryCount of [0, 1, 2]) {
       tracker.add({ id: idOf(redeliveryCount), redeliveryCount });
@@ -112,7 +112,7 @@ describe('the backoff', () => {
     expect(requests.map(([afterMs]) => afterMs)).toEqual([11_000, 12_000, 14_000]);
   });
 
-  it('is called once for a message, and not at all where its count is not known', () => {
+  it('is called once per message, and not at all without a redelivery count', () => {
     const backoff = vi.fn(() => 1_000);
     const { tracker } = bench({ backoff, random });
     for (let times = 0; times < 3; times++) tracker.add({ id: idOf(1), redeliveryCount: 5 });
@@ -122,9 +122,9 @@ describe('the backoff', () => {
 
   it.each([
     ['throws', () => raise(new Error('bug'))],
-    ['gives NaN', () => NaN],
-    ['gives a delay past the end of time', () => Number.MAX_SAFE_INTEGER],
-  ])('adds nothing and is told when it %s', async (_, backoff) => {
+    ['returns NaN', () => NaN],
+    ['returns an excessive delay', () => Number.MAX_SAFE_INTEGER],
+  ])('adds no delay and is reported when it %s', async (_, backoff) => {
     const onBackoffFailed = vi.fn();
     const { clock, requests, tracker } = bench({ backoff, random, onBackoffFailed });
     tracker.add({ id: idOf(1), redeliveryCount: 0 });
@@ -134,8 +134,8 @@ describe('the backoff', () => {
   });
 });
 
-describe('what ends it', () => {
-  it('the acknowledgement of the message (A-07), or its negative one (N-25)', async () => {
+describe('a running ack timeout', () => {
+  it('is cancelled by an ack or a nack of the message (A-07, N-25)', async () => {
     const { clock, requests, tracker } = bench();
     tracker.add({ id: idOf(1) });
     tracker.remove(idOf(1));
@@ -143,7 +143,7 @@ describe('what ends it', () => {
     expect(requests).toEqual([]);
   });
 
-  it('one of several messages of a batch does not, the last one does (A-07)', () => {
+  it('of a batch is cancelled only when its last message is removed (A-07)', () => {
     const { tracker } = bench();
     for (const index of [0, 1]) tracker.add({ id: batch(1, index) });
     tracker.remove(batch(1, 0));
@@ -152,21 +152,21 @@ describe('what ends it', () => {
     expect([afterOne, tracker.size]).toEqual([1, 0]);
   });
 
-  it('an id without a batch index ends it for the whole entry', () => {
+  it('of a batch is cancelled by an id without a batch index', () => {
     const { tracker } = bench();
     for (const index of [0, 1]) tracker.add({ id: batch(1, index) });
     tracker.remove(idOf(1));
     expect(tracker.size).toBe(0);
   });
 
-  it('a cumulative acknowledgement ends it for everything up to its id (A-07)', () => {
+  it('is cancelled by a cumulative ack that covers it (A-07)', () => {
     const { tracker } = bench();
     for (const entry of [1, 2, 3]) tracker.add({ id: idOf(entry) });
     tracker.removeThrough(idOf(2));
     expect([1, 2, 3].map((entry) => tracker.has(idOf(entry)))).toEqual([false, false, true]);
   });
 
-  it('asking for everything back clears all (A-07), or all of one topic', () => {
+  it('is cancelled by clear, for one topic or for all (A-07)', () => {
     const { clock, tracker } = bench();
     const other = 'persistent://a/b/other';
     tracker.add({ id: idOf(1) });
@@ -177,7 +177,7 @@ describe('what ends it', () => {
     expect([afterOne, tracker.size, clock.pendingTimers]).toEqual([1, 0, []]);
   });
 
-  it('nothing is tracked once it is closed', () => {
+  it('is cancelled by close, after which nothing is tracked', () => {
     const { clock, tracker } = bench();
     tracker.add({ id: idOf(1) });
     tracker.close();
@@ -186,22 +186,22 @@ describe('what ends it', () => {
   });
 });
 
-describe('options', () => {
-  it('takes a timeout of 1,000 ms (A-01)', () => {
+describe('AckTimeoutTracker', () => {
+  it('accepts a timeout of 1,000 ms (A-01)', () => {
     expect(() => bench({ timeoutMs: 1_000 })).not.toThrow();
   });
 
-  it('refuses to be without a timeout', () => {
+  it('requires a timeout', () => {
     expect(() => bench({ timeoutMs: undefined as never })).toThrow(
       'AckTimeoutTracker: "timeoutMs" is missing; it must be a duration in milliseconds',
     );
   });
 
-  it.each([999, 0, NaN])('refuses a timeout of %s ms (A-01)', (timeoutMs) => {
+  it.each([999, 0, NaN])('rejects a timeout of %s ms (A-01)', (timeoutMs) => {
     expect(() => bench({ timeoutMs })).toThrow(/AckTimeoutTracker: "timeoutMs" must be a duration of at least 1000 ms/);
   });
 
-  it('reports every wrong option at once', () => {
+  it('reports all invalid options together', () => {
     const make = () => bench({ timeoutMs: 1, backoff: 5, timeoutMS: 3, maxIdsPerRequest: 0 } as never);
     expect(make).toThrow(ConfigurationError);
     expect(make).toThrow(/^5 configuration problems/);

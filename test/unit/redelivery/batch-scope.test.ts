@@ -14,19 +14,19 @@ const scope = (...indexes: number[]): BatchScope => {
   return others.reduce<BatchScope>((all, index) => withIndex(all, index), scopeOf(first));
 };
 
-it('is a bare number for one message', () => {
+it('a batch scope of one message is a plain number', () => {
   expect(scope(3)).toBe(3);
 });
 
-it('holds several messages in ascending order, each once', () => {
+it('a batch scope holds its indexes sorted and without duplicates', () => {
   expect(scope(5, 1, 3, 5, 1)).toEqual([1, 3, 5]);
 });
 
-it('becomes the whole entry when an id without a batch index joins', () => {
+it('a batch scope becomes the whole entry when an id without a batch index is added', () => {
   expect(scope(5, 1, -1)).toBe(WHOLE_ENTRY);
 });
 
-it('stays the whole entry when a message of it joins', () => {
+it('a whole-entry batch scope is unchanged when an index is added', () => {
   expect(scope(-1, 2)).toBe(WHOLE_ENTRY);
 });
 
@@ -36,7 +36,7 @@ it.each([
   [[1], 1, undefined],
   [[1], 2, 1],
   [[-1], 1, WHOLE_ENTRY],
-])('%j without message %i leaves %j', (indexes, index, left) => {
+])('the batch scope %j without index %i is %j', (indexes, index, left) => {
   expect(withoutIndex(scope(...indexes), index)).toEqual(left);
 });
 
@@ -47,7 +47,7 @@ it.each([
   [[4], 4, undefined],
   [[4], 3, 4],
   [[-1], 9, WHOLE_ENTRY],
-])('%j without the messages up to %i leaves %j', (indexes, index, left) => {
+])('the batch scope %j without the indexes up to %i is %j', (indexes, index, left) => {
   expect(withoutIndexesUpTo(scope(...indexes), index)).toEqual(left);
 });
 
@@ -56,6 +56,6 @@ it.each([
   [[1, 3], 2, false],
   [[1], 1, true],
   [[-1], 7, true],
-])('%j has message %i: %s', (indexes, index, has) => {
+])('the batch scope %j contains index %i: %s', (indexes, index, has) => {
   expect(scopeHas(scope(...indexes), index)).toBe(has);
 });

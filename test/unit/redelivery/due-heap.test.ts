@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { DueHeap } from '../../../src/redelivery/due-heap.js';
 
-it('gives slots in the order of their due times, whatever was moved and removed between', () => {
+it('DueHeap returns slots in due time order after random updates and removals', () => {
   const changes = fc.array(
     fc.record({ slot: fc.nat(20), dueMs: fc.integer({ min: -50, max: 50 }), remove: fc.boolean() }),
     { maxLength: 100 },
@@ -28,7 +28,7 @@ it('gives slots in the order of their due times, whatever was moved and removed 
   );
 });
 
-it('stays in order when the last slot takes the place of a removed one that stood below a later one', () => {
+it('DueHeap stays ordered when a removal moves an earlier slot under a later parent', () => {
   const heap = new DueHeap();
   heap.reserve(7);
   [0, 10, 1, 20, 21, 2, 3].forEach((dueMs, slot) => heap.add(slot, dueMs));
@@ -36,7 +36,7 @@ it('stays in order when the last slot takes the place of a removed one that stoo
   expect(drained(heap)).toEqual([0, 1, 2, 3, 10, 21]);
 });
 
-it('has no first slot while it is empty', () => {
+it('an empty DueHeap has no first slot', () => {
   const heap = new DueHeap();
   expect([heap.first, heap.firstDueMs, heap.has(0), heap.size]).toEqual([undefined, undefined, false, 0]);
 });

@@ -41,24 +41,24 @@ interface BatchPlace {
   readonly topic?: string;
 }
 
-describe('which key is guarded (K-43)', () => {
-  it('the ordering key goes before the key', () => {
+describe('K-43: the key blocked by a nack', () => {
+  it('is the ordering key when there is one', () => {
     guards.add(message(1, { key: 'same', orderingKey: Buffer.from('x') }), DELAY_MS);
     expect(guards.turnsBack(message(2, { key: 'same', orderingKey: Buffer.from('y') }))).toBe(false);
     expect(guards.turnsBack(message(3, { key: 'other', orderingKey: Buffer.from('x') }))).toBe(true);
   });
 
-  it('bytes and the text of these bytes are one key', () => {
+  it('is the same for a string and its bytes', () => {
     guards.add(message(1, { key: 'привет' }), DELAY_MS);
     expect(guards.turnsBack(message(2, { key: Buffer.from('привет') }))).toBe(true);
   });
 
-  it('presence decides, not length: an empty key is a key', () => {
+  it('may be the empty string', () => {
     expect(guards.add(message(1, { key: '' }), DELAY_MS)).toBe(true);
     expect(guards.turnsBack(message(2, { key: '' }))).toBe(true);
   });
 
-  it('a message without a key, and one that was cut into chunks, guards nothing; the second goes back like any other', () => {
+  it('is not set by a keyless or chunked message, but does block a later chunked message', () => {
     const { key: _, ...keyless } = message(1);
     const chunked = { ...message(2), id: { ...message(2).id, firstChunk: { ledgerId: 1, entryId: 1, partition: -1 } } };
     expect(guards.add(keyless, DELAY_MS)).toBe(false);
@@ -69,26 +69,26 @@ describe('which key is guarded (K-43)', () => {
     expect(guards.size).toBe(1);
   });
 
-  it('the same key on another topic is another one', () => {
+  it('is not blocked on other topics', () => {
     guards.add(message(1), DELAY_MS);
     expect(guards.turnsBack(message(2, { topic: `${TOPIC}-partition-1` }))).toBe(false);
   });
 });
 
-describe('what goes back (K-44)', () => {
-  it('strictly later entries of the key, and nothing else', () => {
+describe('K-44: a key blocked by a nack', () => {
+  it('returns only strictly later entries of that key to the broker', () => {
     guards.add(message(5), DELAY_MS);
     expect(guards.turnsBack(message(6))).toBe(true);
     expect(guards.turnsBack(message(4))).toBe(false);
     expect(guards.turnsBack(message(6, { key: 'b' }))).toBe(false);
   });
 
-  it('not the retry itself, nor the other messages of its batch', () => {
+  it('lets the retry and the rest of its batch through', () => {
     guards.add(message(5, { batchIndex: 1 }), DELAY_MS);
     expect([0, 1, 2].map((batchIndex) => guards.turnsBack(message(5, { batchIndex })))).toEqual([false, false, false]);
   });
 
-  it('the earliest of several failed ones decides', () => {
+  it('is blocked from its earliest nacked message', () => {
     guards.add(message(7), DELAY_MS);
     guards.add(message(5), DELAY_MS);
     expect(guards.turnsBack(message(6))).toBe(true);
@@ -97,20 +97,20 @@ describe('what goes back (K-44)', () => {
     expect(guards.turnsBack(message(8))).toBe(true);
   });
 
-  it('all messages of one later batch go back, each once', () => {
+  it('returns every message of a later batch', () => {
     guards.add(message(5), DELAY_MS);
     expect([0, 1, 2].map((batchIndex) => guards.turnsBack(message(6, { batchIndex })))).toEqual([true, true, true]);
     expect(guards.size).toBe(1);
   });
 
-  it('a later ledger is later, whatever the entry', () => {
+  it('treats any entry of a later ledger as later', () => {
     guards.add(message(5), DELAY_MS);
     expect(guards.turnsBack({ ...message(0), id: { ...message(0).id, ledgerId: 2 } })).toBe(true);
   });
 });
 
-describe('when a guard ends (K-46)', () => {
-  it('when all that failed here has been acknowledged, not before', () => {
+describe('K-46: a key blocked by a nack', () => {
+  it('is released only when all its nacked messages are acknowledged', () => {
     guards.add(message(1), DELAY_MS);
     guards.add(message(2), DELAY_MS);
     guards.acknowledged(message(1).id);
@@ -120,7 +120,7 @@ describe('when a guard ends (K-46)', () => {
     expect(guards.size).toBe(0);
   });
 
-  it('of a batch when each message that failed has been acknowledged', () => {
+  it('is released only when every nacked message of a batch is acknowledged', () => {
     guards.add(message(1, { batchIndex: 0 }), DELAY_MS);
     guards.add(message(1, { batchIndex: 2 }), DELAY_MS);
     guards.acknowledged(message(1, { batchIndex: 1 }).id);
@@ -130,7 +130,7 @@ describe('when a guard ends (K-46)', () => {
     expect(guards.turnsBack(message(2))).toBe(false);
   });
 
-  it('when what went back under it arrives again: the broker no longer waits', () => {
+  it('is released when the broker redelivers a returned message', () => {
     guards.add(message(1), DELAY_MS);
     expect(guards.turnsBack(message(2))).toBe(true);
     expect(guards.turnsBack(message(3))).toBe(true);
@@ -139,7 +139,7 @@ describe('when a guard ends (K-46)', () => {
     expect(guards.size).toBe(0);
   });
 
-  it('not for what is later than another one that went back and has not come again: it would pass', () => {
+  it('stays blocked behind another returned message that has not been redelivered yet', () => {
     guards.add(message(1), DELAY_MS);
     expect([2, 4].map((entryId) => guards.turnsBack(message(entryId)))).toEqual([true, true]);
     expect([2, 3, 5].map((entryId) => guards.turnsBack(message(entryId)))).toEqual([false, false, true]);
@@ -147,7 +147,7 @@ describe('when a guard ends (K-46)', () => {
     expect(guards.size).toBe(0);
   });
 
-  it('not for a message that fails then: what went back before it failed says nothing of it', () => {
+  it('is blocked again when a redelivered message is nacked', () => {
     guards.add(message(1), DELAY_MS);
     expect([2, 3].map((entryId) => guards.turnsBack(message(entryId)))).toEqual([true, true]);
     expect(guards.turnsBack(message(2))).toBe(false);
@@ -157,7 +157,7 @@ describe('when a guard ends (K-46)', () => {
     expect(guards.turnsBack(message(3))).toBe(false);
   });
 
-  it('when the connection is lost, that of its own topic only', () => {
+  it("is released when its own topic's connection is lost", () => {
     guards.add(message(1), DELAY_MS);
     guards.add(message(1, { topic: `${TOPIC}-partition-1` }), DELAY_MS);
     guards.connectionLost(TOPIC);
@@ -165,7 +165,7 @@ describe('when a guard ends (K-46)', () => {
     expect(guards.turnsBack(message(2, { topic: `${TOPIC}-partition-1` }))).toBe(true);
   });
 
-  it('60 s after the delay of its message: the retry may have gone to another consumer', async () => {
+  it('is released 60 s after the nack delay ends', async () => {
     guards.add(message(1), DELAY_MS);
     await clock.advanceBy(DELAY_MS + 59_999);
     expect(guards.turnsBack(message(2))).toBe(true);
@@ -173,7 +173,7 @@ describe('when a guard ends (K-46)', () => {
     expect(guards.turnsBack(message(3))).toBe(false);
   });
 
-  it('the latest of several expiries counts, and each failure sets it anew', async () => {
+  it('uses the latest expiry, which each nack renews', async () => {
     guards.add(message(1), 100_000);
     guards.add(message(2), DELAY_MS);
     await clock.advanceBy(159_999);
@@ -183,20 +183,20 @@ describe('when a guard ends (K-46)', () => {
     expect(guards.turnsBack(message(4))).toBe(true);
   });
 
-  it('with an unlimited delay no time ends it', async () => {
+  it('never expires with an infinite delay', async () => {
     guards.add(message(1), Infinity);
     await clock.advanceBy(86_400_000);
     expect(guards.turnsBack(message(2))).toBe(true);
   });
 
-  it('not when the retry is asked for or arrives: only what is acknowledged is resolved', () => {
+  it('stays blocked when the retry arrives, until it is acknowledged', () => {
     guards.add(message(1), 0);
     expect(guards.turnsBack(message(1, { redeliveryCount: 1 }))).toBe(false);
     expect(guards.turnsBack(message(2))).toBe(true);
   });
 });
 
-it('what went back guards what is later until it has come again, also when what failed is acknowledged meanwhile (K-46)', () => {
+it('stays blocked until returned messages are redelivered, even after the nacked one is acknowledged (K-46)', () => {
   guards.add(message(1), Infinity);
   guards.wentBack(message(2));
   guards.wentBack(message(2, { key: 'other' }));
@@ -209,8 +209,8 @@ it('what went back guards what is later until it has come again, also when what 
   ]);
 });
 
-describe('a batch that came again (K-47)', () => {
-  it('what the broker no longer sends of it has been acknowledged elsewhere', () => {
+describe('K-47: a redelivered batch', () => {
+  it('counts nacked indexes that the broker omits as acknowledged', () => {
     guards.add(message(1, { batchIndex: 0 }), DELAY_MS);
     guards.add(message(1, { batchIndex: 2 }), DELAY_MS);
     guards.cameAgain(message(1).id, [1, 2]);
@@ -218,14 +218,14 @@ describe('a batch that came again (K-47)', () => {
     expect(guards.size).toBe(0);
   });
 
-  it('with nothing left of what failed the guard ends', () => {
+  it('releases its key if no nacked index remains', () => {
     guards.add(message(1, { batchIndex: 0 }), DELAY_MS);
     guards.cameAgain(message(1).id, [1, 2]);
     expect(guards.size).toBe(0);
   });
 });
 
-it('keeps nothing of keys whose messages were acknowledged', () => {
+it('key guards retain nothing after all messages are acknowledged', () => {
   for (let entry = 0; entry < 1_000; entry++) guards.add(message(entry, { key: `k${entry}` }), DELAY_MS);
   for (let entry = 0; entry < 1_000; entry++) guards.acknowledged(message(entry).id);
   expect(guards.size).toBe(0);

@@ -6,8 +6,8 @@ import { TrackerBench, idOf, raise } from './held-ids.js';
 
 const random = (): number => 0.5;
 
-describe('which delay applies', () => {
-  it('waits 60 s where nothing else is said (N-10)', async () => {
+describe('the nack delay', () => {
+  it('is 60 s by default (N-10)', async () => {
     const bench = new TrackerBench();
     bench.tracker.negativeAcknowledge({ id: idOf(1), redeliveryCount: 3 });
     await bench.clock.advanceBy(59_999);
@@ -16,14 +16,14 @@ describe('which delay applies', () => {
     expect(bench.requests).toEqual([{ afterMs: 60_000, ids: ['1:1:-1'] }]);
   });
 
-  it('waits the minimum of the backoff on the first negative acknowledgement, whose count is 0 (N-09)', async () => {
+  it("is the backoff's minimum for the first nack (N-09)", async () => {
     const bench = new TrackerBench({ backoff: exponentialBackoff(), random });
     bench.tracker.negativeAcknowledge({ id: idOf(1), redeliveryCount: 0 });
     await bench.clock.advanceBy(1_000);
     expect(bench.requests).toEqual([{ afterMs: 1_000, ids: ['1:1:-1'] }]);
   });
 
-  it('follows the schedule 1, 2, 4, 8, 16 s over five negative acknowledgements (N-08)', async () => {
+  it('follows the schedule 1, 2, 4, 8, 16 s over five nacks (N-08)', async () => {
     const bench = new TrackerBench({ backoff: exponentialBackoff(), random });
     const waits: number[] = [];
     for (let redeliveryCount = 0; redeliveryCount < 5; redeliveryCount++) {
@@ -35,14 +35,14 @@ describe('which delay applies', () => {
     expect(waits).toEqual([1_000, 2_000, 4_000, 8_000, 16_000]);
   });
 
-  it('uses the fixed delay for an id, even with a backoff (N-13)', async () => {
+  it('is the fixed delay for a nack by id, even with a backoff (N-13)', async () => {
     const bench = new TrackerBench({ backoff: fixedBackoff(10), random, delayMs: 5_000 });
     bench.tracker.negativeAcknowledgeId(idOf(1));
     await bench.clock.advanceBy(10_000);
     expect(bench.requests).toEqual([{ afterMs: 5_000, ids: ['1:1:-1'] }]);
   });
 
-  it('takes a backoff and a fixed delay together: one for messages, the other for ids (N-14)', async () => {
+  it('uses the backoff for messages and the fixed delay for ids when both are set (N-14)', async () => {
     const bench = new TrackerBench({ backoff: fixedBackoff(2_000), random, delayMs: 5_000 });
     bench.tracker.negativeAcknowledgeId(idOf(1));
     bench.tracker.negativeAcknowledge({ id: idOf(2), redeliveryCount: 0 });
@@ -53,7 +53,7 @@ describe('which delay applies', () => {
     ]);
   });
 
-  it('needs nothing of its owner but a request by ids, so that a client without a backoff has one (N-15)', async () => {
+  it('ends in a plain redelivery request by id, so any client can have a backoff (N-15)', async () => {
     const redeliver = vi.fn(() => Promise.resolve());
     const bench = new TrackerBench({ redeliver, backoff: exponentialBackoff(), random });
     bench.tracker.negativeAcknowledge({ id: idOf(1), redeliveryCount: 3 });
@@ -63,21 +63,21 @@ describe('which delay applies', () => {
     expect(redeliver.mock.calls).toEqual([[[idOf(1)]]]);
   });
 
-  it('uses the fixed delay where the broker sent no count (N-13)', async () => {
+  it('is the fixed delay when the broker sent no redelivery count (N-13)', async () => {
     const bench = new TrackerBench({ backoff: fixedBackoff(10), random, delayMs: 5_000 });
     bench.tracker.negativeAcknowledge({ id: idOf(1) });
     await bench.clock.advanceBy(10_000);
     expect(bench.requests[0]?.afterMs).toBe(5_000);
   });
 
-  it('asks at once with a delay of 0, without a lower limit (N-11)', async () => {
+  it('of 0 requests redelivery immediately (N-11)', async () => {
     const bench = new TrackerBench({ delayMs: 0 });
     bench.tracker.negativeAcknowledgeId(idOf(1));
     await bench.clock.advanceBy(0);
     expect(bench.requests).toEqual([{ afterMs: 0, ids: ['1:1:-1'] }]);
   });
 
-  it('replaces a longer wait of the same id by a delay of 0, with one request', async () => {
+  it('of 0 replaces a longer delay for the same id, with one request', async () => {
     const bench = new TrackerBench({ delayMs: 0 });
     bench.holdUntil(9_000, idOf(1));
     bench.tracker.negativeAcknowledgeId(idOf(1));
@@ -85,7 +85,7 @@ describe('which delay applies', () => {
     expect(bench.requests).toEqual([{ afterMs: 0, ids: ['1:1:-1'] }]);
   });
 
-  it('calls the backoff once per negative acknowledgement, also for an entry that already waits', () => {
+  it('calls the backoff once per nack, even for an entry that is already waiting', () => {
     const backoff = vi.fn(() => 1_000);
     const bench = new TrackerBench({ backoff, random });
     bench.tracker.negativeAcknowledge({ id: idOf(1), redeliveryCount: 7 });
@@ -99,11 +99,11 @@ describe('which delay applies', () => {
 
   it.each([
     ['throws', () => raise(new Error('bug'))],
-    ['gives NaN', () => NaN],
-    ['gives a negative delay (N-05)', () => -1],
-    ['gives a delay past the end of time (N-24)', () => Number.MAX_SAFE_INTEGER],
-    ['gives Infinity', () => Infinity],
-  ])('falls back to the fixed delay and says so when the backoff %s', async (_, backoff) => {
+    ['returns NaN', () => NaN],
+    ['returns a negative delay (N-05)', () => -1],
+    ['returns an excessive delay (N-24)', () => Number.MAX_SAFE_INTEGER],
+    ['returns Infinity', () => Infinity],
+  ])('falls back to the fixed delay and reports it when the backoff %s', async (_, backoff) => {
     const onBackoffFailed = vi.fn();
     const bench = new TrackerBench({ backoff, random, delayMs: 5_000, onBackoffFailed });
     bench.tracker.negativeAcknowledge({ id: idOf(1), redeliveryCount: 0 });
@@ -113,8 +113,8 @@ describe('which delay applies', () => {
   });
 });
 
-describe('options', () => {
-  it('reports every wrong option at once, with rule and value', () => {
+describe('NegativeAckTracker', () => {
+  it('reports all invalid options together, with rule and value', () => {
     const options = { clock: 1, redeliver: 2, delayMs: -1, retryRequestMs: NaN, maxIdsPerRequest: 1_001, backof: 3 };
     const make = () => new NegativeAckTracker(options as never);
     expect(make).toThrow(ConfigurationError);
@@ -128,26 +128,26 @@ describe('options', () => {
     ]);
   });
 
-  it('names what must be there and is not', () => {
+  it('names its missing required options', () => {
     expect(problemsOf(() => new NegativeAckTracker({} as never))).toEqual([
       'NegativeAckTracker: "clock" is missing; it must be a Clock',
       'NegativeAckTracker: "redeliver" is missing; it must be a function that asks the broker for redelivery',
     ]);
   });
 
-  it.each([-1, NaN, Infinity, '5'])('refuses a fixed delay of %s, and takes 0 (N-12)', (delayMs) => {
+  it.each([-1, NaN, Infinity, '5'])('rejects a fixed delay of %s, and accepts 0 (N-12)', (delayMs) => {
     expect(() => new TrackerBench({ delayMs: delayMs as number })).toThrow(
       /"delayMs" must be a duration of 0 ms or more/,
     );
     expect(() => new TrackerBench({ delayMs: 0 })).not.toThrow();
   });
 
-  it('asks for a random source beside a backoff', () => {
+  it('requires a random source with a backoff', () => {
     const make = () => new TrackerBench({ backoff: fixedBackoff(1) });
     expect(problemsOf(make)).toEqual(['NegativeAckTracker: "random" is required with "backoff", e.g. Math.random']);
   });
 
-  it('takes `undefined` as absent', () => {
+  it('treats `undefined` options as absent', () => {
     expect(() => new TrackerBench({ delayMs: undefined, backoff: undefined, random: undefined })).not.toThrow();
   });
 });

@@ -2,15 +2,15 @@ import { describe, expect, it, vi } from 'vitest';
 import { settlePromises } from '../../../src/testing/faults/fake-clock.js';
 import { TrackerBench, idOf, pending, withResolvers } from './held-ids.js';
 
-describe('entries', () => {
-  it('keeps the earlier due time of an entry that already waits, with one request (N-23)', async () => {
+describe('the nack tracker', () => {
+  it('keeps the earliest due time for an entry that is added again, and sends one request (N-23)', async () => {
     const bench = new TrackerBench();
     for (const afterMs of [500, 200, 900]) bench.holdUntil(afterMs, idOf(1));
     await bench.clock.advanceBy(1_000);
     expect(bench.requests).toEqual([{ afterMs: 200, ids: ['1:1:-1'] }]);
   });
 
-  it('asks once for a batch of which several messages wait (N-22)', async () => {
+  it('sends one request for several waiting messages of a batch (N-22)', async () => {
     const bench = new TrackerBench();
     bench.holdUntil(200, idOf(1, { batchIndex: 3 }));
     bench.holdUntil(100, idOf(1, { batchIndex: 0 }));
@@ -18,7 +18,7 @@ describe('entries', () => {
     expect(bench.requests).toEqual([{ afterMs: 100, ids: ['1:1:-1'] }]);
   });
 
-  it('tells entries of different ledgers and partitions apart', () => {
+  it('distinguishes entries of different ledgers and partitions', () => {
     const bench = new TrackerBench();
     const ids = [idOf(1), idOf(1, { ledgerId: 2 }), idOf(1, { partition: 0 }), idOf(1, { partition: 1 })];
     for (const id of ids) bench.holdUntil(100, id);
@@ -26,7 +26,7 @@ describe('entries', () => {
     expect(ids.map((id) => bench.tracker.has(id))).toEqual([true, true, false, true]);
   });
 
-  it('forgets everything on clear, answers of older requests included (N-29)', async () => {
+  it('forgets everything on clear, including requests in flight (N-29)', async () => {
     const bench = new TrackerBench();
     const made = withResolvers();
     bench.answers.push(() => made.promise);
@@ -40,7 +40,7 @@ describe('entries', () => {
     expect([bench.tracker.size, bench.clock.pendingTimers]).toEqual([0, []]);
   });
 
-  it('forgets what is of one topic, in flight too, and goes on with the others (N-29)', async () => {
+  it('clears one topic, including its requests in flight, and keeps the others (N-29)', async () => {
     const bench = new TrackerBench();
     const made = withResolvers();
     const other = 'persistent://a/b/other';
@@ -59,14 +59,14 @@ describe('entries', () => {
     expect([bench.tracker.size, bench.clock.pendingTimers]).toEqual([0, []]);
   });
 
-  it('has no timer once all that it held was of a topic that is forgotten (N-19)', () => {
+  it('has no timer after its only topic is cleared (N-19)', () => {
     const bench = new TrackerBench();
     bench.holdUntil(100, idOf(1));
     bench.tracker.clear(idOf(1).topic);
     expect([bench.tracker.size, bench.clock.pendingTimers]).toEqual([0, []]);
   });
 
-  it('holds again after clear', async () => {
+  it('can be reused after clear', async () => {
     const bench = new TrackerBench();
     bench.holdUntil(100, idOf(1));
     bench.tracker.clear();
@@ -75,7 +75,7 @@ describe('entries', () => {
     expect(bench.requests).toEqual([{ afterMs: 200, ids: ['1:1:-1'] }]);
   });
 
-  it('gives back what was pending, without what is in flight, and forgets both', async () => {
+  it('returns only pending entries from takeAll, and forgets those in flight too', async () => {
     const bench = new TrackerBench();
     bench.answers.push(pending);
     bench.holdUntil(100, idOf(1));
@@ -86,7 +86,7 @@ describe('entries', () => {
     expect(bench.tracker.size).toBe(0);
   });
 
-  it('holds nothing and asks for nothing once closed (N-29)', async () => {
+  it('tracks and requests nothing after close (N-29)', async () => {
     const bench = new TrackerBench();
     bench.holdUntil(100, idOf(1));
     bench.tracker.close();
@@ -96,7 +96,7 @@ describe('entries', () => {
     expect(bench.requests).toEqual([]);
   });
 
-  it('says nothing of a request that fails after close', async () => {
+  it('does not report a request that fails after close', async () => {
     const onRequestFailed = vi.fn();
     const bench = new TrackerBench({ onRequestFailed });
     const made = withResolvers();
@@ -110,10 +110,10 @@ describe('entries', () => {
   });
 });
 
-describe('what cancels a pending redelivery', () => {
+describe('a pending redelivery', () => {
   const batch = (entryId: number, batchIndex: number) => idOf(entryId, { batchIndex, batchSize: 4 });
 
-  it('an acknowledgement of a message that is in no batch cancels it (N-27)', async () => {
+  it('is cancelled by an ack of its unbatched message (N-27)', async () => {
     const bench = new TrackerBench();
     bench.holdUntil(100, idOf(1));
     bench.tracker.acknowledge(idOf(1));
@@ -121,28 +121,28 @@ describe('what cancels a pending redelivery', () => {
     expect(bench.requests).toEqual([]);
   });
 
-  it('an acknowledgement of one message of a batch leaves its siblings (N-27)', () => {
+  it('is not cancelled by an ack of another message in the batch (N-27)', () => {
     const bench = new TrackerBench();
     for (const index of [0, 1, 2]) bench.holdUntil(100, batch(1, index));
     bench.tracker.acknowledge(batch(1, 1));
     expect([0, 1, 2].map((index) => bench.tracker.has(batch(1, index)))).toEqual([true, false, true]);
   });
 
-  it('the entry goes when its last message was acknowledged (N-27)', () => {
+  it('of a batch is removed when its last waiting message is acknowledged (N-27)', () => {
     const bench = new TrackerBench();
     for (const index of [0, 1]) bench.holdUntil(100, batch(1, index));
     for (const index of [0, 1]) bench.tracker.acknowledge(batch(1, index));
     expect([bench.tracker.size, bench.clock.pendingTimers]).toEqual([0, []]);
   });
 
-  it('an acknowledgement without a batch index cancels the whole entry (N-27)', () => {
+  it('of a batch is cancelled by an ack without a batch index (N-27)', () => {
     const bench = new TrackerBench();
     for (const index of [0, 1]) bench.holdUntil(100, batch(1, index));
     bench.tracker.acknowledge(idOf(1));
     expect(bench.tracker.size).toBe(0);
   });
 
-  it('an entry held as a whole stays when one message of it is acknowledged (N-27)', () => {
+  it('of a whole entry stays when one of its messages is acknowledged (N-27)', () => {
     const bench = new TrackerBench();
     bench.holdUntil(100, batch(1, 1));
     bench.holdUntil(100, idOf(1));
@@ -150,7 +150,7 @@ describe('what cancels a pending redelivery', () => {
     expect([bench.tracker.size, bench.tracker.has(batch(1, 1))]).toEqual([1, true]);
   });
 
-  it('an acknowledgement of another message cancels nothing', () => {
+  it('is not cancelled by an ack of an unrelated message', () => {
     const bench = new TrackerBench();
     bench.holdUntil(100, batch(1, 0));
     bench.tracker.acknowledge(batch(1, 1));
@@ -158,7 +158,7 @@ describe('what cancels a pending redelivery', () => {
     expect(bench.tracker.size).toBe(1);
   });
 
-  it('a cumulative acknowledgement cancels all that comes before it, and itself (N-28)', () => {
+  it('is cancelled by a cumulative ack at or after its position (N-28)', () => {
     const bench = new TrackerBench();
     const ids = [idOf(9, { ledgerId: 0 }), idOf(1), idOf(2), idOf(3), idOf(0, { ledgerId: 2 })];
     for (const id of ids) bench.holdUntil(100, id);
@@ -166,21 +166,21 @@ describe('what cancels a pending redelivery', () => {
     expect(ids.map((id) => bench.tracker.has(id))).toEqual([false, false, false, true, true]);
   });
 
-  it('a cumulative acknowledgement within a batch cancels the indexes up to it (N-28)', () => {
+  it('is cancelled up to the batch index of a cumulative ack (N-28)', () => {
     const bench = new TrackerBench();
     for (const index of [0, 1, 2, 3]) bench.holdUntil(100, batch(1, index));
     bench.tracker.acknowledgeCumulative(batch(1, 2));
     expect([0, 1, 2, 3].map((index) => bench.tracker.has(batch(1, index)))).toEqual([false, false, false, true]);
   });
 
-  it('a cumulative acknowledgement without a batch index cancels the whole batch (N-28)', () => {
+  it('of a batch is cancelled by a cumulative ack without a batch index (N-28)', () => {
     const bench = new TrackerBench();
     for (const index of [0, 3]) bench.holdUntil(100, batch(1, index));
     bench.tracker.acknowledgeCumulative(idOf(1));
     expect(bench.tracker.size).toBe(0);
   });
 
-  it('a cumulative acknowledgement leaves other partitions (N-28)', () => {
+  it('is not cancelled by a cumulative ack on another partition (N-28)', () => {
     const bench = new TrackerBench();
     bench.holdUntil(100, idOf(1, { partition: 0 }));
     bench.holdUntil(100, idOf(1, { partition: 1 }));
@@ -189,7 +189,7 @@ describe('what cancels a pending redelivery', () => {
     expect(bench.tracker.size).toBe(1);
   });
 
-  it('a cumulative acknowledgement leaves other topics of the subscription', () => {
+  it('is not cancelled by a cumulative ack on another topic', () => {
     const bench = new TrackerBench();
     bench.holdUntil(100, idOf(1, { topic: 'persistent://a/b/other' }));
     bench.tracker.acknowledgeCumulative(idOf(9));

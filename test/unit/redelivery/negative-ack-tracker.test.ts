@@ -6,8 +6,8 @@ import { TrackerBench, idOf, pending, raise, refused, withResolvers } from './he
 
 const random = (): number => 0.5;
 
-describe('the timer', () => {
-  it('is not set while nothing is held (N-19)', async () => {
+describe("the nack tracker's timer", () => {
+  it('is not set while nothing is waiting (N-19)', async () => {
     const bench = new TrackerBench();
     expect(bench.clock.pendingTimers).toEqual([]);
     bench.holdUntil(100, idOf(1));
@@ -15,13 +15,13 @@ describe('the timer', () => {
     expect(bench.clock.pendingTimers).toEqual([]);
   });
 
-  it('is one for all entries and wakes at the earliest due time', () => {
+  it('is shared by all entries and set for the earliest due time', () => {
     const bench = new TrackerBench();
     for (const afterMs of [300, 100, 200]) bench.holdUntil(afterMs, idOf(afterMs));
     expect(bench.clock.pendingTimers).toEqual([100]);
   });
 
-  it('moves earlier when a shorter wait comes after a longer one (N-18)', async () => {
+  it('moves earlier when a shorter delay follows a longer one (N-18)', async () => {
     const bench = new TrackerBench({ backoff: exponentialBackoff(), random });
     bench.tracker.negativeAcknowledge({ id: idOf(1), redeliveryCount: 10 });
     bench.tracker.negativeAcknowledge({ id: idOf(2), redeliveryCount: 0 });
@@ -29,14 +29,14 @@ describe('the timer', () => {
     expect(bench.requests).toEqual([{ afterMs: 1_000, ids: ['1:2:-1'] }]);
   });
 
-  it('goes on to the next due time after each request', async () => {
+  it('moves to the next due time after each request', async () => {
     const bench = new TrackerBench();
     for (const afterMs of [50, 700, 701]) bench.holdUntil(afterMs, idOf(afterMs));
     await bench.clock.advanceBy(1_000);
     expect(bench.requests.map((request) => request.afterMs)).toEqual([50, 700, 701]);
   });
 
-  it('is cancelled when the last entry is', () => {
+  it('is cancelled with the last entry', () => {
     const bench = new TrackerBench();
     bench.holdUntil(100, idOf(1));
     bench.tracker.acknowledge(idOf(1));
@@ -53,7 +53,7 @@ describe('the timer', () => {
     expect(bench.requests[0]).toEqual({ afterMs: 60_000, ids: ['1:0:-1'] });
   });
 
-  it('never asks early: a timer that fires before its time is set again (N-17)', async () => {
+  it('is set again if it fires early (N-17)', async () => {
     const clock = new FakeClock();
     const redeliver = vi.fn(() => Promise.resolve());
     const hasty = { now: () => clock.now(), setTimer: (ms: number, run: () => void) => clock.setTimer(ms / 2, run) };
@@ -65,34 +65,34 @@ describe('the timer', () => {
     expect(redeliver).toHaveBeenCalledOnce();
   });
 
-  it('takes a due time thousands of years away', () => {
+  it('accepts a due time thousands of years away', () => {
     const bench = new TrackerBench();
     bench.tracker.add(idOf(1), Number.MAX_VALUE);
     expect(bench.clock.pendingTimers[0]).toBeLessThanOrEqual(2 ** 53);
   });
 
-  it('asks at once for what was due before it was added', async () => {
+  it('fires immediately for a due time in the past', async () => {
     const bench = new TrackerBench();
     bench.holdUntil(-5_000, idOf(1));
     await bench.clock.advanceBy(0);
     expect(bench.requests).toEqual([{ afterMs: 0, ids: ['1:1:-1'] }]);
   });
 
-  it('refuses a due time that is not a number, because it would never come', () => {
+  it('rejects a due time of NaN', () => {
     const bench = new TrackerBench();
     expect(() => bench.tracker.add(idOf(1), NaN)).toThrow(/dueMs must be epoch milliseconds, got NaN/);
   });
 });
 
-describe('requests', () => {
-  it('asks for everything that is due in one request (N-21)', async () => {
+describe('the nack tracker', () => {
+  it('sends all due entries in one request (N-21)', async () => {
     const bench = new TrackerBench();
     for (const entry of [1, 2, 3]) bench.holdUntil(100, idOf(entry));
     await bench.clock.advanceBy(100);
     expect(bench.requests).toEqual([{ afterMs: 100, ids: ['1:1:-1', '1:2:-1', '1:3:-1'] }]);
   });
 
-  it('handles at most 1,000 ids in one turn and goes on at once in the next', async () => {
+  it('sends at most 1,000 ids per request, and the rest without delay', async () => {
     const bench = new TrackerBench();
     for (let entry = 0; entry < 2_500; entry++) bench.holdUntil(100, idOf(entry));
     await bench.clock.advanceToNextTimer();
@@ -105,7 +105,7 @@ describe('requests', () => {
     expect(new Set(bench.requests.flatMap(({ ids }) => ids)).size).toBe(2_500);
   });
 
-  it('leaves the turn after 1,000 ids, whatever the size of a request', async () => {
+  it('yields to the event loop after 1,000 ids, whatever the request size', async () => {
     const turns: (() => void)[] = [];
     const redeliver = vi.fn(() => Promise.resolve());
     const clock = { now: () => 100, setTimer: (_: number, run: () => void) => (turns.push(run), { cancel: vi.fn() }) };
@@ -119,14 +119,14 @@ describe('requests', () => {
     expect(redeliver).toHaveBeenCalledTimes(6);
   });
 
-  it('splits what is due into requests of at most `maxIdsPerRequest` ids', async () => {
+  it('splits due entries into requests of at most `maxIdsPerRequest` ids', async () => {
     const bench = new TrackerBench({ maxIdsPerRequest: 2 });
     for (let entry = 0; entry < 5; entry++) bench.holdUntil(100, idOf(entry));
     await bench.clock.advanceBy(100);
     expect(bench.requests.map(({ ids }) => ids.length)).toEqual([2, 2, 1]);
   });
 
-  it('asks for the earliest due first', async () => {
+  it('requests the earliest due entries first', async () => {
     const bench = new TrackerBench({ maxIdsPerRequest: 1 });
     // All are overdue when the timer runs: the process was busy.
     for (const entry of [3, 1, 2]) bench.holdUntil(entry - 10, idOf(entry));
@@ -134,7 +134,7 @@ describe('requests', () => {
     expect(bench.requests.map(({ ids }) => ids[0])).toEqual(['1:1:-1', '1:2:-1', '1:3:-1']);
   });
 
-  it('gives topic and batch size of what it was given, and nothing else of it', async () => {
+  it("keeps an id's topic and batch size, and drops extra fields", async () => {
     const redeliver = vi.fn(() => Promise.resolve());
     const bench = new TrackerBench({ redeliver, delayMs: 0 });
     const given = { ...idOf(1, { batchIndex: 2, batchSize: 4, partition: 3 }), payload: new Uint8Array(9) };
@@ -144,15 +144,15 @@ describe('requests', () => {
   });
 });
 
-describe('pending, in flight, gone', () => {
-  it('holds nothing once the request was made', async () => {
+describe('the nack tracker', () => {
+  it('forgets an entry once its request succeeds', async () => {
     const bench = new TrackerBench();
     bench.holdUntil(100, idOf(1));
     await bench.clock.advanceBy(100);
     expect([bench.tracker.size, bench.tracker.has(idOf(1))]).toEqual([0, false]);
   });
 
-  it('counts an entry in flight as held, but not as pending', async () => {
+  it('still tracks an entry whose request is in flight, without a due time', async () => {
     const bench = new TrackerBench();
     bench.answers.push(pending);
     bench.holdUntil(100, idOf(1));
@@ -160,7 +160,7 @@ describe('pending, in flight, gone', () => {
     expect([bench.tracker.size, bench.tracker.has(idOf(1)), bench.tracker.nextDueMs]).toEqual([1, true, undefined]);
   });
 
-  it('tells what is pending from what is in flight', async () => {
+  it('distinguishes pending entries from those in flight', async () => {
     const bench = new TrackerBench();
     bench.answers.push(pending);
     bench.holdUntil(100, idOf(1));
@@ -172,7 +172,7 @@ describe('pending, in flight, gone', () => {
   it.each([
     ['rejects', refused],
     ['throws', () => raise(new Error('no connection'))],
-  ])('asks again after 500 ms when the request %s (N-24)', async (_, answer) => {
+  ])('retries after 500 ms when a request %s (N-24)', async (_, answer) => {
     const bench = new TrackerBench();
     bench.answers.push(answer, answer);
     bench.holdUntil(100, idOf(1));
@@ -181,7 +181,7 @@ describe('pending, in flight, gone', () => {
     expect(bench.tracker.size).toBe(0);
   });
 
-  it('tells of a failed request, with its error and ids', async () => {
+  it('reports a failed request with its error and ids', async () => {
     const onRequestFailed = vi.fn();
     const bench = new TrackerBench({ onRequestFailed });
     bench.answers.push(refused);
@@ -190,7 +190,7 @@ describe('pending, in flight, gone', () => {
     expect(onRequestFailed).toHaveBeenCalledExactlyOnceWith(new Error('no connection'), [idOf(1)]);
   });
 
-  it('does not schedule twice for a negative acknowledgement while in flight (N-24)', async () => {
+  it('ignores a nack for an entry whose request is in flight (N-24)', async () => {
     const bench = new TrackerBench({ delayMs: 100 });
     const made = withResolvers();
     bench.answers.push(() => made.promise);
@@ -203,7 +203,7 @@ describe('pending, in flight, gone', () => {
     expect(bench.tracker.size).toBe(0);
   });
 
-  it('has one more request, not two, when the one in flight fails after another negative acknowledgement', async () => {
+  it('retries only once when a request fails after a second nack', async () => {
     const bench = new TrackerBench({ delayMs: 100 });
     const made = withResolvers();
     bench.answers.push(() => made.promise);
@@ -218,7 +218,7 @@ describe('pending, in flight, gone', () => {
     ]);
   });
 
-  it('does not ask again for what was acknowledged while the request that failed was in flight', async () => {
+  it('does not retry an entry that was acknowledged while its failed request was in flight', async () => {
     const bench = new TrackerBench();
     const made = withResolvers();
     bench.answers.push(() => made.promise);
@@ -230,7 +230,7 @@ describe('pending, in flight, gone', () => {
     expect(bench.requests.at(-1)).toEqual({ afterMs: 600, ids: ['1:2:-1'] });
   });
 
-  it('lets the owner hold an entry on instead of asking for it', async () => {
+  it('lets the redeliver callback postpone an entry', async () => {
     const bench = new TrackerBench({
       redeliver: (ids) => {
         for (const id of ids) if (id.entryId === 1) bench.holdUntil(250, id);
@@ -244,7 +244,7 @@ describe('pending, in flight, gone', () => {
     expect([bench.tracker.size, bench.tracker.nextDueMs]).toEqual([1, bench.startMs + 250]);
   });
 
-  it('keeps what was added while a request for the same entry was in flight, whatever becomes of the request', async () => {
+  it("keeps a due time that was added while the entry's request was in flight, even if that request fails", async () => {
     const bench = new TrackerBench();
     const made = withResolvers();
     bench.answers.push(() => made.promise);
@@ -256,7 +256,7 @@ describe('pending, in flight, gone', () => {
     expect(bench.requests.map(({ afterMs }) => afterMs)).toEqual([100, 3_000]);
   });
 
-  it('is not confused by the late answer of an older request for the same entry', async () => {
+  it('ignores the late response to an older request for the same entry', async () => {
     const bench = new TrackerBench();
     const older = withResolvers();
     const newer = withResolvers();

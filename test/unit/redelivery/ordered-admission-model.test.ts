@@ -170,7 +170,7 @@ const program = fc.array(
   },
 );
 
-it('admits nothing before all earlier of its key is acknowledged, and everything in the end (K-51)', () => {
+it("ordered admission admits each key's messages in order, and all of them eventually, under random programs (K-51)", () => {
   let admitted = 0;
   fc.assert(
     fc.property(shape, program, (entries, steps) => {

@@ -30,8 +30,8 @@ function arriveBatch(entryId: number, indexes: readonly number[], keys: readonly
   return messages;
 }
 
-describe('a message is admitted when it is the earliest unresolved one of its key (K-51)', () => {
-  it('one after the other, as they are acknowledged', () => {
+describe('K-51: ordered admission', () => {
+  it("admits a key's messages one by one as they are acknowledged", () => {
     const [first, second] = arrive(1, 2);
     expect(admission.acquire(first!)).toEqual(admitted);
     admission.acknowledged(first!.id);
@@ -39,13 +39,13 @@ describe('a message is admitted when it is the earliest unresolved one of its ke
     expect(gaveBack).toEqual([]);
   });
 
-  it('a later one goes back, and the application discards it', () => {
+  it('returns a later message to the broker', () => {
     const [, second] = arrive(1, 2);
     expect(admission.acquire(second!)).toEqual(returned('earlier-message-unresolved'));
     expect(gaveBack).toEqual([2]);
   });
 
-  it('keys do not wait for each other, nor topics', () => {
+  it('treats keys and topics independently', () => {
     arrive(1);
     const other = message(2, { key: 'b' });
     const elsewhere = message(3, { topic: 'persistent://public/default/other' });
@@ -56,7 +56,7 @@ describe('a message is admitted when it is the earliest unresolved one of its ke
     expect(admission.acquire(elsewhere)).toEqual(admitted);
   });
 
-  it('by ledger, entry and index of the batch, whatever order they came in', () => {
+  it('orders by ledger, entry and batch index, not by arrival', () => {
     const [later] = arrive(7);
     const batch = arriveBatch(5, [0, 1]);
     const nextLedger = message(0, { ledgerId: 2 });
@@ -70,29 +70,29 @@ describe('a message is admitted when it is the earliest unresolved one of its ke
     expect(admission.acquire(nextLedger)).toEqual(returned('earlier-message-unresolved'));
   });
 
-  it('also one that is earlier than one that failed', () => {
+  it('admits a message that precedes a failed one', () => {
     const [, failed] = arrive(1, 2);
     const [earlier] = arrive(0);
     admission.failed(failed!.id, true);
     expect(admission.acquire(earlier!)).toEqual(admitted);
   });
 
-  it('an id without a batch index acknowledges its whole entry', () => {
+  it('treats an ack without a batch index as covering the whole entry', () => {
     const [first] = arriveBatch(1, [0, 1, 2]);
     const [second] = arrive(2);
     admission.acknowledged({ ...first!.id, batchIndex: -1 });
     expect(admission.acquire(second!)).toEqual(admitted);
   });
 
-  it('what of a batch does not come again was acknowledged elsewhere', () => {
+  it('treats indexes missing from a redelivered batch as acknowledged', () => {
     arriveBatch(1, [0, 1, 2]);
     const again = arriveBatch(1, [1, 2]);
     expect(admission.acquire(again[0]!)).toEqual(admitted);
   });
 });
 
-describe('a message is resolved by its acknowledgement only (K-51)', () => {
-  it('not by failing: later ones go back until the retry is acknowledged', () => {
+describe('K-51: an unacknowledged message keeps blocking its key', () => {
+  it('after a nack, until its retry is acknowledged', () => {
     const [first, second, third, fourth] = arrive(1, 2, 3, 4);
     admission.acquire(first!);
     admission.failed(first!.id, true);
@@ -105,7 +105,7 @@ describe('a message is resolved by its acknowledgement only (K-51)', () => {
     expect(gaveBack).toEqual([2, 3, 4]);
   });
 
-  it('not by going back: what is here of later ones goes back, too, and comes in its place', () => {
+  it('after it is returned to the broker, so later messages are returned too', () => {
     const [first, second, third] = arrive(1, 2, 3);
     admission.acquire(second!);
     admission.acquire(first!);
@@ -118,9 +118,9 @@ describe('a message is resolved by its acknowledgement only (K-51)', () => {
   });
 
   it.each([
-    ['after an ack timeout, or by id', () => admission.askedBack(message(1).id)],
+    ['by id or by an ack timeout', () => admission.askedBack(message(1).id)],
     ['with the rest of its entry', () => admission.wentBack(message(1).id)],
-  ])('not by being asked back %s', (_, leave) => {
+  ])('after its redelivery is requested %s', (_, leave) => {
     const [first, second] = arrive(1, 2);
     leave();
     expect(admission.acquire(second!).outcome).toBe('returned');
@@ -129,8 +129,8 @@ describe('a message is resolved by its acknowledgement only (K-51)', () => {
   });
 });
 
-describe('asking twice (K-51)', () => {
-  it('gives the same answer, and nothing back twice', () => {
+describe('K-51: acquiring a message again', () => {
+  it('gives the same answer and returns nothing to the broker twice', () => {
     const [first, second] = arrive(1, 2);
     expect([admission.acquire(first!), admission.acquire(first!)]).toEqual([admitted, admitted]);
     expect(admission.acquire(second!)).toEqual(returned('earlier-message-unresolved'));
@@ -139,14 +139,14 @@ describe('asking twice (K-51)', () => {
     expect(gaveBack).toEqual([2]);
   });
 
-  it('about other messages of an entry that went back says that they did, and gives nothing back', () => {
+  it('reports each message of a returned batch as returned, but returns the entry once', () => {
     arrive(1);
     const [a, b, c] = arriveBatch(2, [0, 1, 2]);
     expect([a!, b!, c!, b!].map((one) => admission.acquire(one).outcome)).toEqual(Array(4).fill('returned'));
     expect(gaveBack).toEqual([2]);
   });
 
-  it('tells an earlier copy from the one that came again', () => {
+  it('distinguishes the old copy from the redelivered one', () => {
     const [first, old] = arrive(1, 2);
     admission.acquire(first!);
     admission.acquire(old!);
@@ -156,7 +156,7 @@ describe('asking twice (K-51)', () => {
     expect(admission.acquire(again!)).toEqual(admitted);
   });
 
-  it('about a message that came again while it is handled: it is not handled twice at once', () => {
+  it('does not admit a duplicate of a message that is being handled', () => {
     const [first] = arrive(1);
     admission.acquire(first!);
     const [again] = arrive(1);
@@ -164,7 +164,7 @@ describe('asking twice (K-51)', () => {
     expect(admission.acquire(first!)).toEqual(admitted);
   });
 
-  it('about one that came again after its time to be acknowledged was over: it is handled again', () => {
+  it('admits the redelivery of a message whose ack timeout expired', () => {
     const [first] = arrive(1);
     admission.acquire(first!);
     admission.askedBack(first!.id);
@@ -172,22 +172,22 @@ describe('asking twice (K-51)', () => {
     expect(admission.acquire(again!)).toEqual(admitted);
   });
 
-  it('about one that is acknowledged says to discard it', () => {
+  it('reports an acknowledged message as returned, without contacting the broker', () => {
     const [first] = arrive(1);
     admission.acknowledged(first!.id);
     expect(admission.acquire(first!).outcome).toBe('returned');
     expect(gaveBack).toEqual([]);
   });
 
-  it('takes a copy of the object for the newest arrival', () => {
+  it('treats a clone of a message object as its latest delivery', () => {
     const [first, second] = arrive(1, 2);
     expect(admission.acquire({ ...second! })).toEqual(returned('earlier-message-unresolved'));
     expect(admission.acquire({ ...first! })).toEqual(admitted);
   });
 });
 
-describe('what goes back with an entry', () => {
-  it('all of it that is not handled, whatever its key; what is handled is handled to its end', () => {
+describe('returning a batch entry', () => {
+  it('returns all its messages that are not yet admitted, whatever their key', () => {
     arrive(1);
     const [handled, second, other] = arriveBatch(2, [0, 1, 2], ['b', 'a', 'c']);
     expect(admission.acquire(handled!)).toEqual(admitted);
@@ -199,7 +199,7 @@ describe('what goes back with an entry', () => {
     expect(gaveBack).toEqual([2]);
   });
 
-  it('nothing where another message of the entry failed: the entry comes again with the retry, and not before', () => {
+  it('sends nothing if another of its messages was nacked, because the retry redelivers the entry', () => {
     const [a, b] = arriveBatch(1, [0, 1]);
     admission.acquire(a!);
     admission.failed(a!.id, true);
@@ -212,8 +212,8 @@ describe('what goes back with an entry', () => {
   });
 });
 
-describe('the connection', () => {
-  it('copies from one that was replaced are superseded, always and before all else (K-52)', () => {
+describe('ordered admission across connections', () => {
+  it('reports messages from a replaced connection as superseded (K-52)', () => {
     const [first, second] = arrive(1, 2);
     admission.acquire(first!);
     admission.connected(TOPIC, 2, true);
@@ -226,7 +226,7 @@ describe('the connection', () => {
     expect(gaveBack).toEqual([]);
   });
 
-  it('so are they while there is none, and when the new one does not keep the order (K-52)', () => {
+  it('reports messages as superseded while disconnected, and after a reconnect without ordering support (K-52)', () => {
     const [first] = arrive(1);
     admission.connectionLost(TOPIC);
     expect(admission.acquire(first!)).toEqual(returned('superseded-connection'));
@@ -234,7 +234,7 @@ describe('the connection', () => {
     expect(admission.acquire(first!)).toEqual(returned('superseded-connection'));
   });
 
-  it('what comes over one that does not keep the order is admitted without a guarantee, and not tracked (K-52)', () => {
+  it('admits messages without a guarantee or tracking on a connection without ordering support (K-52)', () => {
     admission.connected(TOPIC, 2, false);
     const [first, second] = [message(1, { connection: 2 }), message(2, { connection: 2 })];
     admission.arrived([first]);
@@ -243,28 +243,28 @@ describe('the connection', () => {
     expect(admission.isEmpty).toBe(true);
   });
 
-  it('what came late over the old one is not tracked', () => {
+  it('does not track a message that arrives late on the old connection', () => {
     admission.connected(TOPIC, 2, true);
     arrive(1);
     expect(admission.isEmpty).toBe(true);
   });
 
-  it('told twice of the same one, it keeps what it knows', () => {
+  it('keeps its state when the same connection is reported twice', () => {
     const [, second] = arrive(1, 2);
     admission.connected(TOPIC, 1, true);
     expect(admission.acquire(second!)).toEqual(returned('earlier-message-unresolved'));
   });
 });
 
-it('a message without a key has no order: nothing is promised for it (K-43)', () => {
+it('admits a message without a key without a guarantee (K-43)', () => {
   const keyless = message(1, { key: undefined });
   admission.arrived([keyless]);
   expect(admission.acquire(keyless)).toEqual(withoutGuarantee);
   expect(admission.isEmpty).toBe(true);
 });
 
-describe('what is known of a key is forgotten when no live copy of it remains (K-51)', () => {
-  it('not before: while a later one lies in a queue of the application it waits for the one that was asked back', () => {
+describe("K-51: a key's admission state", () => {
+  it('is kept while the application still holds a later message', () => {
     const [first, second] = arrive(1, 2);
     admission.askedBack(first!.id);
     expect(admission.size).toBe(2);
@@ -272,7 +272,7 @@ describe('what is known of a key is forgotten when no live copy of it remains (K
     expect(admission.isEmpty).toBe(true);
   });
 
-  it('nor while one that failed is waited for: others may be on their way from before', () => {
+  it('is kept while a nacked message awaits its retry', () => {
     const [first] = arrive(1);
     admission.failed(first!.id, true);
     const [onItsWay] = arrive(2);
@@ -282,15 +282,15 @@ describe('what is known of a key is forgotten when no live copy of it remains (K
     expect(admission.isEmpty).toBe(true);
   });
 
-  it('when all is acknowledged nothing is left', () => {
+  it('is dropped when all messages are acknowledged', () => {
     for (let entry = 0; entry < 100; entry++) arriveBatch(entry, [0, 1, 2], ['a', 'b', `k${entry}`]);
     for (let entry = 0; entry < 100; entry++) admission.acknowledged(message(entry).id);
     expect(admission.isEmpty).toBe(true);
   });
 });
 
-describe('what the broker sends again after it was told what failed waits for that no longer (K-46)', () => {
-  it('the failed one was acknowledged by another consumer', () => {
+describe('K-46: a redelivered message behind a nacked one', () => {
+  it('is admitted, because another consumer must have acknowledged the nacked one', () => {
     const [first, second, third] = arrive(1, 2, 3);
     admission.failed(first!.id, true);
     admission.acquire(second!);
@@ -299,7 +299,7 @@ describe('what the broker sends again after it was told what failed waits for th
     expect(admission.acquire(third!)).toEqual(returned('earlier-message-unresolved'));
   });
 
-  it('not when it was sent before the broker was told', () => {
+  it('is not admitted if it was sent before the broker got the nack', () => {
     const [first, second, third] = arrive(1, 2, 3);
     admission.acquire(first!);
     admission.acquire(second!);
@@ -309,7 +309,7 @@ describe('what the broker sends again after it was told what failed waits for th
     expect(admission.acquire(third!)).toEqual(returned('key-awaiting-retry'));
   });
 
-  it('not when the broker was not told of the order', () => {
+  it('is not admitted if the nack was unordered', () => {
     const [first, second, third] = arrive(1, 2, 3);
     admission.failed(first!.id, false);
     admission.acquire(second!);
@@ -318,7 +318,7 @@ describe('what the broker sends again after it was told what failed waits for th
     expect(admission.acquire(third!)).toEqual(returned('key-awaiting-retry'));
   });
 
-  it('but when it was asked for before: it would have come first', () => {
+  it("is admitted if the nacked one's redelivery was requested first", () => {
     const [first, second, third] = arrive(1, 2, 3);
     admission.failed(first!.id, false);
     admission.askedBack(first!.id);
@@ -328,7 +328,7 @@ describe('what the broker sends again after it was told what failed waits for th
     expect(admission.acquire(third!)).toEqual(returned('earlier-message-unresolved'));
   });
 
-  it('not for one before it that went back after it', () => {
+  it('is not admitted while an earlier returned message has not been redelivered', () => {
     const [first, second, third, fourth] = arrive(1, 2, 3, 4);
     admission.acquire(first!);
     admission.acquire(third!);
