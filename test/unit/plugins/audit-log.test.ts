@@ -17,8 +17,8 @@ const slowly = (ms: number) => async (record: AuditRecord) => {
   keep(record);
 };
 
-describe('a record', () => {
-  it('says who, what, when, the attempt, how it ended and why', async () => {
+describe('an audit record', () => {
+  it('has the handler, message, time, attempt, outcome and reason', async () => {
     const plugin = await control.start(auditLog({ write: keep }));
     const failure = { reason: 'card declined', error: new Error('card declined') };
     plugin.onSettled?.(report({ attempt: 2, outcome: 'poison', settlement: 'dead-letter', cause: 'poison', failure }));
@@ -41,20 +41,20 @@ describe('a record', () => {
     ]);
   });
 
-  it('has its secrets taken out of the reason', async () => {
+  it('has secrets redacted from its reason', async () => {
     const plugin = await control.start(auditLog({ write: keep, redact: [/\d{16}/] }));
     plugin.onSettled?.(report({ failure: { reason: 'card 4111111111111111 declined' } }));
     expect(records[0]?.reason).toBe('card [redacted] declined');
   });
 
-  it('is written at once by a writer that does not wait', async () => {
+  it('is written immediately by a synchronous writer', async () => {
     const plugin = await control.start(auditLog({ write: keep }));
     for (let attempt = 1; attempt <= 3; attempt += 1) plugin.onSettled?.(report({ attempt }));
     expect(records.map(({ attempt }) => attempt)).toEqual([1, 2, 3]);
     expect(plugin.counts).toEqual({ written: 3, failed: 0, lost: 0, queued: 0 });
   });
 
-  it('waits for the one before it, in order', async () => {
+  it('is written in order by an asynchronous writer', async () => {
     const plugin = await control.start(auditLog({ write: slowly(10) }));
     for (let attempt = 1; attempt <= 500; attempt += 1) plugin.onSettled?.(report({ attempt }));
     await control.clock.advanceBy(100);
@@ -65,7 +65,7 @@ describe('a record', () => {
   });
 });
 
-describe('a writer that fails', () => {
+describe('an audit writer', () => {
   it.each<[string, () => void | Promise<void>]>([
     ['rejects', () => Promise.reject(new Error('disk full'))],
     [
@@ -74,7 +74,7 @@ describe('a writer that fails', () => {
         throw new Error('disk full');
       },
     ],
-  ])('%s: costs its record only, counted and logged', async (_, fail) => {
+  ])('that %s loses only that record, which is counted and logged', async (_, fail) => {
     const write = (record: AuditRecord): void | Promise<void> => (record.attempt === 1 ? fail() : keep(record));
     const plugin = await control.start(auditLog({ write }));
     plugin.onSettled?.(report({ attempt: 1 }));
@@ -90,7 +90,7 @@ describe('a writer that fails', () => {
     ]);
   });
 
-  it('each time is logged now and then, with all its failures counted', async () => {
+  it('that always fails is logged periodically, with the number of failures', async () => {
     const plugin = await control.start(auditLog({ write: () => Promise.reject(new Error('disk full')) }));
     for (let second = 0; second < 25; second += 1) {
       plugin.onSettled?.(report());
@@ -102,8 +102,8 @@ describe('a writer that fails', () => {
   });
 });
 
-describe('a writer that is too slow', () => {
-  it('loses what finds no room, loudly, and goes on', async () => {
+describe('a slow audit writer', () => {
+  it('drops records beyond maxQueued with an error log, and continues', async () => {
     const plugin = await control.start(auditLog({ write: slowly(10), maxQueued: 2 }));
     for (let attempt = 1; attempt <= 5; attempt += 1) plugin.onSettled?.(report({ attempt }));
     expect(plugin.counts).toEqual({ written: 0, failed: 0, lost: 2, queued: 3 });
@@ -120,7 +120,7 @@ describe('a writer that is too slow', () => {
   });
 });
 
-describe('closing', () => {
+describe('closing the audit log', () => {
   it('waits until everything is written', async () => {
     const plugin = await control.start(auditLog({ write: slowly(10) }));
     for (let attempt = 1; attempt <= 20; attempt += 1) plugin.onSettled?.(report({ attempt }));
@@ -132,7 +132,7 @@ describe('closing', () => {
     expect(control.clock.pendingTimers).toEqual([]);
   });
 
-  it('waits for no longer than flushMs, and says what is lost', async () => {
+  it('waits at most flushMs, and logs the number of lost records', async () => {
     const plugin = await control.start(auditLog({ write: () => new Promise(() => undefined), flushMs: 1_000 }));
     for (let attempt = 1; attempt <= 3; attempt += 1) plugin.onSettled?.(report({ attempt }));
     const closing = plugin.onClose?.();
@@ -142,7 +142,7 @@ describe('closing', () => {
     expect(control.linesAt('error')).toMatchObject([{ fields: { records: 3, inAll: 3 } }]);
   });
 
-  it('waits for no longer than the runtime does, and counts each record once, also one that is written later', async () => {
+  it('stops waiting when the runtime does, and counts each record once', async () => {
     const plugin = await control.start(auditLog({ write: slowly(seconds(4)) }));
     for (let attempt = 1; attempt <= 3; attempt += 1) plugin.onSettled?.(report({ attempt }));
     const over = new AbortController();
@@ -156,15 +156,15 @@ describe('closing', () => {
     expect([plugin.counts, records.length]).toEqual([counts, 1]);
   });
 
-  it('is at once where nothing waits', async () => {
+  it('is immediate when no records are queued', async () => {
     const plugin = await control.start(auditLog({ write: keep }));
     await plugin.onClose?.();
     expect(control.clock.pendingTimers).toEqual([]);
   });
 });
 
-describe('options', () => {
-  it('are checked all at once', () => {
+describe('auditLog options', () => {
+  it('are validated together', () => {
     const options = { write: 'file', maxQueued: 0, flushMs: -1, redact: 'secret', writer: 1 };
     expect(problemsOf(() => auditLog(options as never))).toEqual([
       'auditLog: unknown option "writer", did you mean "write"?',
@@ -175,7 +175,7 @@ describe('options', () => {
     ]);
   });
 
-  it('that are missing are named', () => {
+  it('must include write', () => {
     expect(problemsOf(() => auditLog({} as never))).toEqual([
       'auditLog: "write" is missing; it must be a function that takes a record',
     ]);

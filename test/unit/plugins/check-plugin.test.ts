@@ -22,15 +22,15 @@ async function problemsOf(plugin: Hooks, options?: PluginCheckOptions): Promise<
 
 it.each<[string, () => Plugin]>([
   ['without hooks', () => ({ name: 'p' })],
-  ['that stands after others', () => ({ name: 'p', after: ['a', 'b'] })],
+  ['with an "after" list', () => ({ name: 'p', after: ['a', 'b'] })],
   ['drainOnSignals', () => drainOnSignals()],
   ['rateLimit', () => rateLimit({ perSecond: 2 })],
   ['slowHandlerWarning', () => slowHandlerWarning({ afterMs: 1_000, repeat: true })],
   ['auditLog', () => auditLog({ write: () => Promise.resolve() })],
   ['healthEndpoint', () => healthEndpoint({ port: 0 })],
-  ['HandlerTiming of the example', () => new HandlerTiming()],
-  ['OutcomeCounter of the example', () => new OutcomeCounter(() => undefined)],
-])('a plugin that is right has no problems: %s', async (_, newPlugin) => {
+  ['the example HandlerTiming', () => new HandlerTiming()],
+  ['the example OutcomeCounter', () => new OutcomeCounter(() => undefined)],
+])('checkPlugin finds no problems in a correct plugin: %s', async (_, newPlugin) => {
   expect(await checkPlugin(newPlugin)).toEqual([]);
 });
 
@@ -53,17 +53,17 @@ it.each<[string, Hooks, string]>([
     'aroundHandler ends without calling next(), by throwing Error: of the plugin',
   ],
   [
-    'does not wait for next()',
+    'does not await next()',
     { aroundHandler: (_, next) => (void Promise.resolve(next()).catch(() => undefined), success()) },
     'aroundHandler does not await next()',
   ],
   [
-    'gives another outcome',
+    'replaces the outcome',
     { aroundHandler: async (_, next) => (await next(), skip('by the plugin')) },
     'aroundHandler does not return the result of next(): got the outcome skip, expected the outcome success',
   ],
   [
-    'gives nothing',
+    'returns nothing',
     { aroundHandler: async (_, next) => (await next(), undefined as never) },
     'aroundHandler must return an outcome, got undefined',
   ],
@@ -82,9 +82,9 @@ it.each<[string, Hooks, string]>([
     { aroundHandler: async (_, next) => (await next(), throwing()) },
     'aroundHandler throws although next() succeeded: Error: of the plugin',
   ],
-  ['runs one after the other', oneByOne, 'the plugin allows only 1 of 4 concurrent handler runs'],
+  ['serialises handler runs', oneByOne, 'the plugin allows only 1 of 4 concurrent handler runs'],
   [
-    'keeps on after the abort',
+    'ignores the abort signal',
     { aroundHandler: (delivery, next) => Promise.resolve().then(next).catch(hangingOnceAborted(delivery)) },
     "a run does not end although its delivery's signal has aborted",
   ],
@@ -95,17 +95,17 @@ it.each<[string, Hooks, string]>([
   ],
   ['publishes nothing', { aroundPublish: async () => undefined }, 'aroundPublish ends without calling next()'],
   [
-    'does not wait for the publish',
+    'does not await the publish',
     { aroundPublish: async (m, next) => void next(m).catch(() => undefined) },
     'aroundPublish does not await next()',
   ],
   [
-    'swallows what a publish throws',
+    'swallows a publish error',
     { aroundPublish: (async (m, next) => next(m).catch(() => undefined)) satisfies Publish },
     'aroundPublish swallows the error of next()',
   ],
   [
-    'forgets the message',
+    'passes no message to next()',
     { aroundPublish: async (_, next) => next(undefined as never) },
     'aroundPublish must call next() with a topic and a message, got undefined',
   ],
@@ -118,8 +118,8 @@ it.each<[string, Hooks, string]>([
   ['throws in onStart', { onStart: throwing }, 'onStart throws Error: of the plugin'],
   ['throws in onDrain', { onDrain: throwing }, 'onDrain throws Error: of the plugin'],
   ['throws in onClose', { onClose: throwing }, 'onClose throws Error: of the plugin'],
-  ['never ends its onDrain', { onDrain: never }, 'onDrain had not ended when the runtime had closed'],
-])('a plugin is found out that %s', async (_, plugin, problem) => {
+  ['hangs in onDrain', { onDrain: never }, 'onDrain had not ended when the runtime had closed'],
+])('checkPlugin detects a plugin that %s', async (_, plugin, problem) => {
   const found: (readonly string[])[] = [];
 
   const unhandled = await unhandledDuring(async () => void found.push(await problemsOf(plugin)));
@@ -143,13 +143,13 @@ function hangingOnceAborted({ signal }: Delivery): (error: unknown) => Promise<n
   return (thrown) => (signal.aborted ? never() : Promise.reject(toError(thrown)));
 }
 
-it('a plugin is found out that leaves a timer of the clock', async () => {
+it("checkPlugin detects a plugin that leaves a timer on the runtime's clock", async () => {
   const plugin: Partial<Plugin> = { onStart: ({ clock }) => void clock.setTimer(3_600_000, () => undefined) };
 
   expect(await problemsOf(plugin)).toEqual(["after onClose, timers are left on the runtime's clock: 1"]);
 });
 
-it('a plugin is found out that leaves timers and listeners of the process', async () => {
+it('checkPlugin detects a plugin that leaks process timers and listeners', async () => {
   const timers: NodeJS.Timeout[] = [];
   const limit = process.getMaxListeners();
   process.setMaxListeners(100);
@@ -171,7 +171,7 @@ it('a plugin is found out that leaves timers and listeners of the process', asyn
 });
 
 it(
-  'a plugin that never starts or closes is found out, and holds nothing up for ever',
+  'checkPlugin detects a plugin that hangs in onStart or onClose, and still returns',
   { timeout: 120_000 },
   async () => {
     expect(await problemsOf({ onStart: never })).toContain('runtime startup never ended; onStart had not ended');
@@ -179,14 +179,14 @@ it(
   },
 );
 
-it('what a plugin does on purpose is no problem where it is said', async () => {
+it('checkPlugin accepts behaviour declared with replaces or holdsBack', async () => {
   const replacing: Partial<Plugin> = { aroundHandler: () => skip('switched off') };
 
   expect(await problemsOf(replacing, { replaces: true })).toEqual([]);
   expect(await problemsOf(oneByOne, { holdsBack: true })).toEqual([]);
 });
 
-it('the title of a problem says what was going on', async () => {
+it('checkPlugin prefixes each problem with its scenario', async () => {
   const swallowing: Partial<Plugin> = {
     aroundHandler: async (_, next) =>
       Promise.resolve()
@@ -201,13 +201,13 @@ it('the title of a problem says what was going on', async () => {
 
 it.each<[string, unknown, unknown, readonly string[]]>([
   [
-    'a plugin in place of a function',
+    'a plugin in place of a factory',
     { name: 'p' },
     {},
     ['checkPlugin: expected a plugin factory such as () => new MyPlugin(), got an object'],
   ],
-  ['a function that throws', throwing, {}, ['the plugin factory threw: of the plugin']],
-  ['a function that makes nothing', () => undefined, {}, ['the factory must return a plugin, got undefined']],
+  ['a factory that throws', throwing, {}, ['the plugin factory threw: of the plugin']],
+  ['a factory that returns nothing', () => undefined, {}, ['the factory must return a plugin, got undefined']],
   [
     'a misspelt hook',
     () => ({ name: 'p', onSettld: () => undefined }),
@@ -220,6 +220,6 @@ it.each<[string, unknown, unknown, readonly string[]]>([
     { replace: true },
     ['checkPlugin: unknown option "replace", did you mean "replaces"?'],
   ],
-])('%s is a problem too, and nothing is thrown', async (_, newPlugin, options, problems) => {
+])('checkPlugin reports %s as a problem instead of throwing', async (_, newPlugin, options, problems) => {
   expect(await checkPlugin(newPlugin as never, options as never)).toEqual(problems);
 });

@@ -29,21 +29,21 @@ beforeEach(() => {
   processSignals = new SignalSource();
 });
 
-describe('a signal', () => {
-  it.each(['SIGTERM', 'SIGINT'])('%s drains, and says so', async (signal) => {
+describe('drainOnSignals', () => {
+  it.each(['SIGTERM', 'SIGINT'])('drains the runtime on %s and logs the signal', async (signal) => {
     await control.start(drainOnSignals({ processSignals }));
     processSignals.send(signal);
     expect(control.asked).toEqual(['drain']);
     expect(control.linesAt('info')).toMatchObject([{ fields: { signal } }]);
   });
 
-  it('that is not listed does nothing', async () => {
+  it('ignores a signal that is not listed', async () => {
     await control.start(drainOnSignals({ processSignals, signals: ['SIGHUP'] }));
     processSignals.send('SIGTERM');
     expect(control.asked).toEqual([]);
   });
 
-  it('the second time closes at once', async () => {
+  it('closes immediately on a second signal', async () => {
     await control.start(drainOnSignals({ processSignals }));
     processSignals.send('SIGTERM');
     await control.clock.advanceBy(1_000);
@@ -51,14 +51,14 @@ describe('a signal', () => {
     expect(control.asked).toEqual(['drain', 'close']);
   });
 
-  it('of another kind closes at once too, however soon it comes', async () => {
+  it('closes immediately on a different second signal, however soon it arrives', async () => {
     await control.start(drainOnSignals({ processSignals }));
     processSignals.send('SIGTERM');
     processSignals.send('SIGINT');
     expect(control.asked).toEqual(['drain', 'close']);
   });
 
-  it('that a launcher passes on as well counts once', async () => {
+  it('counts a signal once if a launcher forwards it again', async () => {
     // npm forwards a Ctrl-C which its child has got from the terminal already.
     await control.start(drainOnSignals({ processSignals }));
     processSignals.send('SIGINT');
@@ -67,14 +67,14 @@ describe('a signal', () => {
     expect(control.asked).toEqual(['drain']);
   });
 
-  it('the third time has its usual effect: nobody listens any more', async () => {
+  it('stops listening after the second signal', async () => {
     await control.start(drainOnSignals({ processSignals }));
     processSignals.send('SIGTERM');
     processSignals.send('SIGINT');
     expect(processSignals.count).toBe(0);
   });
 
-  it('while other plugins still start drains as soon as the runtime can', async () => {
+  it('drains as soon as possible if a signal arrives during startup', async () => {
     await control.start(drainOnSignals({ processSignals }));
     control.answer = () => {
       throw new PulseworkError('ILLEGAL_STATE', 'runtime is starting; drain() needs running');
@@ -86,7 +86,7 @@ describe('a signal', () => {
     expect(control.clock.pendingTimers).toEqual([]);
   });
 
-  it('whose drain fails is logged and ends nothing else', async () => {
+  it('logs a failed drain', async () => {
     await control.start(drainOnSignals({ processSignals }));
     control.answer = () => Promise.reject(new Error('broken'));
     processSignals.send('SIGTERM');
@@ -95,7 +95,7 @@ describe('a signal', () => {
   });
 });
 
-it('listens no more when the runtime has closed, and asks no more', async () => {
+it('drainOnSignals removes its listeners and timers when the runtime closes', async () => {
   const plugin = await control.start(drainOnSignals({ processSignals }));
   control.answer = () => Promise.reject(new PulseworkError('ILLEGAL_STATE', 'runtime is starting'));
   processSignals.send('SIGTERM');
@@ -105,12 +105,12 @@ it('listens no more when the runtime has closed, and asks no more', async () => 
   expect(control.clock.pendingTimers).toEqual([]);
 });
 
-it('listens once for a signal that is named twice', async () => {
+it('drainOnSignals listens once for a signal that is listed twice', async () => {
   await control.start(drainOnSignals({ processSignals, signals: ['SIGTERM', 'SIGTERM'] }));
   expect(processSignals.count).toBe(1);
 });
 
-it('gets the signals of this process, and gives back their usual effect', async () => {
+it('drainOnSignals receives real process signals and removes its listener on close', async () => {
   const before = process.listenerCount('SIGHUP');
   const plugin = await control.start(drainOnSignals({ signals: ['SIGHUP'] }));
   expect(process.listenerCount('SIGHUP')).toBe(before + 1);
@@ -120,8 +120,8 @@ it('gets the signals of this process, and gives back their usual effect', async 
   expect(process.listenerCount('SIGHUP')).toBe(before);
 });
 
-describe('options', () => {
-  it('are checked all at once', () => {
+describe('drainOnSignals options', () => {
+  it('are validated together', () => {
     const options = { signals: ['SIGKILL', 'SIGTREM'], signal: 1 };
     const rule =
       'drainOnSignals: "signals" must contain only signals that this process can handle, such as SIGTERM and SIGINT';
@@ -137,7 +137,7 @@ describe('options', () => {
     [{ signals: 'SIGTERM' as never }, '"signals" must be a non-empty array of signal names'],
     [{ processSignals: null as never }, '"processSignals" must have the methods on'],
     [null as never, '"options" must be an object'],
-  ])('%j are refused', (options, problem) => {
+  ])('%j are rejected', (options, problem) => {
     expect(problemsOf(() => drainOnSignals(options)).join()).toContain(problem);
   });
 });

@@ -25,7 +25,7 @@ async function get(path: string, init: RequestInit = {}): Promise<{ status: numb
 }
 
 describe('/livez', () => {
-  it('says 200 as long as the process answers, whatever the runtime does', async () => {
+  it('returns 200 even when the runtime is degraded or shutting down', async () => {
     control.subscriptions = [health({ state: 'degraded', reason: 'x' })];
     await start();
     await endpoint?.onDrain?.();
@@ -33,8 +33,8 @@ describe('/livez', () => {
   });
 });
 
-describe('many connections', () => {
-  it('beyond what may be open are refused, and a line every 10 s says so', async () => {
+describe('the health endpoint under load', () => {
+  it('rejects connections beyond its limit and logs that every 10 s', async () => {
     const { address } = await start();
     const held: Socket[] = [];
     const refused = async (): Promise<void> => {
@@ -59,7 +59,7 @@ describe('many connections', () => {
     for (const socket of held) socket.destroy();
   });
 
-  it('that wait for metrics are few: further ones are told to come again, and probes get through', async () => {
+  it('answers 503 beyond four pending metrics requests, and still serves probes', async () => {
     let asked = 0;
     await start({ metrics: () => ((asked += 1), new Promise(() => undefined)) });
     const waiting = Array.from({ length: 4 }, () => get('/metrics').catch(() => undefined));
@@ -72,7 +72,7 @@ describe('many connections', () => {
   });
 });
 
-it('serves one runtime at a time, and the next one after a close or a start that failed', async () => {
+it('the health endpoint serves one runtime at a time, and can be reused after a close or a failed start', async () => {
   const first = await start();
   await expect(control.start(first)).rejects.toThrow('used by another runtime');
   const taken = healthEndpoint({ port: first.address?.port ?? 0 });
@@ -82,7 +82,7 @@ it('serves one runtime at a time, and the next one after a close or a start that
 });
 
 describe('/readyz', () => {
-  it('says 200 and shows the subscriptions while the runtime takes messages', async () => {
+  it('returns 200 with the subscriptions while the runtime is running', async () => {
     await start();
     expect(await get('/readyz')).toMatchObject({
       status: 200,
@@ -90,7 +90,7 @@ describe('/readyz', () => {
     });
   });
 
-  it('says 200 while a subscription is paused: that ends by itself, or was asked for', async () => {
+  it('returns 200 while a subscription is paused', async () => {
     control.subscriptions = [health({ state: 'paused', pausedBy: ['outage'], dependenciesDown: ['gateway'] })];
     await start();
     expect(await get('/readyz?verbose')).toMatchObject({
@@ -99,7 +99,7 @@ describe('/readyz', () => {
     });
   });
 
-  it('says 503 and why while a subscription is degraded', async () => {
+  it('returns 503 with the reason while a subscription is degraded', async () => {
     control.subscriptions = [health(), health({ handler: 'mail', state: 'degraded', reason: 'dead letters refused' })];
     await start();
     expect(await get('/readyz')).toMatchObject({
@@ -108,19 +108,19 @@ describe('/readyz', () => {
     });
   });
 
-  it('says 503 from the moment the runtime drains', async () => {
+  it('returns 503 as soon as the runtime starts shutting down', async () => {
     await start();
     await endpoint?.onDrain?.();
     expect(await get('/readyz')).toMatchObject({ status: 503, body: { reasons: ['the runtime is shutting down'] } });
   });
 
-  it('says so once when the subscriptions drain, also before the plugin is told', async () => {
+  it('reports a shutdown once when subscriptions are draining, even before onDrain', async () => {
     control.subscriptions = [health({ state: 'draining' }), health({ state: 'draining', handler: 'mail' })];
     await start();
     expect(await get('/readyz')).toMatchObject({ status: 503, body: { reasons: ['the runtime is shutting down'] } });
   });
 
-  it('says 500, and logs it, when the health cannot be told', async () => {
+  it('returns 500 and logs an error if reading health throws', async () => {
     await start();
     control.health = () => {
       throw new Error('broken');
@@ -131,15 +131,15 @@ describe('/readyz', () => {
 });
 
 describe('/metrics', () => {
-  it('is not found unless metrics are given', async () => {
+  it('returns 404 unless the metrics option is set', async () => {
     await start();
     expect(await get('/metrics')).toMatchObject({ status: 404, body: { paths: ['/livez', '/runningz', '/readyz'] } });
   });
 
   it.each([
-    ['a text', () => 'up 1\n'],
-    ['a promise of one', () => Promise.resolve('up 1\n')],
-  ])('gives %s as Prometheus reads it', async (_, metrics) => {
+    ['a string', () => 'up 1\n'],
+    ['a promise of a string', () => Promise.resolve('up 1\n')],
+  ])('serves %s with the Prometheus content type', async (_, metrics) => {
     await start({ metrics });
     const answer = await get('/metrics');
     expect(answer).toMatchObject({ status: 200, body: 'up 1\n' });
@@ -154,14 +154,14 @@ describe('/metrics', () => {
       },
     ],
     ['rejects', () => Promise.reject<string>(new Error('broken'))],
-    ['gives no text', () => 5 as never],
-  ])('says 500, and logs it, when the function %s', async (_, metrics) => {
+    ['returns no string', () => 5 as never],
+  ])('returns 500 and logs an error if the function %s', async (_, metrics) => {
     await start({ metrics });
     expect(await get('/metrics')).toMatchObject({ status: 500 });
     expect(control.linesAt('error')).toHaveLength(1);
   });
 
-  it('says 500 when nothing comes in ten seconds', async () => {
+  it('returns 500 if the function takes more than ten seconds', async () => {
     let asked: () => void = () => undefined;
     const wasAsked = new Promise<void>((resolve) => (asked = resolve));
     await start({ metrics: () => (asked(), new Promise(() => undefined)) });
@@ -173,41 +173,41 @@ describe('/metrics', () => {
   });
 });
 
-describe('a request', () => {
-  it.each(['/', '/livez/', '/../etc/passwd', '/LIVEZ', '//livez'])('for %s is not found', async (path) => {
+describe('a health endpoint request', () => {
+  it.each(['/', '/livez/', '/../etc/passwd', '/LIVEZ', '//livez'])('for %s gets 404', async (path) => {
     await start();
     expect(await raw(`GET ${path} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n`)).toMatch(/^HTTP\/1.1 404 /);
   });
 
-  it.each(['POST', 'PUT', 'DELETE', 'OPTIONS'])('by %s is not allowed', async (method) => {
+  it.each(['POST', 'PUT', 'DELETE', 'OPTIONS'])('with the method %s gets 405', async (method) => {
     await start();
     const answer = await get('/livez', { method });
     expect([answer.status, answer.headers.get('allow')]).toEqual([405, 'GET, HEAD']);
   });
 
-  it('by HEAD gets the status without a body', async () => {
+  it('with HEAD gets the status without a body', async () => {
     await start();
     expect(await get('/readyz', { method: 'HEAD' })).toMatchObject({ status: 200, body: '' });
   });
 
-  it('with a body is answered before the body has come, and ends the connection', async () => {
+  it('with a body is answered before the body arrives, and its connection is closed', async () => {
     await start();
     expect(await raw('POST /livez HTTP/1.1\r\nHost: x\r\nContent-Length: 1000000\r\n\r\nfirst')).toMatch(
       /^HTTP\/1.1 405 [^]*connection: close/i,
     );
   });
 
-  it('with headers of more than 8 KiB is refused', async () => {
+  it('with more than 8 KiB of headers gets 431', async () => {
     await start();
     expect(await raw(`GET /livez HTTP/1.1\r\nHost: x\r\nX: ${'a'.repeat(9_000)}\r\n\r\n`)).toMatch(/^HTTP\/1.1 431 /);
   });
 
-  it('that is never completed is ended', async () => {
+  it('that is never completed gets 408', async () => {
     await start();
     expect(await raw('GET /livez HTTP/1.1\r\nHost: x\r\n')).toMatch(/^HTTP\/1.1 408 /);
   });
 
-  it('on the 33rd connection at a time finds no server', async () => {
+  it('on a 33rd concurrent connection is disconnected', async () => {
     await start();
     const sockets = await Promise.all(Array.from({ length: 32 }, () => open()));
     const one = await open();
@@ -217,19 +217,19 @@ describe('a request', () => {
   });
 });
 
-describe('the server', () => {
-  it('listens on loopback only, unless told otherwise, and says where', async () => {
+describe('the health server', () => {
+  it('listens on loopback by default and logs its address', async () => {
     await start();
     expect(endpoint?.address).toEqual({ host: '127.0.0.1', port: expect.any(Number) as number });
     expect(control.linesAt('info')).toMatchObject([{ fields: endpoint?.address }]);
   });
 
-  it('listens where it is told to', async () => {
+  it('listens on the configured host', async () => {
     await start({ host: '0.0.0.0' });
     expect(endpoint?.address?.host).toBe('0.0.0.0');
   });
 
-  it('fails the start when the port is taken, by name', async () => {
+  it('fails the start with the address when the port is in use', async () => {
     const other = createServer();
     await new Promise<void>((resolve) => other.listen(0, '127.0.0.1', resolve));
     const { port } = other.address() as AddressInfo;
@@ -241,13 +241,13 @@ describe('the server', () => {
     await new Promise((resolve) => other.close(resolve));
   });
 
-  it('fails the start when there is no such address', async () => {
+  it('fails the start when the host is not a local address', async () => {
     await expect(control.start(healthEndpoint({ port: 0, host: '203.0.113.1' }))).rejects.toMatchObject({
       code: 'START_FAILED',
     });
   });
 
-  it('closes at once, with connections kept alive and with an answer under way', async () => {
+  it('closes immediately despite idle and active connections', async () => {
     await start({ metrics: () => new Promise(() => undefined) });
     const idle = await open();
     const asked = new Promise<void>((resolve) => {
@@ -273,8 +273,8 @@ describe('the server', () => {
   });
 });
 
-describe('options', () => {
-  it('are checked all at once', () => {
+describe('healthEndpoint options', () => {
+  it('are validated together', () => {
     expect(problemsOf(() => healthEndpoint({ port: 70_000, host: '', metrics: 'x', hots: 1 } as never))).toEqual([
       'healthEndpoint: unknown option "hots", did you mean "host"?',
       'healthEndpoint: "port" must be an integer from 0 to 65535, got 70000',
@@ -283,7 +283,7 @@ describe('options', () => {
     ]);
   });
 
-  it('that are missing are named', () => {
+  it('must include port', () => {
     expect(problemsOf(() => healthEndpoint({} as never))).toEqual([
       'healthEndpoint: "port" is missing; it must be a port number, 0 for any free one',
     ]);

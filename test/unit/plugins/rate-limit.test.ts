@@ -21,20 +21,20 @@ function starts(
   return at;
 }
 
-describe('runs', () => {
-  it('start at once as far as the burst reaches, then at the rate', async () => {
+describe('rate-limited runs', () => {
+  it('start immediately up to the burst, then at the rate', async () => {
     const at = starts(await control.start(rateLimit({ perSecond: 10, burst: 2 })), 5);
     await control.clock.advanceBy(1_000);
     expect(at).toEqual([0, 0, 100, 200, 300]);
   });
 
-  it('below one per second wait for whole tokens', async () => {
+  it('wait for whole tokens at rates below one per second', async () => {
     const at = starts(await control.start(rateLimit({ perSecond: 0.5 })), 3);
     await control.clock.advanceBy(10_000);
     expect(at).toEqual([0, 2_000, 4_000]);
   });
 
-  it('find a full burst after a quiet time, and no more than that', async () => {
+  it('get one full burst after an idle period, and no more', async () => {
     const plugin = await control.start(rateLimit({ perSecond: 10, burst: 2 }));
     starts(plugin, 2);
     await control.clock.advanceBy(60_000);
@@ -43,7 +43,7 @@ describe('runs', () => {
     expect(at).toEqual([0, 0, 100, 200]);
   });
 
-  it('that come later do not go before those that wait', async () => {
+  it('start in arrival order', async () => {
     const plugin = await control.start(rateLimit({ perSecond: 10, burst: 1 }));
     const order: string[] = [];
     const through = (name: string) => void run(plugin, () => (order.push(name), success()));
@@ -54,7 +54,7 @@ describe('runs', () => {
     expect(order).toEqual(['a', 'b', 'c']);
   });
 
-  it('get what the handler gives or throws', async () => {
+  it("return the handler's result or error", async () => {
     const plugin = await control.start(rateLimit({ perSecond: 10, burst: 1 }));
     const outcome = success();
     const error = new Error('x');
@@ -64,7 +64,7 @@ describe('runs', () => {
     expect(await waiting).toBe(error);
   });
 
-  it('never start faster than burst and rate allow, whatever comes when (fast-check)', async () => {
+  it('never start faster than the burst and rate allow, for any arrival pattern', async () => {
     const arrivals = fc.array(
       fc.record({ afterMs: fc.integer({ min: 0, max: 400 }), runs: fc.integer({ min: 1, max: 6 }) }),
       {
@@ -98,7 +98,7 @@ describe('runs', () => {
   });
 });
 
-describe('a limit', () => {
+describe('a rate limit', () => {
   it('is shared by all handlers of the runtime', async () => {
     const plugin = await control.start(rateLimit({ perSecond: 10, burst: 1 }));
     const at = starts(plugin, 1);
@@ -107,32 +107,32 @@ describe('a limit', () => {
     expect(at).toEqual([0, 100]);
   });
 
-  it('by handler is one for each', async () => {
+  it('by handler is separate for each handler', async () => {
     const plugin = await control.start(rateLimit({ perSecond: 10, burst: 1, by: 'handler' }));
     const at = starts(plugin, 1);
     starts(plugin, 1, at, { handler: 'other' });
     expect(at).toEqual([0, 0]);
   });
 
-  it('of some handlers leaves the others alone', async () => {
+  it('on some handlers does not affect the others', async () => {
     const plugin = await control.start(rateLimit({ perSecond: 10, burst: 1, handlers: ['billing'] }));
     expect(starts(plugin, 5, [], { handler: 'other' })).toEqual([0, 0, 0, 0, 0]);
   });
 
-  it('of a handler that is not there fails the start, and names those that are', async () => {
+  it('on an unknown handler fails the start and lists the known handlers', async () => {
     control.subscriptions = [health({ handler: 'billing' }), health({ handler: 'mail' })];
     await expect(control.start(rateLimit({ perSecond: 1, handlers: ['biling'] }))).rejects.toMatchObject({
       problems: ['rateLimit: no handler is named "biling"; the handlers are billing, mail'],
     });
   });
 
-  it('has a burst of a tenth of a second unless it is given', async () => {
+  it('has a default burst of a tenth of its rate', async () => {
     expect(starts(await control.start(rateLimit({ perSecond: 200 })), 30)).toHaveLength(20);
   });
 });
 
-describe('a run that waits', () => {
-  it('ends with the reason of its signal, without the handler, and costs no token', async () => {
+describe('a run that waits for the rate limit', () => {
+  it('rejects when its signal aborts, without running the handler or using a token', async () => {
     const plugin = await control.start(rateLimit({ perSecond: 10, burst: 1 }));
     starts(plugin, 1);
     const abort = new AbortController();
@@ -146,7 +146,7 @@ describe('a run that waits', () => {
     expect([runs, at]).toEqual([0, [100]]);
   });
 
-  it('whose signal has aborted before does not wait', async () => {
+  it('rejects immediately if its signal has already aborted', async () => {
     const plugin = await control.start(rateLimit({ perSecond: 10, burst: 1 }));
     starts(plugin, 1);
     await expect(run(plugin, undefined, { signal: AbortSignal.abort(new Error('late')) })).rejects.toThrow('late');
@@ -164,7 +164,7 @@ describe('a run that waits', () => {
     expect(listeners).toBe(0);
   });
 
-  it('ends when the runtime has closed, and leaves no timer', async () => {
+  it('rejects when the runtime closes, and leaves no timer', async () => {
     const plugin = await control.start(rateLimit({ perSecond: 1 }));
     starts(plugin, 1);
     const waiting = run(plugin).catch((error: unknown) => error);
@@ -174,8 +174,8 @@ describe('a run that waits', () => {
   });
 });
 
-describe('options', () => {
-  it('are checked all at once', () => {
+describe('rateLimit options', () => {
+  it('are validated together', () => {
     const options = { perSecond: 0, burst: 0.5, by: 'topic', handlers: [], name: '', perMinute: 3 };
     expect(problemsOf(() => rateLimit(options as never))).toEqual([
       'rateLimit: unknown option "perMinute", known options are perSecond, burst, by, handlers, name',
@@ -187,13 +187,13 @@ describe('options', () => {
     ]);
   });
 
-  it('that are missing are named', () => {
+  it('must include perSecond', () => {
     expect(problemsOf(() => rateLimit({} as never))).toEqual([
       'rateLimit: "perSecond" is missing; it must be a number above 0',
     ]);
   });
 
-  it.each([NaN, Infinity, -1, '5'])('refuse a rate of %s', (perSecond) => {
+  it.each([NaN, Infinity, -1, '5'])('reject a rate of %s', (perSecond) => {
     expect(problemsOf(() => rateLimit({ perSecond: perSecond as never }))).toHaveLength(1);
   });
 });

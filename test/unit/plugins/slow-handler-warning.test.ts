@@ -13,7 +13,7 @@ const after = (ms: number): Promise<Outcome> =>
 const never = (): Promise<Outcome> => new Promise(() => undefined);
 const elapsed = (): unknown[] => control.linesAt('warn').map(({ fields }) => fields['elapsedMs']);
 
-it('warns once of a run that goes on, while it goes on, and names it', async () => {
+it('slowHandlerWarning warns once about a run that is still going, with its details', async () => {
   const plugin = await control.start(slowHandlerWarning({ afterMs: 1_000 }));
   void run(plugin, never, { attempt: 3 });
   await control.clock.advanceBy(999);
@@ -34,7 +34,7 @@ it('warns once of a run that goes on, while it goes on, and names it', async () 
   ]);
 });
 
-it('says nothing of runs that end in time, however many there are', async () => {
+it('slowHandlerWarning logs nothing for runs that end in time', async () => {
   const plugin = await control.start(slowHandlerWarning({ afterMs: 1_000 }));
   for (let i = 0; i < 50; i += 1) {
     void run(plugin, () => after(900));
@@ -44,7 +44,7 @@ it('says nothing of runs that end in time, however many there are', async () => 
   expect(control.log).toEqual([]);
 });
 
-it('warns of each slow run at its own time', async () => {
+it('slowHandlerWarning times each run separately', async () => {
   const plugin = await control.start(slowHandlerWarning({ afterMs: 1_000 }));
   const begunMs = control.clock.now();
   const warnedAt: number[] = [];
@@ -57,7 +57,7 @@ it('warns of each slow run at its own time', async () => {
   expect(warnedAt).toEqual([1_000, 1_300, 1_300, 1_800]);
 });
 
-it('repeats the warning where asked to, until the run ends', async () => {
+it('slowHandlerWarning with repeat warns until the run ends', async () => {
   const plugin = await control.start(slowHandlerWarning({ afterMs: 1_000, repeat: true }));
   void run(plugin, () => after(3_500));
   await control.clock.advanceBy(10_000);
@@ -65,7 +65,7 @@ it('repeats the warning where asked to, until the run ends', async () => {
   expect(control.clock.pendingTimers).toEqual([]);
 });
 
-it('hands on what the handler gives and throws', async () => {
+it("slowHandlerWarning passes on the handler's result or error", async () => {
   const plugin = await control.start(slowHandlerWarning({ afterMs: 1 }));
   const outcome = success();
   const error = new Error('x');
@@ -78,7 +78,7 @@ it('hands on what the handler gives and throws', async () => {
   expect(control.log).toEqual([]);
 });
 
-it('has one timer, however many runs go on, and none once they have ended', async () => {
+it('slowHandlerWarning uses one timer for all runs, and none once they have ended', async () => {
   const plugin = await control.start(slowHandlerWarning({ afterMs: 1_000 }));
   const ends: (() => void)[] = [];
   for (let i = 0; i < 100; i += 1)
@@ -89,14 +89,14 @@ it('has one timer, however many runs go on, and none once they have ended', asyn
   expect(control.clock.pendingTimers).toEqual([]);
 });
 
-it('leaves no timer when the runtime has closed, also for a run that never ends', async () => {
+it('slowHandlerWarning leaves no timer after close, even for a hanging run', async () => {
   const plugin = await control.start(slowHandlerWarning({ afterMs: 1_000, repeat: true }));
   void run(plugin, never);
   await plugin.onClose?.();
   expect(control.clock.pendingTimers).toEqual([]);
 });
 
-it('counts in one line what is slow beyond twenty at the same moment', async () => {
+it('slowHandlerWarning summarises more than twenty simultaneous slow runs in one line', async () => {
   const plugin = await control.start(slowHandlerWarning({ afterMs: 1_000 }));
   for (let i = 0; i < 25; i += 1) void run(plugin, never);
   await control.clock.advanceBy(1_000);
@@ -104,8 +104,8 @@ it('counts in one line what is slow beyond twenty at the same moment', async () 
   expect(control.linesAt('warn').at(-1)).toMatchObject({ message: 'more handlers are slow', fields: { runs: 5 } });
 });
 
-describe('options', () => {
-  it('are checked all at once', () => {
+describe('slowHandlerWarning options', () => {
+  it('are validated together', () => {
     expect(problemsOf(() => slowHandlerWarning({ afterMs: 0, repeat: 1, after: 5 } as never))).toEqual([
       'slowHandlerWarning: unknown option "after", did you mean "afterMs"?',
       'slowHandlerWarning: "afterMs" must be a duration of at least 1 ms (in milliseconds), got 0',
@@ -113,14 +113,14 @@ describe('options', () => {
     ]);
   });
 
-  it('that are missing are named', () => {
+  it('must include afterMs', () => {
     expect(problemsOf(() => slowHandlerWarning({} as never))).toEqual([
       'slowHandlerWarning: "afterMs" is missing; it must be a duration in milliseconds',
     ]);
   });
 });
 
-it('writes each line in the context of its run, so that a logger finds the trace of that run', async () => {
+it('slowHandlerWarning logs in the async context of the slow run', async () => {
   const active = new AsyncLocalStorage<string>();
   const seen: (string | undefined)[] = [];
   const plugin = slowHandlerWarning({ afterMs: 1_000 });
