@@ -24,7 +24,7 @@ function sourcesOf(handlerClass: object): [method: unknown, source: unknown][] {
   return (recordOf(handlerClass)?.methods ?? []).map(({ method, source }) => [method, source]);
 }
 
-it('leaves the defaults of @Handler and each method with its source and options', () => {
+it("the class metadata holds the @Handler defaults and each method's source and options", () => {
   @Handler({ subscription: 'billing', concurrency: 4 })
   class Billing {
     @Subscribe(orders, { type: 'key-shared' })
@@ -39,7 +39,7 @@ it('leaves the defaults of @Handler and each method with its source and options'
   });
 });
 
-it('keeps what defineHandler would be given, option by option and as the same objects', () => {
+it('the class metadata holds the same options that defineHandler would get', () => {
   const onError = [on(RangeError, poison)];
   const options = { subscription: 'own', onError, publishes: [refunds], timeoutMs: 5, redact: [/secret/] };
   class Billing {
@@ -57,7 +57,7 @@ it('keeps what defineHandler would be given, option by option and as the same ob
   expect(defined.subscription).toBe(subscription);
 });
 
-it('is there for a class without @Handler, whose absence the runtime reports', () => {
+it('a class without @Handler still has metadata for its methods', () => {
   class Forgotten {
     @Subscribe(orders)
     charge(): Outcome {
@@ -69,7 +69,7 @@ it('is there for a class without @Handler, whose absence the runtime reports', (
   expect(sourcesOf(Forgotten)).toEqual([['charge', orders]]);
 });
 
-it('does not call the class or the method', () => {
+it('the decorators call neither the constructor nor the method', () => {
   let calls = 0;
   @Handler()
   class Counting {
@@ -87,7 +87,7 @@ it('does not call the class or the method', () => {
   expect(calls).toBe(0);
 });
 
-it('is not among the enumerable properties of the class', () => {
+it('the class metadata is not an enumerable property', () => {
   @Handler()
   class Quiet {}
 
@@ -95,7 +95,7 @@ it('is not among the enumerable properties of the class', () => {
   expect(Object.getOwnPropertySymbols(Quiet)).toContain(HANDLER_CLASS);
 });
 
-it('takes methods named by a symbol', () => {
+it('@Subscribe accepts a method named by a symbol', () => {
   const charge = Symbol('charge');
   class Billing {
     @Subscribe(orders)
@@ -107,7 +107,7 @@ it('takes methods named by a symbol', () => {
   expect(sourcesOf(Billing)).toEqual([[charge, orders]]);
 });
 
-it('keeps every @Subscribe of one method', () => {
+it('a method can have several @Subscribe decorators', () => {
   class Billing {
     @Subscribe(orders)
     @Subscribe('refunds')
@@ -133,7 +133,7 @@ class Base {
   }
 }
 
-it('gives a subclass the methods of its parents', () => {
+it("a subclass inherits its parents' subscribed methods", () => {
   @Handler({ subscription: 'child' })
   class Child extends Base {
     @Subscribe('more')
@@ -149,7 +149,7 @@ it('gives a subclass the methods of its parents', () => {
   ]);
 });
 
-it('gives a subclass that decorates only itself the methods of its parents', () => {
+it("a subclass with only @Handler inherits its parents' subscribed methods", () => {
   @Handler({ subscription: 'child' })
   class Child extends Base {}
 
@@ -157,7 +157,7 @@ it('gives a subclass that decorates only itself the methods of its parents', () 
   expect(sourcesOf(Child)).toEqual(sourcesOf(Base));
 });
 
-it('lets a decorated method that overrides replace the parent’s', () => {
+it("a decorated override replaces the parent's subscription", () => {
   class Child extends Base {
     @Subscribe('special-orders')
     override charge(): Outcome {
@@ -171,7 +171,7 @@ it('lets a decorated method that overrides replace the parent’s', () => {
   ]);
 });
 
-it('leaves the parent’s record alone when a subclass adds and replaces', () => {
+it("a subclass does not change its parent's metadata", () => {
   const before = recordOf(Base);
   @Handler({ subscription: 'child' })
   class Child extends Base {
@@ -192,7 +192,7 @@ it('leaves the parent’s record alone when a subclass adds and replaces', () =>
   });
 });
 
-it('does not hand the parent’s @Handler to a subclass with methods of its own', () => {
+it("a subclass with its own subscribed methods does not inherit the parent's @Handler", () => {
   @Handler({ subscription: 'parent' })
   class Parent extends Base {}
   class Child extends Parent {
@@ -206,7 +206,7 @@ it('does not hand the parent’s @Handler to a subclass with methods of its own'
   expect(recordOf(Parent)?.defaults).toEqual({ subscription: 'parent' });
 });
 
-it('keeps two classes with one parent apart', () => {
+it('sibling subclasses have separate metadata', () => {
   class One extends Base {
     @Subscribe('one')
     one(): Outcome {
@@ -224,7 +224,7 @@ it('keeps two classes with one parent apart', () => {
   expect(sourcesOf(Two).map(([method]) => method)).toEqual(['charge', 'refund', 'two']);
 });
 
-it('rejects a standard decorator call without metadata, and says how to compile', () => {
+it('@Subscribe rejects a standard decorator call without metadata, and says how to compile', () => {
   const asStandardDecorator = Subscribe(orders) as unknown as (method: object, context: object) => void;
   const method = (): Outcome => success();
 
@@ -234,7 +234,7 @@ it('rejects a standard decorator call without metadata, and says how to compile'
   expect(Object.hasOwn(Function, HANDLER_CLASS)).toBe(false);
 });
 
-it('records a static method on its own class, where the runtime can refuse it', () => {
+it('a static @Subscribe method is recorded on its own class, so that the runtime can reject it', () => {
   class Odd {
     static charge(): Outcome {
       return success();

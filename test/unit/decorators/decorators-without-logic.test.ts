@@ -155,25 +155,25 @@ function comparable(definition: HandlerDefinition): object {
   return { ...definition, handle: undefined, options };
 }
 
-it('covers every handler method of the class', () => {
+it('a decorated class compiles to one handler per subscribed method', () => {
   expect(compiled(Billing)).toHaveLength(defined.length);
 });
 
 it.each(defined.map((definition, index) => ({ name: definition.name, definition, index })))(
-  '$name is the handler that defineHandler makes',
+  'the decorated method $name compiles to the same handler as defineHandler',
   ({ definition, index }) => {
     expect(comparable(compiled(Billing)[index]!)).toEqual(comparable(definition));
   },
 );
 
-it('runs the method on the instance, with the delivery', () => {
+it('a compiled handler calls its method on the instance with the delivery', () => {
   const [oneTopic] = compiled(Billing);
   const run = oneTopic?.handle as ((delivery: unknown) => Outcome) | undefined;
 
   expect(run?.({ payload: { id: 'A-1' } })).toEqual(skip('from the instance: A-1'));
 });
 
-it('takes from @Handler what @Subscribe does not set, and nothing else', () => {
+it('a method takes from @Handler only the options that its @Subscribe does not set', () => {
   @Handler({ ...everyOption, subscription: 'billing' })
   class Defaults {
     @Subscribe(orders, { concurrency: 99, timeoutMs: undefined, redelivery: { maxDeliveries: 2 } })

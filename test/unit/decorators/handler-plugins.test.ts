@@ -6,7 +6,7 @@ import { expect, it } from 'vitest';
 
 const other = { name: 'other', source: 'invoices', subscription: 'other', handle: () => success() };
 
-it('nests runtime, class and method plugins, and starts and closes each once', async () => {
+it('runtime, class and method plugins nest in that order, and each starts and closes once', async () => {
   const events: string[] = [];
   const plugin = (name: string, after: string[] = []): Plugin => ({
     name,
@@ -49,7 +49,7 @@ it.each([
   [[null], '"plugins" must contain plugin objects, item 0'],
   [[{ name: 'a', after: ['b'] }], 'plugin "a" must run after "b"'],
   [[{ name: 'a', aroundPublish: () => undefined }], 'plugin "a" has aroundPublish'],
-])('rejects plugins %j', async (plugins, problem) => {
+])('a handler rejects the plugins %j', async (plugins, problem) => {
   await expect(testRuntime([defineHandler({ ...other, plugins: plugins as never })])).rejects.toThrow(
     `handler "other": ${problem}`,
   );

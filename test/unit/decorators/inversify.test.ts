@@ -49,14 +49,14 @@ async function rejectionOf(promise: Promise<unknown>): Promise<unknown> {
   );
 }
 
-it('makes a handler class that is not bound, with its dependencies', async () => {
+it('inversifyResolver creates an unbound handler class with its dependencies', async () => {
   const billing = await resolverFor(containerWithGateway()).resolve(Billing);
 
   expect(billing).toBeInstanceOf(Billing);
   expect(billing.gateway.name).toBe('bank');
 });
 
-it('waits for dependencies that are made asynchronously', async () => {
+it('inversifyResolver awaits asynchronous dependencies', async () => {
   const container = new Container();
   container
     .bind<PaymentGateway>(GATEWAY)
@@ -68,7 +68,7 @@ it('waits for dependencies that are made asynchronously', async () => {
   expect(billing.gateway.name).toBe('late bank');
 });
 
-it('resolves each class once', async () => {
+it('inversifyResolver resolves each class once', async () => {
   const resolver = resolverFor(containerWithGateway());
 
   const [first, second] = await Promise.all([resolver.resolve(Billing), resolver.resolve(Billing)]);
@@ -76,7 +76,7 @@ it('resolves each class once', async () => {
   expect(second).toBe(first);
 });
 
-it('resolves a class once even where the user bound it as transient', async () => {
+it('inversifyResolver resolves a class once even if it is bound as transient', async () => {
   const container = containerWithGateway();
   container.bind(Billing).toSelf().inTransientScope();
   const resolver = resolverFor(container);
@@ -84,7 +84,7 @@ it('resolves a class once even where the user bound it as transient', async () =
   expect(await resolver.resolve(Billing)).toBe(await resolver.resolve(Billing));
 });
 
-it('takes a class that the user bound as it is bound', async () => {
+it("inversifyResolver uses the user's binding for a class", async () => {
   const container = containerWithGateway();
   const own = new Billing({ name: 'own' });
   container.bind(Billing).toConstantValue(own);
@@ -92,20 +92,20 @@ it('takes a class that the user bound as it is bound', async () => {
   expect(await resolverFor(container).resolve(Billing)).toBe(own);
 });
 
-it('sees bindings of the containers above the given one', async () => {
+it('inversifyResolver sees the bindings of parent containers', async () => {
   const resolver = resolverFor(new Container({ parent: containerWithGateway() }));
 
   expect((await resolver.resolve(Billing)).gateway.name).toBe('bank');
 });
 
-it('binds nothing in the user’s container', async () => {
+it("inversifyResolver binds nothing in the user's container", async () => {
   const container = containerWithGateway();
   await resolverFor(container).resolve(Billing);
 
   expect(container.isBound(Billing)).toBe(false);
 });
 
-it('deactivates what it made when the runtime closes', async () => {
+it('inversifyResolver deactivates its instances on close', async () => {
   const resolver = resolverFor(containerWithGateway());
   const billing = await resolver.resolve(Billing);
 
@@ -114,7 +114,7 @@ it('deactivates what it made when the runtime closes', async () => {
   expect(billing.closed).toBe(1);
 });
 
-it('waits for deactivation hooks that are asynchronous', async () => {
+it('inversifyResolver awaits asynchronous deactivation hooks', async () => {
   const ended: string[] = [];
   @injectable()
   class Slow {
@@ -132,7 +132,7 @@ it('waits for deactivation hooks that are asynchronous', async () => {
   expect(ended).toEqual(['closed']);
 });
 
-it('runs the user’s deactivation hook for a handler class', async () => {
+it("inversifyResolver runs the user's deactivation hook for a handler class", async () => {
   const container = containerWithGateway();
   const deactivated: unknown[] = [];
   container.onDeactivation(Billing, (billing) => void deactivated.push(billing));
@@ -144,7 +144,7 @@ it('runs the user’s deactivation hook for a handler class', async () => {
   expect(deactivated).toEqual([billing]);
 });
 
-it('leaves the user’s bindings and their instances alone at close', async () => {
+it("inversifyResolver leaves the user's bindings and instances alone on close", async () => {
   const container = containerWithGateway();
   container.bind(Billing).toSelf().inSingletonScope();
   const resolver = resolverFor(container);
@@ -157,7 +157,7 @@ it('leaves the user’s bindings and their instances alone at close', async () =
   expect(container.isBound(GATEWAY)).toBe(true);
 });
 
-it('gives two runtimes on one container an instance each', async () => {
+it('two resolvers on one container each create their own instance', async () => {
   const container = containerWithGateway();
   const [one, two] = [resolverFor(container), resolverFor(container)];
   const [first, second] = [await one.resolve(Billing), await two.resolve(Billing)];
@@ -168,7 +168,7 @@ it('gives two runtimes on one container an instance each', async () => {
   expect([first.closed, second.closed]).toEqual([1, 0]);
 });
 
-it('makes new instances when it is used again after close', async () => {
+it('inversifyResolver creates new instances when it is reused after close', async () => {
   const resolver = resolverFor(containerWithGateway());
   const first = await resolver.resolve(Billing);
   await resolver.close();
@@ -176,14 +176,14 @@ it('makes new instances when it is used again after close', async () => {
   expect(await resolver.resolve(Billing)).not.toBe(first);
 });
 
-it('can be closed twice, and without having resolved anything', async () => {
+it('inversifyResolver can be closed twice, and before resolving anything', async () => {
   const resolver = resolverFor(new Container());
   await resolver.close();
 
   await expect(resolver.close()).resolves.toBeUndefined();
 });
 
-it('names the class, the missing binding and the remedy', async () => {
+it('a missing Inversify binding gives an error with the class, the binding and the remedy', async () => {
   const error = await rejectionOf(resolverFor(new Container()).resolve(Billing));
 
   expect(error).toBeInstanceOf(ConfigurationError);
@@ -194,7 +194,7 @@ it('names the class, the missing binding and the remedy', async () => {
   );
 });
 
-it('names the class and the remedy when a constructor parameter has no @inject', async () => {
+it('a constructor parameter without @inject gives an error with the class and the remedy', async () => {
   @injectable()
   class Bare {
     constructor(readonly gateway: PaymentGateway) {}
@@ -206,7 +206,7 @@ it('names the class and the remedy when a constructor parameter has no @inject',
   expect((error as Error).message).toMatch(/handler class Bare: .*@inject\(token\) on each constructor parameter/);
 });
 
-it('tells a constructor that throws from a missing binding, and keeps the cause', async () => {
+it('a throwing constructor gives START_FAILED with the cause, not a missing binding error', async () => {
   const cause = new Error('no such host');
   @injectable()
   class Failing {
@@ -225,7 +225,7 @@ it('tells a constructor that throws from a missing binding, and keeps the cause'
   });
 });
 
-it('tells an asynchronous dependency that fails in the same way', async () => {
+it('a failing asynchronous dependency gives START_FAILED with the cause', async () => {
   const cause = new Error('refused');
   const container = new Container();
   container.bind<PaymentGateway>(GATEWAY).toDynamicValue(async () => Promise.reject(cause));

@@ -61,7 +61,7 @@ it.each<[string, (container: Container) => unknown]>([
         .toDynamicValue((context) => new Billing(context.get(Session)))
         .inRequestScope(),
   ],
-])('gives each message its own service and disposes it, with a handler that is %s', async (_, bind) => {
+])('each message gets its own scoped service, which is then disposed, with a handler that is %s', async (_, bind) => {
   const container = new Container();
   container.bind(Session).toSelf().inRequestScope();
   bind(container);
@@ -72,7 +72,7 @@ it.each<[string, (container: Container) => unknown]>([
     expect(events.filter((event) => event.includes(tenant))).toEqual([`${tenant} saw ${tenant}`, `disposed ${tenant}`]);
 });
 
-it('rejects a singleton that depends on the delivery', async () => {
+it('a singleton that depends on the delivery is rejected', async () => {
   const container = new Container();
   container.bind(Session).toSelf().inSingletonScope();
 
@@ -81,7 +81,7 @@ it('rejects a singleton that depends on the delivery', async () => {
   );
 });
 
-it('rejects a message-scoped class that is bound as a singleton', async () => {
+it('a message-scoped class that is bound as a singleton is rejected', async () => {
   const container = new Container();
   container.bind(Counter).toSelf().inSingletonScope();
 
@@ -90,19 +90,19 @@ it('rejects a message-scoped class that is bound as a singleton', async () => {
   );
 });
 
-it('runs @preDestroy after each message', async () => {
+it('a message-scoped class runs @preDestroy after each message', async () => {
   await run({ handlers: [Counter], resolve: inversifyResolver(new Container()) });
 
   expect(events.sort()).toEqual(['closed', 'closed', 'count 1', 'count 1']);
 });
 
-it('creates an instance per message without a container', async () => {
+it('a message-scoped class gets an instance per message without a container', async () => {
   await run({ handlers: [Counter] });
 
   expect(events).toEqual(['count 1', 'count 1']);
 });
 
-it('keeps one instance of a class that declares the singleton scope', async () => {
+it('a class that declares the singleton scope keeps one instance', async () => {
   @Handler({ subscription: 'billing', scope: 'singleton' })
   class Single extends Counter {}
 
@@ -111,14 +111,14 @@ it('keeps one instance of a class that declares the singleton scope', async () =
   expect(events).toEqual(['count 1', 'count 2']);
 });
 
-it('rejects an unknown scope', async () => {
+it('an unknown handler scope is rejected', async () => {
   @Handler({ subscription: 'billing', scope: 'request' as never })
   class Misspelt extends Counter {}
 
   await expect(run({ handlers: [Misspelt] })).rejects.toThrow(/class Misspelt: "scope"/);
 });
 
-it('injects all deliveries into a batch handler', async () => {
+it('a message-scoped batch handler has all its deliveries injected', async () => {
   @Handler({ subscription: 'billing' })
   class Batch {
     constructor(@inject(DELIVERY) readonly all: readonly Delivery<string>[]) {}
@@ -134,7 +134,7 @@ it('injects all deliveries into a batch handler', async () => {
   expect(events).toEqual(['acme,globex']);
 });
 
-it('logs a failed disposal, disposes the other services and keeps the outcome', async () => {
+it('a failed disposal is logged, and affects neither other services nor the outcome', async () => {
   const lines: string[] = [];
   const outcomes = await run({
     handlers: [Counter],
