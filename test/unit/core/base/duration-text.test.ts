@@ -14,6 +14,6 @@ it.each([
   [hours(1) + seconds(1), '1 h 1 s'],
   [days(2) + hours(3) + minutes(4), '2 d 3 h 4 min'],
   [days(365), '365 d'],
-])('%d ms is %s', (durationMs, text) => {
+])('durationText formats %d ms as %s', (durationMs, text) => {
   expect(durationText(durationMs)).toBe(text);
 });

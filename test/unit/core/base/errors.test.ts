@@ -8,53 +8,57 @@ import {
   toError,
 } from '../../../../src/core/base/errors.js';
 
-describe('errors', () => {
-  it('keep code and cause', () => {
+describe('error classes', () => {
+  it('keep their code and cause', () => {
     const cause = new Error('deeper');
     const error = new PulseworkError('CALL_TIMED_OUT', 'no answer', { cause });
     expect([error.code, error.cause, error.name]).toEqual(['CALL_TIMED_OUT', cause, 'PulseworkError']);
   });
 
-  it('have no cause where none was given', () => {
+  it('have no cause property unless one is given', () => {
     expect('cause' in new PulseworkError('CALL_TIMED_OUT', 'no answer')).toBe(false);
   });
 
-  it('of configuration say one problem as it is', () => {
+  it('ConfigurationError uses a single problem as its message', () => {
     expect(new ConfigurationError(['"a" is wrong']).message).toBe('"a" is wrong');
   });
 
-  it('of configuration list several problems', () => {
+  it('ConfigurationError lists several problems', () => {
     expect(new ConfigurationError(['a', 'b']).message).toBe('2 configuration problems:\n- a\n- b');
   });
 });
 
-describe('refused for good', () => {
+describe('isPermanentError', () => {
   it.each([
-    ['a transport error that says so', new TransportError('MESSAGE_TOO_LARGE', '', { retriable: false }), true],
-    ['a transport error that can pass', new TransportError('CONNECTION_LOST', '', { retriable: true }), false],
-    ['a refused publish', new PulseworkError('PUBLISH_REFUSED', ''), true],
-    ['what was given', new ConfigurationError(['x']), true],
-    ['another error of the library', new PulseworkError('CALL_TIMED_OUT', ''), false],
-    ['any other error', new Error(), false],
-    ['no error at all', undefined, false],
-  ])('%s: %#', (_, error, refused) => {
+    [
+      'a non-retriable transport error as permanent',
+      new TransportError('MESSAGE_TOO_LARGE', '', { retriable: false }),
+      true,
+    ],
+    ['a retriable transport error as transient', new TransportError('CONNECTION_LOST', '', { retriable: true }), false],
+    ['a rejected publish as permanent', new PulseworkError('PUBLISH_REFUSED', ''), true],
+    ['a configuration error as permanent', new ConfigurationError(['x']), true],
+    ['a timeout as transient', new PulseworkError('CALL_TIMED_OUT', ''), false],
+    ['a plain Error as transient', new Error(), false],
+    ['undefined as transient', undefined, false],
+  ])('classifies %s (case %#)', (_, error, refused) => {
     expect(isPermanentError(error)).toBe(refused);
   });
 });
 
-describe('what was thrown', () => {
-  it('stays itself when it is an Error', () => {
+describe('toError', () => {
+  it('returns an Error unchanged', () => {
     const error = new RangeError('x');
     expect(toError(error)).toBe(error);
   });
 
-  it('is kept as the cause when it is not', () => {
+  it('wraps any other value as the cause', () => {
     const error = toError({ code: 5 });
     expect([error.message, error.cause]).toEqual(['a value that is not an Error was thrown: an object', { code: 5 }]);
   });
 });
 
-describe('values as text', () => {
+describe('describeValue', () => {
   it.each([
     ['text', '"text"'],
     [5, '5'],
@@ -75,15 +79,15 @@ describe('values as text', () => {
       )(),
       'a function',
     ],
-  ])('%s is shown as %s', (value, text) => {
+  ])('shows %s as %s', (value, text) => {
     expect(describeValue(value)).toBe(text);
   });
 
-  it('are never longer than 80 characters', () => {
+  it('returns at most 80 characters', () => {
     expect(describeValue('x'.repeat(1_000))).toHaveLength(80);
   });
 
-  it('are shown even when they throw on every touch', () => {
+  it('handles a value that throws on every access', () => {
     const hostile = new Proxy({}, { get: () => { throw new Error('hands off'); } }); // prettier-ignore
     expect(describeValue(hostile)).toBe('a value that cannot be shown');
   });

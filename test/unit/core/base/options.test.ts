@@ -17,22 +17,22 @@ describe('unknown options', () => {
     ['redelivry', 'redelivery'],
     ['timeout', 'timeoutMs'],
     ['tpye', 'type'],
-  ])('%s: did you mean %s?', (key, near) => {
+  ])('%s gets the suggestion %s', (key, near) => {
     const problems = problemsOf((check) => check.unknownOptions({ [key]: 1 }, KNOWN));
     expect(problems).toEqual([`unknown option "${key}", did you mean "${near}"?`]);
   });
 
-  it('lists the known ones when none is near', () => {
+  it('get the list of known options when none is similar', () => {
     const problems = problemsOf((check) => check.unknownOptions({ colour: 1 }, KNOWN));
     expect(problems).toEqual([`unknown option "colour", known options are ${KNOWN.join(', ')}`]);
   });
 
-  it.each(['__proto__', 'constructor', 'length'])('names %s like any other', (key) => {
+  it.each(['__proto__', 'constructor', 'length'])('named %s are reported like any other', (key) => {
     const options = JSON.parse(`{"${key}":1}`) as object;
     expect(problemsOf((check) => check.unknownOptions(options, KNOWN))[0]).toContain(`unknown option "${key}"`);
   });
 
-  it('lists and suggests what else may stand beside them', () => {
+  it('get suggestions that include additional allowed names', () => {
     const named = ['handle', ...KNOWN];
     expect(problemsOf((check) => check.unknownOptions({ handler: 1, colour: 1 }, KNOWN, '', named))).toEqual([
       'unknown option "handler", did you mean "handle"?',
@@ -40,12 +40,12 @@ describe('unknown options', () => {
     ]);
   });
 
-  it('says nothing of known ones', () => {
+  it('are not reported for known names', () => {
     expect(problemsOf((check) => check.unknownOptions({ type: 1, timeoutMs: undefined }, KNOWN))).toEqual([]);
   });
 });
 
-describe('values', () => {
+describe('option value checks', () => {
   const accepts: readonly (readonly [string, unknown, (check: OptionChecker, value: unknown) => void])[] = [
     ['positiveInteger', 1, (check, value) => check.positiveInteger('n', value)],
     ['positiveInteger', Number.MAX_SAFE_INTEGER, (check, value) => check.positiveInteger('n', value)],
@@ -58,25 +58,25 @@ describe('values', () => {
     ['function', () => 1, (check, value) => check.function('n', value)],
     ['boolean', false, (check, value) => check.boolean('n', value)],
   ];
-  it.each(accepts)('%s takes %s', (_, value, run) => {
+  it.each(accepts)('%s accepts %s', (_, value, run) => {
     expect(problemsOf((check) => run(check, value))).toEqual([]);
   });
 
-  it.each(accepts)('%s takes undefined as absent', (_, __, run) => {
+  it.each(accepts)('%s treats undefined as absent', (_, __, run) => {
     expect(problemsOf((check) => run(check, undefined))).toEqual([]);
   });
 
-  it.each([0, -1, 1.5, NaN, Infinity, '5', null, 2 ** 53])('a positive integer is not %s', (value) => {
+  it.each([0, -1, 1.5, NaN, Infinity, '5', null, 2 ** 53])('positiveInteger rejects %s', (value) => {
     const [problem] = problemsOf((check) => check.positiveInteger('concurrency', value));
     expect(problem).toMatch(/^"concurrency" must be a positive integer, got /);
   });
 
-  it.each([-1, NaN, Infinity, '5', null, MAX_DURATION_MS + 1])('a duration is not %s', (value) => {
+  it.each([-1, NaN, Infinity, '5', null, MAX_DURATION_MS + 1])('durationMs rejects %s', (value) => {
     const [problem] = problemsOf((check) => check.durationMs('timeoutMs', value));
     expect(problem).toMatch(/^"timeoutMs" must be a duration of 0 ms or more \(in milliseconds\), got /);
   });
 
-  it('a duration keeps its lower limit', () => {
+  it('durationMs enforces its minimum', () => {
     const [problem] = problemsOf((check) => check.durationMs('timeoutMs', 0, { minMs: 1 }));
     expect(problem).toBe('"timeoutMs" must be a duration of at least 1 ms (in milliseconds), got 0');
   });
@@ -95,11 +95,11 @@ describe('values', () => {
     ],
     ['function', '"x" must be a function, got an array of 1', (check: OptionChecker) => check.function('x', [1])],
     ['boolean', '"x" must be true or false, got "yes"', (check: OptionChecker) => check.boolean('x', 'yes')],
-  ])('%s says %s', (_, problem, run) => {
+  ])('%s reports %s', (_, problem, run) => {
     expect(problemsOf(run)).toEqual([problem]);
   });
 
-  it.each([undefined, null, 5, 'a', []])('an options object is not %j', (value) => {
+  it.each([undefined, null, 5, 'a', []])('an options object cannot be %j', (value) => {
     const [problem] = problemsOf((check) => void check.object('redelivery', value));
     expect(problem).toMatch(/^"redelivery" must be an object, got /);
   });
@@ -108,20 +108,20 @@ describe('values', () => {
 describe('required fields', () => {
   const fields = { path: 'the path of a file', ttlMs: 'a duration' };
 
-  it('that are absent or undefined are missing', () => {
+  it('are reported as missing when absent or undefined', () => {
     expect(problemsOf((check) => check.required({ path: undefined }, fields, 'store.'))).toEqual([
       '"store.path" is missing; it must be the path of a file',
       '"store.ttlMs" is missing; it must be a duration',
     ]);
   });
 
-  it('that are there are for other checks, whatever they are', () => {
+  it('count as present with any other value, even null', () => {
     expect(problemsOf((check) => check.required({ path: null, ttlMs: 0 }, fields))).toEqual([]);
   });
 });
 
-describe('problems', () => {
-  it('are thrown all at once, each naming the subject', () => {
+describe('OptionChecker', () => {
+  it('throws all problems together, each naming its subject', () => {
     const check = new OptionChecker('handler "Billing.charge"');
     check.positiveInteger('concurrency', -1);
     check.unknownOptions({ conccurency: 1 }, KNOWN);
@@ -133,11 +133,11 @@ describe('problems', () => {
     );
   });
 
-  it('are none when everything is right', () => {
+  it('does not throw when there are no problems', () => {
     expect(() => new OptionChecker().throwIfAny()).not.toThrow();
   });
 });
 
-it('durations are milliseconds', () => {
+it('the duration helpers return milliseconds', () => {
   expect([seconds(2), minutes(2), hours(2), days(2)]).toEqual([2_000, 120_000, 7_200_000, 172_800_000]);
 });

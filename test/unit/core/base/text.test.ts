@@ -8,23 +8,23 @@ it.each([
   ['größe', 7],
   ['€', 3],
   ['😀', 4],
-])('%j takes %i bytes', (text, bytes) => {
+])('the UTF-8 length of %j is %i', (text, bytes) => {
   expect(utf8Length(text)).toBe(bytes);
 });
 
-it('leaves a text that fits as it is', () => {
+it('cutToBytes leaves a string that fits unchanged', () => {
   expect(cutToBytes('größe', 7)).toBe('größe');
 });
 
-it('marks a cut', () => {
+it('cutToBytes marks a truncated string', () => {
   expect(cutToBytes('abcdefghijkl', 10)).toBe('abcd [cut]');
 });
 
-it('never cuts a character in half', () => {
+it('cutToBytes never splits a character', () => {
   expect(cutToBytes('😀😀😀😀', 12)).toBe('😀 [cut]');
 });
 
-it('never gives more bytes than asked for, and a beginning of the text', () => {
+it('cutToBytes returns a prefix within the byte limit', () => {
   fc.assert(
     fc.property(fc.string({ unit: 'grapheme', maxLength: 60 }), fc.integer({ min: 6, max: 80 }), (text, maxBytes) => {
       const cut = cutToBytes(text, maxBytes);

@@ -6,7 +6,7 @@ import type { EntryPosition } from '../../../../src/core/message/message-id.js';
 const at = (ledgerId: number, entryId: number, partition = -1): EntryPosition => ({ ledgerId, entryId, partition });
 
 describe('EntryMap', () => {
-  it('finds a value by ledger, entry and partition, whatever else the key carries', () => {
+  it('finds a value by ledger, entry and partition, ignoring other fields', () => {
     const map = new EntryMap<string>().set(at(1, 2, 3), 'a');
     const id = { ...at(1, 2, 3), batchIndex: 7, batchSize: 9, topic: 't' };
     expect(map.get(id)).toBe('a');
@@ -19,7 +19,7 @@ describe('EntryMap', () => {
     [at(2 ** 32 + 1, 1), at(1, 1)],
     [at(1, 2 ** 32 + 5), at(1, 5)],
     [at(Number.MAX_SAFE_INTEGER, 1), at(Number.MAX_SAFE_INTEGER - 1, 1)],
-  ])('tells %j from %j', (a, b) => {
+  ])('distinguishes %j from %j', (a, b) => {
     const map = new EntryMap<string>().set(a, 'a').set(b, 'b');
     expect([map.get(a), map.get(b), map.size]).toEqual(['a', 'b', 2]);
   });
@@ -29,12 +29,12 @@ describe('EntryMap', () => {
     expect([map.get(at(1, 1)), map.size]).toEqual(['b', 1]);
   });
 
-  it('says whether there was something to delete', () => {
+  it('reports whether delete removed an entry', () => {
     const map = new EntryMap<string>().set(at(1, 1), 'a');
     expect([map.delete(at(1, 1)), map.delete(at(1, 1)), map.size]).toEqual([true, false, 0]);
   });
 
-  it('may be changed while its values are walked through', () => {
+  it('can be changed while its values are iterated', () => {
     const map = new EntryMap<number>();
     for (let entry = 0; entry < 100; entry++) map.set(at(1, entry), entry);
     let seen = 0;
@@ -46,14 +46,14 @@ describe('EntryMap', () => {
     expect([seen, map.size]).toEqual([100, 100]);
   });
 
-  it('is empty after clear and takes values again', () => {
+  it('is empty after clear and can be reused', () => {
     const map = new EntryMap<string>().set(at(1, 1), 'a');
     map.clear();
     expect([map.size, map.has(at(1, 1)), map.values()]).toEqual([0, false, []]);
     expect(map.set(at(1, 1), 'b').get(at(1, 1))).toBe('b');
   });
 
-  it('behaves as a Map with text keys does', () => {
+  it('behaves like a Map with string keys', () => {
     const key = fc.record({
       ledgerId: fc.constantFrom(0, 1, 2 ** 32, 2 ** 40 + 1),
       entryId: fc.nat(30),

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { StateListener } from '../../../../src/core/client/state-listener.js';
 
-describe('the listener of a subscription', () => {
-  it('is told what is so when it comes, and what changes from then on; one before it no more', () => {
+describe("a subscription's state listener", () => {
+  it('receives the current states and later changes, and replaces the previous listener', () => {
     const listener = new StateListener<string>();
     const told: string[] = [];
     listener.notify('nobody hears it');

@@ -31,8 +31,8 @@ function add(failure: CircuitBreaker, results: string): void {
   for (const result of results) failure.add(result === '-');
 }
 
-describe('a broad failure (K-53)', () => {
-  it('is off by default in all its numbers: window 100, ratio 1, pauses of 1 s to 60 s, doubling', () => {
+describe('K-53: the circuit breaker', () => {
+  it('defaults to a window of 100, a ratio of 1 and a delay that doubles from 1 s to 60 s', () => {
     expect(resolveDeliveryPause({})).toEqual({
       windowSize: 100,
       failureRatio: 1,
@@ -47,11 +47,11 @@ describe('a broad failure (K-53)', () => {
   });
 
   it.each([
-    ['only once the window is full', '---', 'closed'],
-    ['when all of the window failed', '----', 'open'],
-    ['by the newest results only', '++----', 'open'],
-    ['not while one of the newest went well', '---+---', 'closed'],
-  ])('opens %s', (_, results, state) => {
+    ['stays closed until the window is full', '---', 'closed'],
+    ['opens when the whole window has failed', '----', 'open'],
+    ['considers only the newest results', '++----', 'open'],
+    ['stays closed while the window has a success', '---+---', 'closed'],
+  ])('%s', (_, results, state) => {
     const failure = machine();
     add(failure, results);
     expect(failure.state).toBe(state);
@@ -61,19 +61,19 @@ describe('a broad failure (K-53)', () => {
     [0.5, '-+-+', 'open'],
     [0.5, '+++--+', 'open'],
     [0.51, '-+-+', 'closed'],
-  ])('opens at a ratio of %d for %s: %s', (failureRatio, results, state) => {
+  ])('with a ratio of %d and the results %s is %s', (failureRatio, results, state) => {
     const failure = machine({ failureRatio });
     add(failure, results);
     expect(failure.state).toBe(state);
   });
 
-  it('opens at the ratio itself, where a product would miss it by rounding', () => {
+  it('opens exactly at the ratio despite floating-point rounding', () => {
     const failure = machine({ windowSize: 100, failureRatio: 0.07 });
     add(failure, '-'.repeat(7) + '+'.repeat(93));
     expect(failure.state).toBe('open');
   });
 
-  it('takes no result while it is open: those say nothing of later', () => {
+  it('ignores results while open', () => {
     const failure = machine();
     add(failure, '----');
     add(failure, '++++++');
@@ -81,7 +81,7 @@ describe('a broad failure (K-53)', () => {
     expect([failure.state, failure.missing]).toEqual(['half-open', 4]);
   });
 
-  it('opens again after a window that failed, each time longer up to the maximum, and counts', () => {
+  it('reopens after a failed trial window, with a delay that grows to the maximum', () => {
     const failure = machine({ initialDelayMs: 10, maxDelayMs: 60, multiplier: 3 });
     const delays: number[] = [];
     add(failure, '----');
@@ -97,7 +97,7 @@ describe('a broad failure (K-53)', () => {
     expect(failure.opened).toBe(5);
   });
 
-  it('closes after a window below the ratio; the delay begins anew, and so does the window', () => {
+  it('closes after a trial window below the ratio, and resets its delay and window', () => {
     const failure = machine({ initialDelayMs: 10 });
     add(failure, '----');
     failure.halfOpen();
@@ -109,7 +109,7 @@ describe('a broad failure (K-53)', () => {
     expect([failure.state, failure.delayMs, failure.opened]).toEqual(['open', 10, 3]);
   });
 
-  it('is judged early only half-open, and only by results', () => {
+  it('decides early only while half-open and with at least one result', () => {
     const failure = machine();
     failure.evaluateTrial();
     failure.halfOpen();
@@ -125,7 +125,7 @@ describe('a broad failure (K-53)', () => {
     expect([failure.state, failure.delayMs]).toEqual(['open', 2_000]);
   });
 
-  it('does what a model says that keeps all results', () => {
+  it('matches a model that keeps all results', () => {
     const policies = fc.record({
       windowSize: fc.integer({ min: 1, max: 8 }),
       failureRatio: fc.constantFrom(0.1, 0.25, 0.5, 0.75, 1),
@@ -204,7 +204,7 @@ class Model {
   }
 }
 
-describe('a settlement says of the application (K-53: samples are what it acknowledged or failed)', () => {
+describe("K-53: the circuit breaker's view of a settlement", () => {
   it.each<[string, Outcome, number, boolean | undefined]>([
     ['success', success(), 1, false],
     ['skip', skip('not mine'), 1, false],
@@ -215,18 +215,18 @@ describe('a settlement says of the application (K-53: samples are what it acknow
     ['defer', defer(1), 1, undefined],
     ['dependencyDown', dependencyDown('bank'), 1, undefined],
     ['fatal', fatal('stop'), 1, undefined],
-  ])('after %s: failed %#', (_, outcome, attempt, failed) => {
+  ])('classifies %s correctly (case %#)', (_, outcome, attempt, failed) => {
     expect(countsAsFailure(settlementFor(outcome, settlementFacts({ attempt })))).toBe(failed);
   });
 
-  it('a dead letter that is only skipped or kept is a failure too, and so is what blocks its key', () => {
+  it('counts a skipped, blocked or dead-lettered message as a failure', () => {
     for (const deadLetter of ['skip', 'block', 'publish'] as const)
       expect(countsAsFailure(settlementFor(poison('bad'), settlementFacts({ deadLetter })))).toBe(true);
     expect(countsAsFailure(settlementFor(poison('bad'), settlementFacts({ keyBlocks: true })))).toBe(true);
   });
 });
 
-it('all problems of the option are named at once', () => {
+it('all deliveryPause problems are reported together', () => {
   const check = new OptionChecker();
   deliveryPauseOption.check(check, 'deliveryPause', {
     windowSize: 0,

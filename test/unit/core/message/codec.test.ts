@@ -6,7 +6,7 @@ const INVALID_UTF8 = Uint8Array.of(0x22, 0xff, 0x22);
 const BYTE_ORDER_MARK = [0xef, 0xbb, 0xbf] as const;
 
 describe('the JSON codec', () => {
-  it('gives back what it was given', () => {
+  it('round-trips any JSON value', () => {
     fc.assert(
       fc.property(fc.jsonValue(), (value) => {
         expect(jsonCodec.decode(jsonCodec.encode(value))).toEqual(JSON.parse(JSON.stringify(value)));
@@ -15,11 +15,11 @@ describe('the JSON codec', () => {
     );
   });
 
-  it.each([undefined, () => 1, Symbol('s')])('refuses %s, which has no JSON form', (value) => {
+  it.each([undefined, () => 1, Symbol('s')])('rejects %s, which has no JSON form', (value) => {
     expect(() => jsonCodec.encode(value)).toThrow(/cannot be encoded as JSON/);
   });
 
-  it('refuses a value that contains itself', () => {
+  it('rejects a circular value', () => {
     const cyclic: Record<string, unknown> = {};
     cyclic['self'] = cyclic;
     expect(() => jsonCodec.encode(cyclic)).toThrow(TypeError);
@@ -27,13 +27,13 @@ describe('the JSON codec', () => {
 
   it.each([
     ['an empty payload', new Uint8Array()],
-    ['half a document', new TextEncoder().encode('{"a":')],
+    ['a truncated document', new TextEncoder().encode('{"a":')],
     ['bytes that are not UTF-8', INVALID_UTF8],
   ])('cannot decode %s', (_, bytes) => {
     expect(() => jsonCodec.decode(bytes)).toThrow();
   });
 
-  it('makes a property named __proto__ a property, not a prototype', () => {
+  it('decodes __proto__ as a property, not as the prototype', () => {
     const value = jsonCodec.decode(new TextEncoder().encode('{"__proto__":{"polluted":true}}')) as object;
     expect(Object.getPrototypeOf(value)).toBe(Object.prototype);
     expect(({} as Record<string, unknown>)['polluted']).toBeUndefined();
@@ -45,7 +45,7 @@ describe('the JSON codec', () => {
 });
 
 describe('the text codec', () => {
-  it('gives back what it was given', () => {
+  it('round-trips any string', () => {
     fc.assert(
       fc.property(fc.string({ unit: 'grapheme' }), (text) => {
         expect(textCodec.decode(textCodec.encode(text))).toBe(text);
@@ -54,25 +54,25 @@ describe('the text codec', () => {
     );
   });
 
-  it('keeps a byte order mark, which is a character of the text', () => {
+  it('keeps a byte order mark', () => {
     expect(textCodec.decode(textCodec.encode('\uFEFFa'))).toBe('\uFEFFa');
   });
 
-  it('refuses what is no text', () => {
+  it('rejects a non-string', () => {
     expect(() => textCodec.encode(5 as never)).toThrow('the text codec expects a string, got number');
   });
 
-  it('cannot decode bytes that are not UTF-8, instead of replacing them', () => {
+  it('rejects invalid UTF-8 instead of replacing it', () => {
     expect(() => textCodec.decode(INVALID_UTF8)).toThrow(TypeError);
   });
 });
 
 describe('the bytes codec', () => {
-  it('leaves bytes as they are', () => {
+  it('passes bytes through unchanged', () => {
     expect(bytesCodec.decode(bytesCodec.encode(INVALID_UTF8))).toBe(INVALID_UTF8);
   });
 
-  it('refuses what is no bytes', () => {
+  it('rejects a value that is not a Uint8Array', () => {
     expect(() => bytesCodec.encode('a' as never)).toThrow('the bytes codec expects a Uint8Array, got string');
   });
 });

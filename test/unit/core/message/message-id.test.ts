@@ -21,16 +21,16 @@ const ids = fc.record({
   topic: fc.constant('t'),
 });
 
-describe('text form', () => {
+describe("a message id's string form", () => {
   it.each([
     [plain, '7:3:-1'],
     [{ ...plain, partition: 2 }, '7:3:2'],
     [{ ...plain, partition: 2, batchIndex: 0, batchSize: 5 }, '7:3:2:0'],
-  ])('%j is written %s, as Java does (S-46)', (id, text) => {
+  ])('of %j is %s, as in Java (S-46)', (id, text) => {
     expect(formatMessageId(id)).toBe(text);
   });
 
-  it('reads back what it wrote', () => {
+  it('round-trips', () => {
     fc.assert(
       fc.property(ids, (id) => {
         expect(parseMessageId(formatMessageId(id), 't')).toEqual(id);
@@ -40,13 +40,13 @@ describe('text form', () => {
   });
 
   it.each(['', '1', '1:2', '1:2:3:4:5', 'a:b:c', '1:2:3:', ' 1:2:3', '1.5:2:3', '0x1:2:3', '1:2:3\n'])(
-    'refuses %j',
+    'cannot be %j',
     (text) => {
       expect(() => parseMessageId(text)).toThrow(/message id must be ledger:entry:partition\[:batch\], got/);
     },
   );
 
-  it('refuses a number above 2^53-1 by name, instead of changing it', () => {
+  it('with a number above 2^53-1 is rejected with the field name', () => {
     expect(() => parseMessageId('1:9007199254740993:0')).toThrow(
       expect.objectContaining({ code: 'MESSAGE_ID_INVALID', message: expect.stringContaining('entryId') as string }),
     );
@@ -55,7 +55,7 @@ describe('text form', () => {
 
 describe('checkMessageId', () => {
   it.each(['ledgerId', 'entryId', 'partition', 'batchIndex', 'batchSize'] as const)(
-    'names %s when it is not a whole number',
+    'names %s when it is not a safe integer',
     (field) => {
       for (const value of [NaN, 0.5, 2 ** 53, '1']) {
         expect(() => checkMessageId({ ...plain, [field]: value })).toThrow(new RegExp(`field ${field} must be`));
@@ -63,17 +63,17 @@ describe('checkMessageId', () => {
     },
   );
 
-  it('takes the largest id there is', () => {
+  it('accepts the largest safe integer', () => {
     expect(() => checkMessageId({ ...plain, ledgerId: Number.MAX_SAFE_INTEGER })).not.toThrow();
   });
 });
 
-describe('equality', () => {
+describe('id equality', () => {
   it.each(['ledgerId', 'entryId', 'partition', 'batchIndex'] as const)('of messages depends on %s (S-46)', (field) => {
     expect(sameMessageId(plain, { ...plain, [field]: 99 })).toBe(false);
   });
 
-  it('of messages does not depend on what the text form leaves out', () => {
+  it('of messages ignores the batch size and topic', () => {
     expect(sameMessageId(plain, { ...plain, batchSize: 9, topic: 'other' })).toBe(true);
   });
 
@@ -86,7 +86,7 @@ describe('equality', () => {
   });
 });
 
-describe('order', () => {
+describe('message id order', () => {
   it.each([
     [
       { ledgerId: 1, entryId: 9 },
@@ -102,7 +102,7 @@ describe('order', () => {
       { batchIndex: 0, partition: 5 },
       { batchIndex: 1, partition: 4 },
     ],
-  ])('%j comes before %j', (a, b) => {
+  ])('puts %j before %j', (a, b) => {
     const [first, second] = [
       { ...plain, ...a },
       { ...plain, ...b },
@@ -111,7 +111,7 @@ describe('order', () => {
     expect(compareMessageIds(second, first)).toBeGreaterThan(0);
   });
 
-  it('is 0 for equal ids only', () => {
+  it('returns 0 only for equal ids', () => {
     fc.assert(
       fc.property(ids, ids, (a, b) => {
         expect(compareMessageIds(a, b) === 0).toBe(sameMessageId(a, b));

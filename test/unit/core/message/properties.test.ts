@@ -9,7 +9,7 @@ import {
 const hostile = JSON.parse('{"__proto__":"a","constructor":"b","length":"c","größe":"d"}') as Record<string, string>;
 
 describe('copyProperties', () => {
-  it('keeps names that objects use for themselves', () => {
+  it('keeps names of Object members', () => {
     const copy = copyProperties(hostile);
     expect(Object.entries(copy)).toEqual(Object.entries(hostile));
   });
@@ -19,7 +19,7 @@ describe('copyProperties', () => {
     expect(Object.getPrototypeOf({})).toBe(Object.prototype);
   });
 
-  it('finds nothing that was not set', () => {
+  it('returns an object without inherited members', () => {
     const copy = copyProperties({ a: '1' });
     expect(['toString', '__proto__', 'constructor'].map((name) => copy[name])).toEqual([
       undefined,
@@ -28,13 +28,13 @@ describe('copyProperties', () => {
     ]);
   });
 
-  it('does not copy what is inherited', () => {
+  it('does not copy inherited properties', () => {
     const source = Object.create({ inherited: 'x' }) as Record<string, string>;
     source['own'] = 'y';
     expect(Object.keys(copyProperties(source))).toEqual(['own']);
   });
 
-  it('is a copy: the source stays as it was', () => {
+  it('returns a copy that is independent of the source', () => {
     const source = { a: '1' };
     copyProperties(source)['a'] = '2';
     expect(source.a).toBe('1');
@@ -52,12 +52,12 @@ describe('NO_PROPERTIES', () => {
 });
 
 describe('propertyProblems', () => {
-  it.each([undefined, {}, hostile])('has nothing against %j', (properties) => {
+  it.each([undefined, {}, hostile])('accepts %j', (properties) => {
     expect(propertyProblems(properties)).toEqual([]);
   });
 
   it.each([null, 'a', 5, ['a'], [], new Map([['a', '1']]), new Headers({ a: '1' })])(
-    'refuses %o as a whole',
+    'rejects %o as a whole',
     (properties) => {
       expect(propertyProblems(properties)).toEqual([
         expect.stringMatching(/^"properties" must be an object with string values, got /),
@@ -66,7 +66,7 @@ describe('propertyProblems', () => {
     },
   );
 
-  it('names each property that is no text', () => {
+  it('names each non-string property', () => {
     expect(propertyProblems({ a: 1, b: 'fine', c: null })).toEqual([
       'property "a" must be a string, got 1',
       'property "c" must be a string, got null',

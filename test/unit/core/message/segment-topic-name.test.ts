@@ -9,8 +9,8 @@ import {
 const NAME = 'segment://shop/eu/orders/0000-7fff-3';
 const PARTS = { tenant: 'shop', namespace: 'eu', topic: 'orders', hashStart: 0, hashEnd: 0x7fff, segmentId: 3 };
 
-describe('T-48: a segment is segment://<tenant>/<namespace>/<topic>/<hexStart>-<hexEnd>-<id>', () => {
-  it('is read and written, with four digits for hashes', () => {
+describe('T-48: a segment topic name', () => {
+  it('is parsed and formatted with four-digit hashes', () => {
     expect(parseSegmentTopicName(NAME)).toEqual(PARTS);
     expect(formatSegmentTopicName(PARTS)).toBe(NAME);
     expect(formatSegmentTopicName({ ...PARTS, hashStart: 0xab, hashEnd: 0xffff, segmentId: 12345 })).toBe(
@@ -18,20 +18,20 @@ describe('T-48: a segment is segment://<tenant>/<namespace>/<topic>/<hexStart>-<
     );
   });
 
-  it('is written in one way only, however it was given', () => {
+  it('is normalised when formatted', () => {
     const given = parseSegmentTopicName('segment://shop/eu/orders/0-FFFF-7');
 
     expect(formatSegmentTopicName(given)).toBe('segment://shop/eu/orders/0000-ffff-7');
   });
 
-  it('may be of a topic that has slashes and dashes', () => {
+  it('may contain a topic with slashes and dashes', () => {
     const name = 'segment://shop/eu/orders/of-today/8000-ffff-1';
 
     expect(parseSegmentTopicName(name)).toMatchObject({ topic: 'orders/of-today', hashStart: 0x8000, segmentId: 1 });
     expect(formatSegmentTopicName(parseSegmentTopicName(name))).toBe(name);
   });
 
-  it('is known by its domain', () => {
+  it('is recognised by the segment:// scheme', () => {
     expect(isSegmentTopic(NAME)).toBe(true);
     expect(isSegmentTopic('persistent://shop/eu/orders/0000-7fff-3')).toBe(false);
     expect(isSegmentTopic('topic://shop/eu/orders')).toBe(false);
@@ -48,7 +48,7 @@ describe('T-48: a segment is segment://<tenant>/<namespace>/<topic>/<hexStart>-<
     'segment://shop/eu/0000-7fff-3',
     'segment://shop/eu/orders/',
     'segment://shop/eu//0000-7fff-3',
-  ])('is refused without its parts: %s', (name) => {
+  ])('is rejected if parts are missing: %s', (name) => {
     expect(() => parseSegmentTopicName(name)).toThrow(
       expect.objectContaining({
         code: 'TOPIC_NAME_INVALID',
@@ -71,7 +71,7 @@ describe('T-48: a segment is segment://<tenant>/<namespace>/<topic>/<hexStart>-<
     '0000-7fff-3-4',
     '0000-7fff-99999999999999999999',
     ' 0000-7fff-3',
-  ])('is refused with a descriptor that is none: %s', (descriptor) => {
+  ])('is rejected with an invalid descriptor: %s', (descriptor) => {
     expect(() => parseSegmentTopicName(`segment://shop/eu/orders/${descriptor}`)).toThrow(
       expect.objectContaining({
         code: 'TOPIC_NAME_INVALID',

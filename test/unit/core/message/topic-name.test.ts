@@ -11,7 +11,7 @@ import {
 } from '../../../../src/core/message/topic-name.js';
 import { topic } from '../../../../src/core/message/topic.js';
 
-describe('full names', () => {
+describe('fullTopicName', () => {
   it.each([
     ['orders', 'persistent://public/default/orders'],
     ['acme/prod/orders', 'persistent://acme/prod/orders'],
@@ -19,15 +19,15 @@ describe('full names', () => {
     ['non-persistent://acme/prod/orders', 'non-persistent://acme/prod/orders'],
     ['bestellungen-größe', 'persistent://public/default/bestellungen-größe'],
     ['__proto__', 'persistent://public/default/__proto__'],
-  ])('%s is %s (S-41)', (name, full) => {
+  ])('expands %s to %s (S-41)', (name, full) => {
     expect(fullTopicName(name)).toBe(full);
   });
 
-  it('puts a short name into the namespace given', () => {
+  it('puts a short name into the given namespace', () => {
     expect(fullTopicName('orders', 'acme/prod')).toBe('persistent://acme/prod/orders');
   });
 
-  it('leaves a name with its own namespace there', () => {
+  it("keeps a name's own namespace", () => {
     expect(fullTopicName('a/b/c', 'acme/prod')).toBe('persistent://a/b/c');
   });
 
@@ -42,7 +42,7 @@ describe('full names', () => {
     'persistent://a/b',
     'http://a/b/c',
     'segment://a/b/c',
-  ])('refuses %j with a rule (S-41)', (name) => {
+  ])('rejects %j with the reason (S-41)', (name) => {
     expect(() => fullTopicName(name)).toThrow(
       expect.objectContaining({
         code: 'TOPIC_NAME_INVALID',
@@ -51,7 +51,7 @@ describe('full names', () => {
     );
   });
 
-  it('refuses what is no text', () => {
+  it('rejects a non-string', () => {
     expect(() => fullTopicName(undefined as never)).toThrow(/topic name undefined is not valid: it must be a string/);
   });
 });
@@ -61,12 +61,12 @@ describe('namespaces', () => {
     expect(namespaceProblem('acme/prod')).toBeUndefined();
   });
 
-  it.each(['acme', 'a/b/c', '/b', 'a/', 'a b/c', '', 5, undefined])('%j is refused', (namespace) => {
+  it.each(['acme', 'a/b/c', '/b', 'a/', 'a b/c', '', 5, undefined])('of the form %j are rejected', (namespace) => {
     expect(namespaceProblem(namespace)).toMatch(/^"namespace" must be "tenant\/namespace", got /);
   });
 });
 
-describe('partitions', () => {
+describe('partition names', () => {
   it.each([
     ['persistent://a/b/t-partition-0', 0],
     ['persistent://a/b/t-partition-12', 12],
@@ -79,21 +79,21 @@ describe('partitions', () => {
     expect(partitionOf(topic)).toBe(partition);
   });
 
-  it('gives the name of a partition', () => {
+  it('partitionName appends the partition suffix', () => {
     expect(partitionName('persistent://a/b/t', 3)).toBe('persistent://a/b/t-partition-3');
   });
 
-  it('leaves the name of a partition as it is (S-40)', () => {
+  it("partitionName leaves a partition's name unchanged (S-40)", () => {
     expect(partitionName('persistent://a/b/t-partition-1', 3)).toBe('persistent://a/b/t-partition-1');
   });
 
-  it('takes the partition off, once', () => {
+  it('withoutPartition removes only the last suffix', () => {
     expect(withoutPartition('t-partition-1-partition-2')).toBe('t-partition-1');
   });
 });
 
-describe('derived names', () => {
-  it('names the dead letter topic as Java does, without the partition (D-08)', () => {
+describe('derived topic names', () => {
+  it("of dead letter and retry topics follow Java's and omit the partition (D-08)", () => {
     expect(deadLetterTopicName('persistent://a/b/t-partition-4', 'billing')).toBe('persistent://a/b/t-billing-DLQ');
     expect([deadLetterTopicName(topic('t'), 'billing'), retryTopicName(topic('t'), 'billing')]).toEqual([
       't-billing-DLQ',
@@ -101,7 +101,7 @@ describe('derived names', () => {
     ]);
   });
 
-  it('shows people the last part', () => {
+  it('localName returns the last part of a topic name', () => {
     expect([localName('persistent://a/b/orders'), localName('orders')]).toEqual(['orders', 'orders']);
   });
 });

@@ -15,7 +15,7 @@ function patternOf(pattern: string | RegExp, domain?: PatternDomain): TopicPatte
 
 const full = (local: string): string => `persistent://public/default/${local}`;
 
-describe('a pattern matches', () => {
+describe('topic pattern matching', () => {
   it.each([
     ['orders-.*', full('orders-eu'), true],
     ['orders-.*', full('my-orders-eu'), false],
@@ -32,25 +32,25 @@ describe('a pattern matches', () => {
     [/^orders-(?!eu).*$/, full('orders-eu'), false],
     [/persistent:\/\/acme\/prod\/ORDERS/i, 'persistent://acme/prod/orders', true],
     [/orders/g, full('orders'), true],
-  ])('%s: %s: %s', (pattern, topic, expected) => {
+  ])('of %s against %s gives %s', (pattern, topic, expected) => {
     const parsed = patternOf(pattern);
 
     expect([parsed.matches(topic), parsed.matches(topic)]).toEqual([expected, expected]);
   });
 });
 
-describe('a pattern never means', () => {
+describe('a topic pattern excludes', () => {
   it.each([
-    ['a topic that the broker keeps for itself', full('__change_events')],
-    ['the log of pending acknowledgements of a transaction', full('orders-billing__transaction_pending_ack')],
+    ['a system topic', full('__change_events')],
+    ['a pending ack log topic', full('orders-billing__transaction_pending_ack')],
     ['the retry topic of its own subscription', full('orders-billing-RETRY')],
     ['the dead letter topic of its own subscription', full('orders-billing-DLQ')],
-    ['a partition of it', full('orders-billing-DLQ-partition-1')],
+    ['a partition of its own dead letter topic', full('orders-billing-DLQ-partition-1')],
   ])('%s', (_, topic) => {
     expect(patternOf('.*').matches(topic)).toBe(false);
   });
 
-  it('topics that are not stored, unless they are asked for', () => {
+  it('non-persistent topics unless they are requested', () => {
     const topic = 'non-persistent://public/default/orders';
 
     expect(patternOf('.*').matches(topic)).toBe(false);
@@ -59,13 +59,13 @@ describe('a pattern never means', () => {
     expect(patternOf('.*', 'non-persistent').matches(full('orders'))).toBe(false);
   });
 
-  it('the dead letters of other subscriptions, unless it asks for them', () => {
+  it("other subscriptions' dead letter topics unless it names them", () => {
     const patterns = [patternOf('.*'), patternOf('.*-DLQ'), patternOf('.*-[A-Z]+'), patternOf('.*').withLetterTopics()];
     expect(patterns.map((each) => each.matches(full('orders-shipping-DLQ')))).toEqual([false, true, true, true]);
   });
 });
 
-describe('a broker is asked', () => {
+describe('the pattern sent to the broker', () => {
   const all = full('.*');
 
   it.each([
@@ -79,23 +79,23 @@ describe('a broker is asked', () => {
     ['\\bx', [all]],
     ['x\\x41', [all]],
     [/orders/i, [all]],
-  ])('for %s only with what every engine reads alike', (pattern, forBroker) => {
+  ])('for %s uses only portable regular expression syntax', (pattern, forBroker) => {
     expect(patternOf(pattern).forBroker).toEqual(forBroker);
   });
 });
 
 it.each(['', 'a/b', 'persistent://orders', 'acme/.*/orders', '(', 'ten*nt/ns/x'])(
-  'the pattern "%s" is refused',
+  'the topic pattern "%s" is rejected',
   (pattern) => {
     expect(topicPattern(pattern, 's', undefined)).toEqual(expect.any(String));
   },
 );
 
-it('a pattern that names one domain and asks for the other is refused', () => {
+it('a topic pattern whose scheme contradicts patternDomain is rejected', () => {
   expect(topicPattern('non-persistent://a/b/c', 's', 'persistent')).toMatch('"patternDomain" is persistent');
 });
 
-it('the pattern of a subscription is read once, however often it is asked about', () => {
+it("a subscription's topic pattern is parsed once for repeated matches", () => {
   let reads = 0;
   const pattern = Object.defineProperty(/orders-.*/, 'source', { get: () => ((reads += 1), 'orders-.*') });
   const options = { type: 'shared', initialPosition: 'earliest', prefetch: 1, consumerName: 'c' } as const;

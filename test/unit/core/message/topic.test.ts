@@ -3,7 +3,7 @@ import { z } from 'zod';
 import { ConfigurationError, jsonCodec, textCodec, topic } from '../../../../src/index.js';
 
 describe('topic()', () => {
-  it('keeps name, schema and codec, JSON unless asked otherwise', () => {
+  it('keeps its name, schema and codec, and defaults to JSON', () => {
     const schema = z.string();
     expect(topic('a', { payload: schema })).toMatchObject({ name: 'a', schema, codec: jsonCodec });
     expect(topic('b', { codec: textCodec }).codec).toBe(textCodec);
@@ -21,11 +21,11 @@ describe('topic()', () => {
     [{ codec: 'json' }, 'topic "a": "codec" must have the methods encode, decode (e.g. jsonCodec), got "json"'],
     [5, 'topic "a": "options" must be an object such as { payload: schema }, got 5'],
     [z.string(), 'topic "a": pass the schema as an option: topic(name, { payload: schema })'],
-  ])('refuses %o: a misspelt option would be a topic without a schema', (options, message) => {
+  ])('rejects the options %o', (options, message) => {
     expect(() => topic('a', options as never)).toThrow(new ConfigurationError([message]));
   });
 
-  it('refuses a name that is no text', () => {
+  it('rejects a non-string name', () => {
     expect(() => topic(undefined as never)).toThrow('topic: the name must be a string, got undefined');
   });
 });

@@ -95,7 +95,7 @@ describe('the exponential backoff', () => {
   const cases = vectors.flatMap(([name, options, waits]) =>
     waits.map(([redeliveries, ms]) => [name, redeliveries, ms, options] as const),
   );
-  it.each(cases)('%s: redelivery %i waits %i ms (N-08)', (_, redeliveries, ms, options) => {
+  it.each(cases)('with %s makes redelivery %i wait %i ms (N-08)', (_, redeliveries, ms, options) => {
     expect(exponentialBackoff(options)(redeliveries, half)).toBe(ms);
   });
 
@@ -124,7 +124,7 @@ describe('the exponential backoff', () => {
   });
 });
 
-describe('the formulas of other clients', () => {
+describe("the exponential backoff and other clients' formulas", () => {
   interface Limits {
     readonly minMs: number;
     readonly maxMs: number;
@@ -150,7 +150,7 @@ describe('the formulas of other clients', () => {
   it.each([
     ['MultiplierRedeliveryBackoff of Java (N-01)', asJava],
     ['MultiplierRedeliveryBackoff of Rust (N-06)', asRust],
-  ])('%s gives the same, but for the rounding of its logarithm', (_, theirs) => {
+  ])('agree with %s to within 1 ms', (_, theirs) => {
     fc.assert(
       fc.property(limits, fc.nat(5_000), (options, count) => {
         const difference = exponentialBackoff(options)(count, half) - theirs(options, count);
@@ -161,7 +161,7 @@ describe('the formulas of other clients', () => {
   });
 });
 
-describe('jitter', () => {
+describe('backoff jitter', () => {
   it.each([
     ['full', 0, 0],
     ['full', 0.5, 2_000],
@@ -170,11 +170,11 @@ describe('jitter', () => {
     ['equal', 0.5, 3_000],
     ['equal', 0.999_999, 3_999],
     ['none', 0.999_999, 4_000],
-  ] as const)('%s with a random number of %f makes 4,000 ms into %i', (jitter, random, ms) => {
+  ] as const)('%s with the random number %f turns 4,000 ms into %i', (jitter, random, ms) => {
     expect(exponentialBackoff({ jitter })(2, () => random)).toBe(ms);
   });
 
-  it('takes one random number per wait', () => {
+  it('draws one random number per delay', () => {
     let taken = 0;
     exponentialBackoff({ jitter: 'equal' })(3, () => (taken++, 0.5));
     expect(taken).toBe(1);
@@ -182,34 +182,34 @@ describe('jitter', () => {
 });
 
 describe('the fixed backoff', () => {
-  it('waits the same every time', () => {
+  it('returns the same delay every time', () => {
     const backoff = fixedBackoff(250);
     expect([0, 1, 1_000].map((redeliveries) => backoff(redeliveries, half))).toEqual([250, 250, 250]);
   });
 
-  it('takes 0: at once', () => {
+  it('accepts 0', () => {
     expect(fixedBackoff(0)(3, half)).toBe(0);
   });
 
-  it.each([-1, NaN, Infinity, '5'])('refuses %s', (delayMs) => {
+  it.each([-1, NaN, Infinity, '5'])('rejects %s', (delayMs) => {
     expect(() => fixedBackoff(delayMs as number)).toThrow(/"delayMs" must be a duration of 0 ms or more/);
   });
 });
 
 describe('the stepped backoff', () => {
-  it('waits as listed, then the last delay again and again', () => {
+  it('returns the listed delays, then repeats the last', () => {
     const backoff = steppedBackoff([1_000, 5_000, 30_000]);
     expect([-1, 0, 1, 2, 3, MOST].map((redeliveries) => backoff(redeliveries, half))).toEqual([
       1_000, 1_000, 5_000, 30_000, 30_000, 30_000,
     ]);
   });
 
-  it('takes delays that shrink, and 0', () => {
+  it('accepts decreasing delays and 0', () => {
     const backoff = steppedBackoff([500, 0]);
     expect([0, 1, 2].map((redeliveries) => backoff(redeliveries, half))).toEqual([500, 0, 0]);
   });
 
-  it('is not changed by a later change of the list', () => {
+  it('copies its list of delays', () => {
     const delaysMs = [1_000];
     const backoff = steppedBackoff(delaysMs);
     delaysMs[0] = 5;
@@ -223,11 +223,11 @@ describe('the stepped backoff', () => {
     [[NaN, 1], '"delaysMs[0]" must be a duration of 0 ms or more (in milliseconds), got NaN'],
     // oxlint-disable-next-line no-sparse-arrays -- a hole in the list is a delay that is missing
     [[1, , 3], '"delaysMs[1]" is missing; it must be a duration in milliseconds'],
-  ])('refuses %j', (delaysMs, problem) => {
+  ])('rejects %j', (delaysMs, problem) => {
     expect(() => steppedBackoff(delaysMs as number[])).toThrow(`steppedBackoff: ${problem}`);
   });
 
-  it('reports every wrong delay at once', () => {
+  it('reports all invalid delays together', () => {
     expect(() => steppedBackoff([-1, 1, Infinity])).toThrow(/^2 configuration problems/);
   });
 });
@@ -236,11 +236,11 @@ it.each([
   ['fixed', fixedBackoff(1.9)],
   ['stepped', steppedBackoff([1.9])],
   ['exponential', exponentialBackoff({ minMs: 1.9, maxMs: 1.95 })],
-])('the %s backoff waits whole milliseconds', (_, backoff) => {
+])('the %s backoff returns whole milliseconds', (_, backoff) => {
   expect([0, 5].map((redeliveries) => backoff(redeliveries, half))).toEqual([1, 1]);
 });
 
-describe('validation names the constraint that failed and the value (N-03, N-07)', () => {
+describe('exponentialBackoff validation (N-03, N-07)', () => {
   it.each<[ExponentialBackoffOptions, string]>([
     [{ minMs: -1 }, '"minMs" must be a duration of 0 ms or more (in milliseconds), got -1'],
     [{ minMs: NaN }, '"minMs" must be a duration of 0 ms or more (in milliseconds), got NaN'],
@@ -254,11 +254,11 @@ describe('validation names the constraint that failed and the value (N-03, N-07)
     [{ jitter: 'some' as never }, '"jitter" must be one of none, full, equal, got "some"'],
     [{ maximum: 5 } as never, 'unknown option "maximum", known options are minMs, maxMs, multiplier, jitter'],
     [{ maxMS: 5 } as never, 'unknown option "maxMS", did you mean "maxMs"?'],
-  ])('%j', (options, problem) => {
+  ])('rejects %j with the constraint and the value', (options, problem) => {
     expect(() => exponentialBackoff(options)).toThrow(`exponentialBackoff: ${problem}`);
   });
 
-  it('reports all problems at once', () => {
+  it('reports all problems together', () => {
     const make = () => exponentialBackoff({ minMs: -1, maxMs: NaN, multiplier: 0 });
     expect(make).toThrow(ConfigurationError);
     expect(make).toThrow(/^3 configuration problems/);

@@ -60,24 +60,24 @@ function propertiesOf(message: Partial<ReceivedMessage> = {}, more: Partial<Dead
   return deadLetterMessage(received(message), facts(more)).properties;
 }
 
-describe('the message', () => {
+describe('a dead letter', () => {
   it('keeps payload, key, ordering key and event time', () => {
     const original = received();
     const { payload, key, orderingKey, eventTimeMs } = original;
     expect(deadLetterMessage(original, facts())).toMatchObject({ payload, key, orderingKey, eventTimeMs });
   });
 
-  it('is not delayed as the original was', () => {
+  it("drops the original's delivery time", () => {
     expect(deadLetterMessage(received(), facts()).deliverAtMs).toBeUndefined();
   });
 
-  it.each([null, new Uint8Array()])('keeps the payload %j as it is', (payload) => {
+  it.each([null, new Uint8Array()])('keeps the payload %j unchanged', (payload) => {
     expect(deadLetterMessage(received({ payload }), facts()).payload).toBe(payload);
   });
 });
 
-describe('the properties', () => {
-  it('are complete', () => {
+describe('dead letter properties', () => {
+  it('include the origin, the failure and the process details', () => {
     expect({ ...propertiesOf() }).toEqual({
       tenant: 'acme',
       REAL_TOPIC: 'persistent://a/b/orders',
@@ -101,52 +101,52 @@ describe('the properties', () => {
     });
   });
 
-  it('have no error where there was none', () => {
+  it('omit the error fields when there was no error', () => {
     const names = Object.keys(propertiesOf({}, { cause: 'poison', failure: { reason: 'no stock' } }));
     expect(names.filter((name) => /error|stack|chain/.test(name))).toEqual([]);
   });
 
-  it('have no chain of causes where there is none', () => {
+  it('omit the cause chain when the error has no cause', () => {
     const properties = propertiesOf({}, { failure: { reason: 'x', error: new Error('x') } });
     expect('pulsework-cause-chain' in properties).toBe(false);
   });
 
-  it('keep the first topic and id of a message that was a dead letter or retry letter before (D-11)', () => {
+  it('keep the first origin of a message that was dead-lettered or retried before (D-11)', () => {
     const earlier = { REAL_TOPIC: 'persistent://a/b/first', ORIGIN_MESSAGE_ID: '1:1:-1' };
     expect(propertiesOf({ properties: earlier })).toMatchObject(earlier);
   });
 
-  it('do not mix the reasons of an earlier dead letter with the new ones', () => {
+  it('replace the failure details of an earlier dead letter', () => {
     const properties = propertiesOf({ properties: propertiesOf() }, { cause: 'poison', failure: { reason: 'again' } });
     expect(properties['pulsework-reason']).toBe('again');
     expect(Object.keys(properties).filter((name) => /error|stack|chain/.test(name))).toEqual([]);
   });
 
-  it.each(['__proto__', 'constructor', 'length'])('keep an original one named %s', (name) => {
+  it.each(['__proto__', 'constructor', 'length'])('keep an original property named %s', (name) => {
     const properties = propertiesOf({ properties: JSON.parse(`{"${name}":"kept"}`) as MessageProperties });
     expect(Object.entries(properties)).toContainEqual([name, 'kept']);
   });
 
-  it('leave the original message as it was', () => {
+  it('do not modify the original message', () => {
     const original = received();
     deadLetterMessage(original, facts());
     expect(original.properties).toEqual({ tenant: 'acme' });
   });
 });
 
-describe('errors that misbehave', () => {
-  it('make a dead letter even when every property of the error throws', () => {
+describe('a dead letter is still built', () => {
+  it('when every property of the error throws', () => {
     const properties = propertiesOf({}, { failure: { reason: 'x', error: hostileError() } });
     expect(properties).toMatchObject({ 'pulsework-error-name': 'Error', 'pulsework-error-message': '' });
   });
 
-  it('make a dead letter even when the chain of causes is a circle', () => {
+  it('when the cause chain is circular', () => {
     const chain = propertiesOf({}, { failure: { reason: 'x', error: cyclicError() } })['pulsework-cause-chain'];
     expect(chain?.startsWith('TypeError: inner <- Error: outer <- TypeError: inner')).toBe(true);
   });
 });
 
-describe('limits', () => {
+describe('dead letter size limits', () => {
   const long = errorWithFrames('Long'.repeat(2_000), '€'.repeat(9_000), 'f (/a.ts:1:1)');
   long.cause = new Error('c'.repeat(9_000));
   const properties = propertiesOf({}, { failure: { reason: 'r'.repeat(9_000), error: long } });
@@ -158,7 +158,7 @@ describe('limits', () => {
     ['pulsework-error-name', 2 * 1024],
     ['pulsework-error-message', 2 * 1024],
     ['pulsework-fingerprint', 2 * 1024],
-  ])('%s takes at most %i bytes and shows that it was cut', (name, maxBytes) => {
+  ])('truncate %s to %i bytes with a marker', (name, maxBytes) => {
     const value = properties[name] ?? '';
     expect(utf8Length(value)).toBeLessThanOrEqual(maxBytes);
     expect(value.endsWith(' [cut]')).toBe(true);
@@ -175,17 +175,17 @@ describe('limits', () => {
     return Object.entries(set).reduce((sum, [name, value]) => sum + utf8Length(name) + utf8Length(value) + 8, 0);
   }
 
-  it('cuts nothing that fits exactly', () => {
+  it('drop no property when all fit exactly', () => {
     expect(namesWithin(sizeOf(propertiesOf()))).toEqual(Object.keys(propertiesOf()));
   });
 
-  it('cuts the stack first', () => {
+  it('drop the stack first', () => {
     const all = propertiesOf();
     const left = namesWithin(sizeOf(all) - 1);
     expect(left).toEqual(Object.keys(all).filter((name) => name !== 'pulsework-stack'));
   });
 
-  it('cuts from the least to the most important, then the original properties from the last one', () => {
+  it('drop properties from the least to the most important', () => {
     const message = { properties: { first: '1', second: '2' } };
     const all = propertiesOf(message);
     const order: string[] = [];
@@ -217,7 +217,7 @@ describe('limits', () => {
     ]);
   });
 
-  it('cuts where the message came from and why it failed only after everything else, also of a dead letter of a dead letter', () => {
+  it('drop the origin and the cause last, even for a repeated dead letter', () => {
     const message = { properties: propertiesOf() };
     const essential = ['ORIGIN_MESSAGE_ID', 'REAL_TOPIC', 'pulsework-cause', 'pulsework-dead-letter-version'];
     const room = essential.reduce(
@@ -228,13 +228,13 @@ describe('limits', () => {
     expect(namesWithin(-1_000, message)).toEqual([]);
   });
 
-  it('takes a payload as large as the broker takes', () => {
+  it("allow a payload of the broker's maximum size", () => {
     const payload = new Uint8Array(5 * MIB);
     expect(deadLetterMessage(received({ payload }), facts()).payload).toBe(payload);
   });
 });
 
-describe('redaction', () => {
+describe('dead letter redaction', () => {
   const textNames = ['reason', 'error-message', 'stack'].map((name) => `pulsework-${name}`);
 
   it.each([
@@ -245,7 +245,7 @@ describe('redaction', () => {
     for (const name of textNames) expect(properties[name]).toContain('card [redacted] declined');
   });
 
-  it('leaves no trace of a secret in any of our properties', () => {
+  it('removes a secret from all generated properties', () => {
     const secret = errorWithFrames('E', 'token s3cr3t', 'f (/a.ts:1:1)');
     secret.cause = new Error('also s3cr3t');
     const failure = { reason: 'because s3cr3t', error: secret };
@@ -253,13 +253,13 @@ describe('redaction', () => {
     expect(JSON.stringify(properties)).not.toContain('s3cr3t');
   });
 
-  it('comes before the cut: no half of a secret is left at the end', () => {
+  it('runs before truncation, so no partial secret remains', () => {
     const reason = `${'x'.repeat(2 * 1024 - 10)}4111111111111111`;
     const shown = propertiesOf({}, { failure: { reason }, redact: [/\d{16}/] })['pulsework-reason'];
     expect(shown).not.toContain('4');
   });
 
-  it('that throws lets nothing out and loses no dead letter', () => {
+  it('that throws hides the text and still produces the dead letter', () => {
     const redact = (): string => {
       throw new Error('bug');
     };

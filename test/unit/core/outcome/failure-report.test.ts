@@ -13,7 +13,7 @@ function fingerprint(...frames: readonly string[]): string {
   return failureFingerprint({ reason: error.message, error });
 }
 
-describe('the fingerprint', () => {
+describe('a failure fingerprint', () => {
   const usual = 'CardDeclined at Billing.charge (billing.ts)';
 
   it.each([
@@ -39,11 +39,11 @@ describe('the fingerprint', () => {
     'Array.map (<anonymous>)',
     'async Promise.all (index 0)',
     'JSON.parse (native)',
-  ])('passes over %s', (foreign) => {
+  ])('skips the non-application frame %s', (foreign) => {
     expect(fingerprint(foreign, 'Billing.charge (/srv/billing.ts:1:1)')).toBe(usual);
   });
 
-  it('takes a frame without a function name', () => {
+  it('accepts a frame without a function name', () => {
     expect(fingerprint('/srv/app/main.ts:3:9')).toBe('CardDeclined at main.ts');
   });
 
@@ -51,7 +51,7 @@ describe('the fingerprint', () => {
     expect(fingerprint('step12 (/srv/a.ts:1:1)')).toBe(fingerprint('step7 (/srv/a.ts:1:1)'));
   });
 
-  it('falls back to the message, without numbers and ids, when no frame is of the user', () => {
+  it('falls back to the message, without numbers and ids, when there is no application frame', () => {
     expect(fingerprint('node:internal/timers:1:1')).toBe('CardDeclined: card # declined');
   });
 
@@ -79,18 +79,18 @@ describe('the fingerprint', () => {
   });
 });
 
-describe('the chain of causes', () => {
+describe('causeChain', () => {
   it('is empty without a cause', () => {
     expect(causeChain(new Error('alone'))).toBe('');
   });
 
-  it('goes from the outermost to the innermost', () => {
+  it('lists causes from the outermost to the innermost', () => {
     const inner = new RangeError('refused', { cause: 'ECONNREFUSED' });
     const error = new Error('outer', { cause: new TypeError('query failed', { cause: inner }) });
     expect(causeChain(error)).toBe('TypeError: query failed <- RangeError: refused <- "ECONNREFUSED"');
   });
 
-  it('ends when the chain is a circle', () => {
+  it('stops on a circular chain', () => {
     expect(causeChain(cyclicError()).split(' <- ')).toHaveLength(10);
   });
 
@@ -103,7 +103,7 @@ describe('the chain of causes', () => {
   });
 });
 
-describe('an error as text', () => {
+describe("an error's text", () => {
   it('has name, message and stack', () => {
     const error = errorWithFrames('CardDeclined', 'no', 'f (/a.ts:1:1)');
     expect([errorName(error), errorMessage(error), errorStack(error)]).toEqual([
@@ -113,12 +113,12 @@ describe('an error as text', () => {
     ]);
   });
 
-  it('has stand-ins where the properties throw', () => {
+  it('uses placeholders when its properties throw', () => {
     const error = hostileError();
     expect([errorName(error), errorMessage(error), errorStack(error)]).toEqual(['Error', '', '']);
   });
 
-  it('has stand-ins where the properties are no text', () => {
+  it('uses placeholders when its properties are not strings', () => {
     const error = Object.assign(new Error(), { name: 5, message: {}, stack: null });
     expect([errorName(error), errorMessage(error), errorStack(error)]).toEqual(['Error', '', '']);
   });

@@ -30,41 +30,41 @@ const every: readonly (readonly [string, Outcome])[] = [
   ['fatal', fatal('stop')],
 ];
 
-describe('the brand', () => {
-  it.each(every)('%s is an outcome of its kind', (kind, outcome) => {
+describe('isOutcome', () => {
+  it.each(every)('accepts a %s outcome', (kind, outcome) => {
     expect([isOutcome(outcome), outcome.kind]).toEqual([true, kind]);
   });
 
   it.each([
-    ['an object that looks like one', { kind: 'success', messages: [] }],
+    ['a lookalike object', { kind: 'success', messages: [] }],
     ['a copy without symbols', JSON.parse(JSON.stringify(success())) as unknown],
     ['undefined', undefined],
     ['null', null],
     ['true', true],
     ['the name of a kind', 'success'],
-    ['a function that makes one', success],
-    ['a promise of one', Promise.resolve(success())],
-    ['an array of one', [success()]],
+    ['an outcome factory', success],
+    ['a promise of an outcome', Promise.resolve(success())],
+    ['an array of outcomes', [success()]],
     ['a brand that is not true', { [Symbol.for('pulsework.outcome')]: 1, kind: 'success' }],
     ['a brand of another symbol', { [Symbol('pulsework.outcome')]: true, kind: 'success' }],
-  ])('refuses %s', (_, value) => {
+  ])('rejects %s', (_, value) => {
     expect(isOutcome(value)).toBe(false);
   });
 
-  it('knows outcomes made by another copy of this package', () => {
+  it('accepts outcomes from another copy of this package', () => {
     expect(isOutcome({ [Symbol.for('pulsework.outcome')]: true, kind: 'success', messages: [] })).toBe(true);
   });
 });
 
-describe('what an outcome carries', () => {
+describe('outcome contents', () => {
   const receipts = topic('receipts');
 
-  it('success: its messages, in order', () => {
+  it('success keeps its messages in order', () => {
     const messages = [receipts.message({ n: 1 }), receipts.message({ n: 2 })];
     expect(success(...messages).messages).toEqual(messages);
   });
 
-  it('retry: the cause of the dead letter, should it be the last', () => {
+  it('retry has the dead letter cause redeliveries-exhausted', () => {
     expect(retry('busy')).toMatchObject({ failure: { reason: 'busy' }, cause: 'redeliveries-exhausted' });
   });
 
@@ -73,35 +73,35 @@ describe('what an outcome carries', () => {
     ['retryAfter', retryAfter(1), 'retry requested'],
     ['defer', defer(1), 'deferred'],
     ['dependencyDown', dependencyDown('db'), 'db is down'],
-  ])('%s without a reason says so', (_, outcome, reason) => {
+  ])('%s has a default reason', (_, outcome, reason) => {
     expect(outcome.failure).toEqual({ reason });
   });
 
-  it('retryAfter: the delay', () => {
+  it('retryAfter keeps its delay and reason', () => {
     expect(retryAfter(1_500, 'busy')).toMatchObject({ delayMs: 1_500, failure: { reason: 'busy' } });
   });
 
-  it('defer: milliseconds or a point in time', () => {
+  it('defer keeps a delay or a Date', () => {
     const until = new Date(5);
     expect([defer(7).until, defer(until).until]).toEqual([7, until]);
   });
 
-  it('dependencyDown: the dependency and when to try again', () => {
+  it('dependencyDown keeps the dependency and the retry delay', () => {
     const outcome = dependencyDown('db', { retryAfterMs: 50, reason: 'refused' });
     expect(outcome).toMatchObject({ dependency: 'db', retryAfterMs: 50, failure: { reason: 'refused' } });
   });
 
-  it('an unreadable payload is poison with its own cause', () => {
+  it('an undecodable payload is poison with the cause undecodable', () => {
     expect(undecodable(new Error('bad json'))).toMatchObject({ kind: 'poison', cause: 'undecodable' });
   });
 
-  it('a refused follow-up is a failed run with its own cause', () => {
+  it('a rejected outgoing message is a retry with the cause publish-refused', () => {
     expect(publishRefused(new Error('too large'))).toMatchObject({ kind: 'retry', cause: 'publish-refused' });
   });
 });
 
 describe('failureOf', () => {
-  it('keeps a text as the reason', () => {
+  it('uses a string as the reason', () => {
     expect(failureOf('no stock')).toEqual({ reason: 'no stock' });
   });
 
@@ -114,28 +114,28 @@ describe('failureOf', () => {
     expect(failureOf(new RangeError()).reason).toBe('RangeError');
   });
 
-  it('takes an error whose properties throw', () => {
+  it('accepts an error whose properties throw', () => {
     const error = hostileError();
     expect(failureOf(error)).toEqual({ reason: 'Error', error });
   });
 
-  it('takes an error whose message is no text', () => {
+  it('accepts an error whose message is not a string', () => {
     const error = Object.assign(new Error(), { message: { code: 5 } });
     expect(failureOf(error as never).reason).toBe('Error');
   });
 
-  it.each([undefined, null, ''])('says so where none was given: %j', (reason) => {
+  it.each([undefined, null, ''])('reports "no reason given" for %j', (reason) => {
     expect(failureOf(reason as never)).toEqual({ reason: 'no reason given' });
     for (const outcome of [poison, skip, fatal].map((make) => make(reason as never)))
       expect(outcome.failure).toEqual({ reason: 'no reason given' });
   });
 
-  it.each([5, { message: 'like an error' }])('takes %j, which is neither text nor error', (reason) => {
+  it.each([5, { message: 'like an error' }])('accepts %j, which is neither a string nor an Error', (reason) => {
     expect(failureOf(reason as never).reason).toMatch(/^a value that is not an Error was thrown: /);
   });
 });
 
-it('on() keeps class and outcome of a rule', () => {
+it("on() keeps a rule's error class and outcome", () => {
   const rule = on(RangeError, poison);
   expect([rule.errorClass, rule.outcome]).toEqual([RangeError, poison]);
 });
@@ -154,7 +154,7 @@ it.each([
   ],
   [['CardDeclined', poison], ['on(): the first argument must be an error class, got "CardDeclined"']],
   [[Date, poison], ['on(): the first argument must be an error class, got function Date']],
-])('on() refuses %o at once, where the mistake is', (args, problems) => {
+])('on() rejects the arguments %o immediately', (args, problems) => {
   const call = on as (...given: readonly unknown[]) => unknown;
   expect(() => call(...args)).toThrow(new ConfigurationError(problems));
 });

@@ -5,7 +5,7 @@ import { checkRedact, redactText, type Redact } from '../../../../src/core/outco
 const TEXT = 'card 4111111111111111, then card 4222222222222222';
 
 describe('redactText', () => {
-  it('leaves the text as it is without a rule', () => {
+  it('returns the text unchanged without a rule', () => {
     expect(redactText(TEXT, undefined)).toBe(TEXT);
   });
 
@@ -32,30 +32,30 @@ describe('redactText', () => {
     expect(redactText('a b', [/a/, /b/])).toBe('[redacted] [redacted]');
   });
 
-  it('takes a function', () => {
+  it('accepts a function', () => {
     expect(redactText('token abc', (text) => text.replace('abc', '***'))).toBe('token ***');
   });
 
-  it('lets nothing out when the function throws', () => {
+  it('hides the whole text when the function throws', () => {
     const redact: Redact = () => {
       throw new Error(TEXT);
     };
     expect(redactText(TEXT, redact)).toBe('[redaction failed]');
   });
 
-  it('lets nothing out when the function gives no text', () => {
+  it('hides the whole text when the function returns no string', () => {
     expect(redactText(TEXT, (() => undefined) as never)).toBe('[redaction failed]');
   });
 });
 
 describe('checkRedact', () => {
-  it.each([undefined, [], [/a/], (text: string) => text])('takes %s', (redact) => {
+  it.each([undefined, [], [/a/], (text: string) => text])('accepts %s', (redact) => {
     const check = new OptionChecker();
     checkRedact(redact, check);
     expect(check.problems).toEqual([]);
   });
 
-  it.each([['a'], [['a']], [/a/], [{}], [null]])('refuses %s', (redact) => {
+  it.each([['a'], [['a']], [/a/], [{}], [null]])('rejects %s', (redact) => {
     const check = new OptionChecker();
     checkRedact(redact, check);
     expect(check.problems[0]).toMatch(/^"redact" must be an array of regular expressions or a function, got /);

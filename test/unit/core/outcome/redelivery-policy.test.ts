@@ -13,8 +13,8 @@ const half = (): number => 0.5;
 const delayOf = (backoff: () => unknown): number =>
   redeliveryDelayMs({ maxDeliveries: 3, backoff: backoff as () => number }, 1, half);
 
-describe('resolving', () => {
-  it('is 10 deliveries and 1 s to 10 min where nothing is said', () => {
+describe('a resolved redelivery policy', () => {
+  it('defaults to 10 deliveries and a backoff from 1 s to 10 min', () => {
     const policy = resolveRedeliveryPolicy(undefined);
     expect(policy.maxDeliveries).toBe(10);
     expect([1, 2, 10, 20].map((attempt) => redeliveryDelayMs(policy, attempt, half))).toEqual([
@@ -22,7 +22,7 @@ describe('resolving', () => {
     ]);
   });
 
-  it('takes absent fields from the base', () => {
+  it('takes missing fields from the base policy', () => {
     const base = { maxDeliveries: 3, backoff: fixedBackoff(5) };
     expect(resolveRedeliveryPolicy({ maxDeliveries: 7, backoff: undefined }, base)).toEqual({
       maxDeliveries: 7,
@@ -30,40 +30,43 @@ describe('resolving', () => {
     });
   });
 
-  it('takes absent fields of a partial policy from the defaults', () => {
+  it('takes missing fields from the defaults', () => {
     const backoff = fixedBackoff(5);
     expect(resolveRedeliveryPolicy({ backoff })).toEqual({ ...DEFAULT_REDELIVERY_POLICY, backoff });
   });
 });
 
-describe('the delay', () => {
-  it('asks the backoff for the number of redeliveries so far: attempt less one (N-09)', () => {
+describe('the redelivery delay', () => {
+  it('calls the backoff with the attempt number minus one (N-09)', () => {
     const asked: number[] = [];
     const policy = { maxDeliveries: 9, backoff: (redeliveries: number) => (asked.push(redeliveries), 1) };
     for (const attempt of [1, 2, 3]) redeliveryDelayMs(policy, attempt, half);
     expect(asked).toEqual([0, 1, 2]);
   });
 
-  it('hands the random source to the backoff', () => {
+  it('passes the random source to the backoff', () => {
     const policy = { maxDeliveries: 9, backoff: exponentialBackoff({ jitter: 'full' }) };
     expect(redeliveryDelayMs(policy, 1, () => 0.25)).toBe(250);
   });
 
-  it('is cut to whole milliseconds', () => {
+  it('is rounded down to whole milliseconds', () => {
     expect(delayOf(() => 1.9)).toBe(1);
   });
 
-  it.each([Infinity, 1e300, MAX_BACKOFF_MS + 1])('is a year at most, for %s', (ms) => {
+  it.each([Infinity, 1e300, MAX_BACKOFF_MS + 1])('is capped at a year for %s', (ms) => {
     expect(delayOf(() => ms)).toBe(MAX_BACKOFF_MS);
   });
 
-  it.each([NaN, -1, -Infinity, '5', undefined, null, 5n])('refuses %s as POLICY_FAILED', (value) => {
-    expect(() => delayOf(() => value)).toThrow(
-      expect.objectContaining({ code: 'POLICY_FAILED', message: expect.stringContaining('got ') as string }),
-    );
-  });
+  it.each([NaN, -1, -Infinity, '5', undefined, null, 5n])(
+    'rejects the backoff result %s with POLICY_FAILED',
+    (value) => {
+      expect(() => delayOf(() => value)).toThrow(
+        expect.objectContaining({ code: 'POLICY_FAILED', message: expect.stringContaining('got ') as string }),
+      );
+    },
+  );
 
-  it('keeps what the backoff threw as the cause', () => {
+  it("keeps the backoff's error as the cause", () => {
     const bug = new TypeError('bug');
     const run = () =>
       delayOf(() => {
@@ -74,7 +77,7 @@ describe('the delay', () => {
   });
 });
 
-describe('checking', () => {
+describe('redelivery option validation', () => {
   const problemsOf = (options: unknown): readonly string[] => {
     const check = new OptionChecker();
     checkRedeliveryPolicy(options, check);
@@ -82,7 +85,7 @@ describe('checking', () => {
   };
 
   it.each([undefined, {}, { maxDeliveries: 1 }, { backoff: fixedBackoff(1) }, { maxDeliveries: undefined }])(
-    'takes %j',
+    'accepts %j',
     (options) => {
       expect(problemsOf(options)).toEqual([]);
     },
@@ -94,7 +97,7 @@ describe('checking', () => {
     [{ maxDeliveries: Infinity }, '"redelivery.maxDeliveries" must be a positive integer, got Infinity'],
     [{ backoff: 5 }, '"redelivery.backoff" must be a function such as fixedBackoff(5), got 5'],
     [{ maxDeliverys: 5 }, 'unknown option "redelivery.maxDeliverys", did you mean "maxDeliveries"?'],
-  ])('%j: %s', (options, problem) => {
+  ])('rejects %j with: %s', (options, problem) => {
     expect(problemsOf(options)).toEqual([problem]);
   });
 });

@@ -41,8 +41,8 @@ function comesBack(sent: ReturnType<typeof retryLetterMessage>): ReceivedMessage
   return received({ ...sent.properties }, { ...sent, id, properties: sent.properties });
 }
 
-describe('a retry letter', () => {
-  it('carries payload, key, ordering key and event time of the original, and is due when it says', () => {
+describe('a retry topic message', () => {
+  it("keeps the original's payload, key, ordering key and event time, and has a delivery time", () => {
     expect(retryLetterMessage(received({}), undefined, facts)).toMatchObject({
       payload: Uint8Array.of(1, 2),
       key: 'k',
@@ -53,7 +53,7 @@ describe('a retry letter', () => {
   });
 
   // D-21: RECONSUMETIMES counts the letters, DELAY_TIME is in milliseconds; D-13: REAL_TOPIC has no partition.
-  it('D-21: has the properties that Java writes, and our own', () => {
+  it("D-21: has the Java client's properties and the Pulsework ones", () => {
     expect({ ...retryLetterMessage(received({ tenant: 'acme' }), undefined, facts).properties }).toEqual({
       tenant: 'acme',
       REAL_TOPIC: 'persistent://a/b/orders',
@@ -67,7 +67,7 @@ describe('a retry letter', () => {
     });
   });
 
-  it('read again gives the original properties and what it carried', () => {
+  it('is read back as the original properties and the retry state', () => {
     const original = { tenant: 'acme', length: '3', REAL_TOPIC: 'persistent://x/y/z', RECONSUMETIMES: 'mine' };
     const back = comesBack(retryLetterMessage(received(original), undefined, facts));
 
@@ -84,7 +84,7 @@ describe('a retry letter', () => {
     });
   });
 
-  it('of a letter keeps the origin and counts one more', () => {
+  it('keeps the origin and increments RECONSUMETIMES when it is retried again', () => {
     const first = readRetryLetter(comesBack(retryLetterMessage(received({ a: 'b' }), undefined, facts)));
     const copy = received({ ...first.properties }, { properties: first.properties });
     const second = retryLetterMessage(copy, first.letter, { ...facts, attempts: 3 });
@@ -98,7 +98,7 @@ describe('a retry letter', () => {
     expect({ ...readRetryLetter(comesBack(second)).properties }).toEqual({ a: 'b' });
   });
 
-  it('that Java wrote is read, the attempts from its own count', () => {
+  it('written by Java is read with the attempts from RECONSUMETIMES', () => {
     const javas = {
       REAL_TOPIC: 'persistent://a/b/orders-partition-1',
       ORIGIN_MESSAGE_ID: '4:5:1',
@@ -115,20 +115,23 @@ describe('a retry letter', () => {
     expect({ ...properties }).toEqual({ mine: 'yes' });
   });
 
-  it('that Java published again counts what Java added', () => {
+  it("republished by Java includes Java's additional attempts", () => {
     const both = { RECONSUMETIMES: '5', 'pulsework-attempt': '2', 'pulsework-republished': '4' };
     expect(readRetryLetter(received(both)).letter.attempts).toBe(3);
   });
 
-  it('that was only put off counts nothing', () => {
+  it('that was only deferred counts no further attempt', () => {
     const once = readRetryLetter(comesBack(retryLetterMessage(received({}), undefined, facts))).letter;
     const twice = readRetryLetter(comesBack(retryLetterMessage(received({}), once, facts))).letter;
 
     expect([once.attempts, twice.attempts, twice.republished]).toEqual([2, 2, 2]);
   });
 
-  it.each(['-1', '1e9', 'many', '', '9'.repeat(40), '1.5'])('with the count %j is read as one without', (text) => {
-    const odd = { RECONSUMETIMES: text, 'pulsework-attempt': text, 'pulsework-not-before': text };
-    expect(readRetryLetter(received(odd)).letter).toMatchObject({ attempts: 0, dueMs: 0 });
-  });
+  it.each(['-1', '1e9', 'many', '', '9'.repeat(40), '1.5'])(
+    'with the invalid count %j is read as having no attempts',
+    (text) => {
+      const odd = { RECONSUMETIMES: text, 'pulsework-attempt': text, 'pulsework-not-before': text };
+      expect(readRetryLetter(received(odd)).letter).toMatchObject({ attempts: 0, dueMs: 0 });
+    },
+  );
 });

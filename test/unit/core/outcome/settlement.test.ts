@@ -86,35 +86,38 @@ function same(settlement: string): [string, string, string] {
   return [settlement, settlement, settlement];
 }
 
-describe('every outcome, on every type, with every ordering', () => {
+describe('settlementFor', () => {
   const cases = TABLE.flatMap(([name, outcome, ...settlements]) =>
     SUBSCRIPTION_TYPES.flatMap((type) => ORDERINGS.map((ordering) => ({ name, outcome, type, ordering, settlements }))),
   );
-  it.each(cases)('$name on $type, ordering $ordering: $settlements', ({ outcome, type, ordering, settlements }) => {
-    const strategy = (type === 'shared' || type === 'key-shared') && ordering === 'none' ? 'hold' : 'local';
-    const expected = settlements.map((settlement) => settlement.replace('*', strategy));
-    const actual = [1, 2, 3].map((attempt) => shown(settlementFor(outcome, facts({ type, ordering, attempt }))));
-    expect(actual).toEqual(expected);
-  });
+  it.each(cases)(
+    'settles $name on $type with ordering $ordering as $settlements',
+    ({ outcome, type, ordering, settlements }) => {
+      const strategy = (type === 'shared' || type === 'key-shared') && ordering === 'none' ? 'hold' : 'local';
+      const expected = settlements.map((settlement) => settlement.replace('*', strategy));
+      const actual = [1, 2, 3].map((attempt) => shown(settlementFor(outcome, facts({ type, ordering, attempt }))));
+      expect(actual).toEqual(expected);
+    },
+  );
 });
 
 describe('failed runs', () => {
-  it('are dead letters past the last attempt too', () => {
+  it('are dead-lettered beyond the last attempt too', () => {
     expect(shown(settlementFor(retry(), facts({ attempt: 9 })))).toBe('dead-letter redeliveries-exhausted');
   });
 
-  it('are dead letters at once where one delivery is all', () => {
+  it('are dead-lettered immediately when maxDeliveries is 1', () => {
     const policy = { maxDeliveries: 1, backoff: fixedBackoff(1) };
     expect(settlementFor(retry(), facts({ policy })).kind).toBe('dead-letter');
   });
 
-  it('keep the failure, whatever follows', () => {
+  it('keep their failure in the settlement, whether retried or dead-lettered', () => {
     for (const attempt of [1, MAX_DELIVERIES]) {
       expect(settlementFor(retry(bad), facts({ attempt }))).toMatchObject({ failure: { reason: 'bad', error: bad } });
     }
   });
 
-  it('ask the backoff once for a retry, and not at all on the last attempt or for retryAfter', () => {
+  it('call the backoff once for a retry, and never on the last attempt or for retryAfter', () => {
     const backoff = vi.fn(() => 5);
     const policy = { maxDeliveries: 2, backoff };
     settlementFor(retry(), facts({ policy, attempt: 1 }));
@@ -123,24 +126,24 @@ describe('failed runs', () => {
     expect(backoff).toHaveBeenCalledOnce();
   });
 
-  it('pass on that the policy failed', () => {
+  it('throw POLICY_FAILED if the backoff returns NaN', () => {
     const policy = { maxDeliveries: 2, backoff: () => NaN };
     expect(() => settlementFor(retry(), facts({ policy }))).toThrow(expect.objectContaining({ code: 'POLICY_FAILED' }));
   });
 });
 
-describe('a retry with a backoff of its own', () => {
-  it('waits by that, not by the policy', () => {
+describe('a retry with its own backoff', () => {
+  it("uses that backoff instead of the policy's", () => {
     const outcome = retry('busy', { backoff: (redeliveries) => 7 * (redeliveries + 1) });
     expect(shown(settlementFor(outcome, facts({ attempt: 2 })))).toBe('redeliver hold 14 ms spends');
   });
 
-  it('that gives no delay is a policy that failed', () => {
+  it('throws if the backoff returns an invalid delay', () => {
     expect(() => settlementFor(retry('busy', { backoff: () => -1 }), facts())).toThrow(/a backoff must return/);
   });
 });
 
-describe('the strategy', () => {
+describe('the redelivery strategy', () => {
   it.each([
     ['shared', 'none', 'hold'],
     ['key-shared', 'none', 'hold'],
@@ -153,7 +156,7 @@ describe('the strategy', () => {
     expect(redeliveryStrategy(facts({ type, ordering }))).toBe(strategy);
   });
 
-  it('of what the broker does not send again is in place', () => {
+  it('is an in-memory retry if the broker cannot redeliver', () => {
     expect(redeliveryStrategy(facts({ canRedeliver: false }))).toBe('local');
   });
 
@@ -164,7 +167,7 @@ describe('the strategy', () => {
     ['key-shared', 60_001, false, 'republish'],
     ['shared', 1, true, 'republish'],
   ] as const)(
-    'on %s with a retry topic, %i ms and full: %s, is %s for a deferral',
+    'on %s with a retry topic for a deferral of %i ms (wait limit reached: %s) is %s',
     (type, delayMs, isWaitLimitReached, strategy) => {
       const given = facts({ type, republishes: true, isWaitLimitReached });
       expect(settlementFor(defer(delayMs), given)).toMatchObject({ strategy });
@@ -172,7 +175,7 @@ describe('the strategy', () => {
     },
   );
 
-  it('of a long defer is republish where that is allowed, and in place elsewhere', () => {
+  it('for a long deferral is the retry topic if there is one, and otherwise in memory', () => {
     expect(shown(settlementFor(defer(700_000), facts({ republishes: true })))).toBe(
       'redeliver republish 700000 ms free',
     );
@@ -180,7 +183,7 @@ describe('the strategy', () => {
   });
 });
 
-describe('probes of a dependency that is down', () => {
+describe('outage probes', () => {
   it.each([
     [1_000, 0, 1_000],
     [1_000, 1, 2_000],
@@ -191,13 +194,13 @@ describe('probes of a dependency that is down', () => {
     [0, 5, 32],
     [0, 2_000, 60_000],
     [90_000, 3, 90_000],
-  ])('asked to wait %i ms, probe %i waits %i ms', (delayMs, probes, waits) => {
+  ])('with retryAfterMs %i delay probe %i by %i ms', (delayMs, probes, waits) => {
     expect(probeDelayMs(delayMs, probes)).toBe(waits);
   });
 });
 
-describe('what is wrong with an outcome', () => {
-  it.each(TABLE.map(([name, outcome]) => [name, outcome] as const))('%s: nothing', (_, outcome) => {
+describe('outcomeProblem', () => {
+  it.each(TABLE.map(([name, outcome]) => [name, outcome] as const))('accepts %s', (_, outcome) => {
     expect(outcomeProblem(outcome)).toBeUndefined();
   });
 
@@ -209,7 +212,7 @@ describe('what is wrong with an outcome', () => {
       'retryAfter() expects a delay of 0 ms or more, such as seconds(30), got NaN',
     ],
     [
-      'a delay that is a text',
+      'a delay that is a string',
       retryAfter('5' as never),
       'retryAfter() expects a delay of 0 ms or more, such as seconds(30), got "5"',
     ],
@@ -220,7 +223,7 @@ describe('what is wrong with an outcome', () => {
       'defer() expects a valid Date or a delay of 0 ms or more, got an invalid Date',
     ],
     [
-      'a negative outage',
+      'a negative outage delay',
       dependencyDown('db', { retryAfterMs: -1 }),
       'dependencyDown() expects "retryAfterMs" to be 0 or more, got -1',
     ],
@@ -235,7 +238,7 @@ describe('what is wrong with an outcome', () => {
       dependencyDown('db', 5 as never),
       'dependencyDown(): "options" must be an object such as { retryAfterMs, reason, scope }, got 5',
     ],
-    ['no options of an outage', dependencyDown('db', null as never), /must be an object such as .*, got null/],
+    ['null outage options', dependencyDown('db', null as never), /must be an object such as .*, got null/],
     [
       'a misspelt option of a retry',
       retry('x', { backof: fixedBackoff(5) } as never),
@@ -246,7 +249,7 @@ describe('what is wrong with an outcome', () => {
       retry('x', { backoff: 5 as never }),
       'retry() expects a "backoff" function such as fixedBackoff(5), got 5',
     ],
-  ])('%s is named', (_, outcome, problem) => {
+  ])('reports %s', (_, outcome, problem) => {
     expect(outcomeProblem(outcome)).toMatch(problem);
   });
 });

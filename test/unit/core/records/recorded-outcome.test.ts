@@ -21,7 +21,7 @@ function prepared(outcome: FinalOutcome): readonly PreparedMessage[] {
 }
 
 describe('a recorded outcome', () => {
-  it('gives back each message as it was encoded, byte for byte', () => {
+  it('restores each outgoing message byte for byte', () => {
     const properties = Object.assign(Object.create(null) as Record<string, string>, { a: 'b' });
     Object.defineProperty(properties, '__proto__', { value: 'a property', enumerable: true });
     const message = {
@@ -41,9 +41,9 @@ describe('a recorded outcome', () => {
 
   it.each([
     ['no key', { payload: new Uint8Array(), properties: {} }],
-    ['a text as key', { payload: new Uint8Array([1]), properties: {}, key: 'customer' }],
+    ['a string key', { payload: new Uint8Array([1]), properties: {}, key: 'customer' }],
     ['no payload', { payload: null, properties: {} }],
-  ])('gives back a message with %s', (_title, message) => {
+  ])('restores a message with %s', (_title, message) => {
     const [restored] = prepared(throughJson(success(), [new PreparedMessage('persistent://a/b/c', message)]));
 
     expect(restored?.message).toEqual({
@@ -55,7 +55,7 @@ describe('a recorded outcome', () => {
     });
   });
 
-  it('is an outcome that the runtime takes, its messages included', () => {
+  it('is restored as a valid outcome with valid topics', () => {
     const outcome = throughJson(success(), [
       new PreparedMessage('persistent://a/b/c', { payload: null, properties: {} }),
     ]);
@@ -68,7 +68,7 @@ describe('a recorded outcome', () => {
     expect(throughJson(skip('not for us'))).toEqual(skip('not for us'));
   });
 
-  it('keeps cause, reason and error of a poison, as a dead letter tells of them', () => {
+  it('keeps the cause, reason and error of a poison outcome', () => {
     class CardDeclined extends Error {}
     const error = new CardDeclined('declined', { cause: new TypeError('no limit', { cause: 'a text' }) });
     const outcome = throughJson(poison(error));
@@ -83,7 +83,7 @@ describe('a recorded outcome', () => {
     expect(causeChain(failure.error)).toBe('TypeError: no limit <- Error: "a text"');
   });
 
-  it('ends a chain of causes that refers to itself, and cuts an endless stack', () => {
+  it('truncates a circular cause chain and a very long stack', () => {
     const error = new Error('round');
     error.cause = error;
     error.stack = 'x'.repeat(100_000);
@@ -91,7 +91,7 @@ describe('a recorded outcome', () => {
     expect(JSON.stringify(recordedOutcome(poison(error), [])).length).toBeLessThan(10_000);
   });
 
-  it('of a newer version is refused by its number', () => {
+  it('from a newer format version is rejected with the version', () => {
     expect(() => outcomeOf({ version: 2, kind: 'success', messages: [] } as never)).toThrow(
       expect.objectContaining({
         code: 'STORE_FORMAT_UNKNOWN',
@@ -100,7 +100,7 @@ describe('a recorded outcome', () => {
     );
   });
 
-  it('of an unknown kind is refused', () => {
+  it('of an unknown kind is rejected', () => {
     expect(() => outcomeOf({ version: 1, kind: 'retry' } as never)).toThrow(
       expect.objectContaining({ code: 'STORE_FORMAT_UNKNOWN' }) as Error,
     );

@@ -18,7 +18,7 @@ function shared() {
   };
 }
 
-it('opens for the first and lets go after the last, whatever is asked for at once', async () => {
+it('a shared store opens for its first user and closes after its last, even with concurrent calls', async () => {
   const { opening, log, open, close } = shared();
 
   expect(opening.problem()).toMatchObject({
@@ -32,7 +32,7 @@ it('opens for the first and lets go after the last, whatever is asked for at onc
   expect(opening.problem()).toBeUndefined();
 });
 
-it('is closed from the moment on in which it is let go, and may be opened again after an opening that failed', async () => {
+it('a shared store can be opened after a failed open, and counts as closed as soon as closing begins', async () => {
   const { opening, open } = shared();
   const failed = opening.open(
     () => Promise.reject(new Error('no disk')),
