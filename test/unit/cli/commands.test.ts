@@ -25,7 +25,7 @@ function emptyFolder(): string {
 }
 
 it.each(['init', 'dev', 'run', 'dashboard', 'publish', 'tail', 'explain', 'doctor'])(
-  '%s has help and documented options',
+  'the command %s has help, and its options are documented',
   async (name) => {
     const { code, stdout } = await runCli([name, '--help']);
     const options = stdout.match(/--[a-z-]+/g)!;
@@ -44,7 +44,7 @@ it.each([
   ['tail orders --from 2025-02-30', 'Use an age'],
   ['tail orders --from 2025-03-01T10:00', 'with a zone'],
   ['publish orders missing.json', 'is not a file'],
-])('"%s" is a usage error', async (line, message) => {
+])('"pulsework %s" is a usage error', async (line, message) => {
   expect(await runCli(line.split(' '))).toMatchObject({
     code: 2,
     stdout: '',
@@ -52,7 +52,7 @@ it.each([
   });
 });
 
-it('masks credentials in errors', async () => {
+it('the CLI masks credentials in errors', async () => {
   const fail: AddCommand = (program) =>
     void program.action(() => Promise.reject(new Error('made-up-token at postgres://app:p@ss@db/orders')));
 

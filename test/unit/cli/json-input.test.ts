@@ -31,7 +31,7 @@ it.each(
     'UTF-16BE': Buffer.from(`\uFEFF${TEXT}`, 'utf16le').swap16(),
     'UTF-16 without a mark': Buffer.from(TEXT, 'utf16le'),
   }),
-)('reads a file with %s, one byte at a time', async (_, input) => {
+)('JSON input with %s is read correctly one byte at a time', async (_, input) => {
   expect(await read(input)).toEqual({
     texts: ['{"name":"Zoë 😀"}', '{"id":9007199254740993}'],
     lines: [1, 4],
@@ -39,7 +39,7 @@ it.each(
   });
 });
 
-it('finds the elements of any array and the records of any stream, in any layout', async () => {
+it('JSON input yields the elements of any array and the records of any stream, in any layout', async () => {
   const records = fc.array(fc.jsonValue({ maxDepth: 3 }), { maxLength: 5 });
   const property = fc.asyncProperty(records, fc.nat(2), fc.integer({ min: 1, max: 99 }), async (rest, indent, size) => {
     const values = [{}, ...rest];
@@ -60,7 +60,7 @@ it.each([
   ['{}\n// note', 1, /^line 2: .*remove the comment/],
   ['[1,2]\n[3,4]', 0, /^line 2: .*--no-split/],
   [Buffer.from('{}\n"Zoë"', 'latin1'), 1, /^line 2: .*not UTF-8/],
-])('reports the bad line of %j', async (input, count, error) => {
+])('JSON input reports the bad line of %j', async (input, count, error) => {
   const result = await read(input, 1_000);
 
   expect(result.error).toMatch(error);

@@ -71,14 +71,14 @@ async function deadLetter(name: string, codec: Codec | undefined, text: string, 
 it.each([
   ['record', users, { id: 2, nick: null }],
   ['pair', pairs, { key: 'k', value: { id: 2, nick: null } }],
-])('publishes a %s with the declared codec', async (name, codec: Codec, value) => {
+])('publish encodes a %s with the declared codec', async (name, codec: Codec, value) => {
   await runCli(['publish', name, '-d', JSON.stringify(value)], { env, config: configFor(name, codec) });
 
   expect(await storedTexts(name)).toEqual(['{"id":2,"note":null}']);
   expect(Buffer.from(codec.encode(value)).toString()).toBe('{"id":2,"note":null}');
 });
 
-it('adds no null fields when it publishes with the registered schema', async () => {
+it('publish adds no null fields when it uses the registered schema', async () => {
   await store('registered', '{"id":1}', users.pulsar.schema);
   await runCli(['publish', 'registered'], { env, stdin: '{"id":2}\n{"id":3,"note":null}' });
 
@@ -103,16 +103,19 @@ it.each([
   ['declared', users, users.pulsar.schema, '{"id":2,"note":null}'],
   ['default', undefined, users.pulsar.schema, '{"id":2}'],
   ['unversioned', users, undefined, '{"id":2,"note":null}'],
-])('shows a dead letter as stored and encodes its edit like the application: %s', async (name, codec, schema, text) => {
-  const { id, payload } = await deadLetter(name, codec, '{"id":1}', schema);
-  const redrive = ['dead-letters', 'redrive', id, '--via', 'source', '--payload', '{"id":2}', '--yes'];
-  await runCli(redrive, { env, config: configFor(name, codec) });
+])(
+  'dead-letters shows a payload as stored and encodes its edit like the application: %s',
+  async (name, codec, schema, text) => {
+    const { id, payload } = await deadLetter(name, codec, '{"id":1}', schema);
+    const redrive = ['dead-letters', 'redrive', id, '--via', 'source', '--payload', '{"id":2}', '--yes'];
+    await runCli(redrive, { env, config: configFor(name, codec) });
 
-  expect.soft(payload).toEqual({ id: 1 });
-  expect(await storedTexts(name)).toEqual(['{"id":1}', text]);
-});
+    expect.soft(payload).toEqual({ id: 1 });
+    expect(await storedTexts(name)).toEqual(['{"id":1}', text]);
+  },
+);
 
-it('rejects a misspelled field in the new payload of a redrive', async () => {
+it('dead-letters redrive rejects a misspelled field in the new payload', async () => {
   const { id } = await deadLetter('misspelled', users, '{"id":1}', users.pulsar.schema);
   const command = ['dead-letters', 'redrive', id, '--yes', '--payload', '{"id":1,"rol":"admin"}'];
   const { stderr } = await runCli(command, { env, config: configFor('misspelled', users) });

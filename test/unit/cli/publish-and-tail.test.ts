@@ -24,7 +24,7 @@ const configFor = (source: Topic<never>) => ({
   handlers: [defineHandler({ name: 'h', source, subscription: 's', handle: () => success() })],
 });
 
-it('reports what was published before a bad line, and continues with --skip', async () => {
+it('publish reports what it sent before a bad line, and continues with --skip', async () => {
   const failed = await runCli(['publish', 'resumed'], { env, stdin: '1\n\n2\noops\n4\n' });
   const resumed = await runCli(['publish', 'resumed', '--skip', '2', '--json'], { env, stdin: '1\n\n2\n3\n4\n' });
 
@@ -45,7 +45,7 @@ it.each([
   ['a formatted record', '1\n2\n{\n  "a": [\n    3\n}\n4\n5'],
   ['an array element', '[1,\n2,\noops,\n4,\n5]'],
   ['a Latin-1 line', '1\n2\n\n"\u00e9"\n4\n5'],
-])('passes over a bad third record with --skip 3: %s', async (kind, text) => {
+])('publish --skip 3 skips a bad third record: %s', async (kind, text) => {
   const name = kind.replaceAll(' ', '-');
   const stdin = Buffer.from(text, 'latin1');
   const lastLine = text.split('\n').length;
@@ -62,14 +62,14 @@ it.each([
   ['{"a":\n{"b":\n3', 2, undefined],
   ['{"a":\n2\n{"c":\n4', 1, 3],
   ['{"a":\n2\n"\u00e9"\n4', 1, 3],
-])('skips no more than it is asked to in %j', async (text, skip, line) => {
+])('publish --skip skips no more than requested in %j', async (text, skip, line) => {
   const stdin = Buffer.from(text, 'latin1');
   const result = await runCli(['publish', 'counted', '--skip', String(skip), '--dry-run', '--json'], { env, stdin });
 
   expect(result.json()).toMatchObject([{ count: 1, ...(line && { failure: { line } }) }]);
 });
 
-it('keeps large integers in payloads and keys', async () => {
+it('publish keeps large integers in payloads and keys', async () => {
   await runCli(['publish', 'big', '-d', '{"a":{"id":9007199254740993}}', '--key-field', 'a.id', '-p', 'x=y=z'], {
     env,
   });
@@ -79,7 +79,7 @@ it('keeps large integers in payloads and keys', async () => {
   );
 });
 
-it('validates against the config, unless --no-validate is given', async () => {
+it('publish validates against the config, unless --no-validate is given', async () => {
   const setup = {
     env,
     config: configFor(topic('valid', { payload: z.object({ id: z.string() }) })),
@@ -90,7 +90,7 @@ it('validates against the config, unless --no-validate is given', async () => {
   expect((await runCli(['publish', 'valid', '--no-validate'], setup)).code).toBe(0);
 });
 
-it('encodes with the declared or the registered schema, and rejects an unknown field', async () => {
+it('publish encodes with the declared or the registered schema, and rejects an unknown field', async () => {
   const payload = z.object({ id: z.bigint(), at: z.date() });
   const config = configFor(topic('typed', { payload, codec: avroCodec(payload, { name: 'Order' }) }));
   const stdin = '{"id":9007199254740993,"at":"2025-03-01T00:00:00.000Z"}';
@@ -109,7 +109,7 @@ it.each([
   ['protobuf-native', protobufNativeCodec(FileDescriptorProtoSchema), { name: 'a', dependency: ['b'] }],
   ['key-value-inline', keyValueCodec(stringCodec, file), pair],
   ['key-value-separated', keyValueCodec(stringCodec, file, { encoding: 'separated' }), pair],
-])('publishes to a %s topic, and rejects an unknown field', async (name, codec: Codec, payload) => {
+])('publish writes to a %s topic, and rejects an unknown field', async (name, codec: Codec, payload) => {
   const config = configFor(topic(name, { codec }));
   const stdin = JSON.stringify(payload);
 
@@ -123,19 +123,19 @@ it.each([
   expect((await stored(name)).json()).toMatchObject([{ payload }, { payload }]);
 });
 
-it('creates no topic in a dry run or in tail', async () => {
+it('publish --dry-run and tail create no topic', async () => {
   expect((await runCli(['publish', 'dry', '--dry-run'], { env, stdin: '[1,2]' })).stdout).toContain('Would publish 2');
   expect(await stored('dry')).toMatchObject({ code: 1, stderr: expect.stringContaining('does not exist') });
 });
 
-it('publishes nothing after an oversized message', async () => {
+it('publish sends nothing after an oversized message', async () => {
   const result = await runCli(['publish', 'large'], { env, stdin: `1\n"${'x'.repeat(6_000_000)}"\n3` });
 
   expect(result.stderr).toContain("line 2: the message exceeds the broker's limit");
   expect((await stored('large')).json()).toMatchObject([{ payload: 1 }]);
 });
 
-it('streams from an open pipe to tail, escapes control characters and stops on a signal', async () => {
+it('publish streams from an open pipe, and tail escapes control characters and stops on a signal', async () => {
   await runCli(['publish', 'live', '-d', '"old"'], { env });
   const tail = startCli(['tail', 'live'], { env });
   await vi.waitUntil(() => tail.output.stderr.includes('Reading'), 60_000);
@@ -152,7 +152,7 @@ it('streams from an open pipe to tail, escapes control characters and stops on a
   expect(tail.output.stdout.split('  ').slice(2)).toEqual(['key=\\u001b[2J\\n', '"\\u009b\\u202e"\n']);
 });
 
-it('does not count a message that the broker rejects', async () => {
+it('publish does not count a message that the broker rejects', async () => {
   await runCli(['publish', 'ended', '-d', '0'], { env });
   const stdin = new PassThrough();
   const publish = startCli(['publish', 'ended', '--json'], { env, stdin });

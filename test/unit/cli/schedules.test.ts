@@ -14,7 +14,7 @@ function newCli() {
   return (line: string) => runCli(['schedules', ...line.split(' ')], { config, commands: [addSchedulesCommand] });
 }
 
-it('manages a schedule from creation to deletion', async () => {
+it('the schedules command manages a schedule from creation to deletion', async () => {
   const run = newCli();
   const set = await run('set report nightly --cron @daily --time-zone Asia/Tokyo --input null --overlap skip --json');
   expect(set.json()).toMatchObject([{ id: 'nightly', input: null, overlap: 'skip', catchUp: 'latest' }]);
@@ -33,12 +33,12 @@ it.each([
   ['set other s --every 1h', 'registered workflows: report'],
   ['set report s --every 1h --input eu', 'Use JSON'],
   ['set report s --every 1h --input 5', 'does not match the schema'],
-])('rejects "%s"', async (line, message) => {
+])('"schedules %s" is rejected', async (line, message) => {
   const { code, stderr } = await newCli()(line);
   expect(stderr).toContain(message);
   expect(code).not.toBe(0);
 });
 
-it('exits with code 2 if the input fails its schema', async () => {
+it('schedules set exits with 2 if the input does not match the schema', async () => {
   expect((await newCli()('set report s --every 1h --input 5')).code).toBe(2);
 });
