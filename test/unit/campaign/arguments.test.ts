@@ -5,7 +5,7 @@ import { replayCommand } from '../../campaign/campaign.js';
 
 const KNOWN = ['wire-cuts', 'kills'];
 
-it('runs the named campaign as often as it says itself, from seed 1 on', () => {
+it("the campaign command defaults to the campaign's own run count and seed 1", () => {
   expect(parseArguments(['kills'], KNOWN)).toEqual({
     kind: 'run',
     name: 'kills',
@@ -15,7 +15,7 @@ it('runs the named campaign as often as it says itself, from seed 1 on', () => {
   });
 });
 
-it('takes the options on either side of the name', () => {
+it('the campaign command accepts options before and after the name', () => {
   expect(parseArguments(['--seed', '0', 'kills', '--runs', '3'], KNOWN)).toEqual({
     kind: 'run',
     name: 'kills',
@@ -25,17 +25,17 @@ it('takes the options on either side of the name', () => {
   });
 });
 
-it('gives help whatever else is asked', () => {
+it('--help takes precedence over other campaign arguments', () => {
   expect(parseArguments(['nothing', '--help'], KNOWN)).toEqual({ kind: 'help' });
 });
 
-it('help names each campaign with what it says and how often it runs', () => {
+it('the help lists each campaign with its description and run count', () => {
   const text = helpText([{ name: 'wire-cuts', says: 'cuts wires', defaultRuns: 200 }]);
 
   expect(text).toContain('  wire-cuts  cuts wires (200 runs)\n');
 });
 
-it('refuses a name that it does not know, and lists those it knows', () => {
+it('the campaign command rejects an unknown name and lists the known ones', () => {
   expect(() => parseArguments(['wirecuts'], KNOWN)).toThrow(
     'unknown campaign "wirecuts"; campaigns are wire-cuts, kills;',
   );
@@ -49,11 +49,11 @@ it.each([
   [['kills', '--runs', '0'], '--runs needs a whole number of 1 or more, got "0"'],
   [['kills', '--seed', '-1'], '--seed needs a whole number of 0 or more, got "-1"'],
   [['kills', '--seed', '1e3'], '--seed needs a whole number of 0 or more, got "1e3"'],
-])('refuses %j', (args, problem) => {
+])('the campaign command rejects %j', (args, problem) => {
   expect(() => parseArguments(args, KNOWN)).toThrow(problem);
 });
 
-it('tells all that is wrong at once', () => {
+it('the campaign command reports all invalid arguments together', () => {
   expect(() => parseArguments(['--runs', 'many', '--quick'], KNOWN)).toThrow(
     /^--runs needs .*; unknown option "--quick"; one campaign must be named, got 0; campaigns are/,
   );
@@ -62,7 +62,7 @@ it('tells all that is wrong at once', () => {
 describe('--minutes', () => {
   const TIMED = ['kills'];
 
-  it('is for campaigns that last as long as one says', () => {
+  it('is accepted by timed campaigns', () => {
     expect(parseArguments(['kills', '--minutes', '3'], KNOWN, TIMED)).toMatchObject({ name: 'kills', minutes: 3 });
     expect(parseArguments(['kills'], KNOWN, TIMED)).toMatchObject({ minutes: undefined });
   });
@@ -71,21 +71,21 @@ describe('--minutes', () => {
     [['wire-cuts', '--minutes', '3'], 'wire-cuts takes no --minutes, only kills does'],
     [['kills', '--minutes', '0'], '--minutes needs a whole number of 1 or more, got "0"'],
     [['kills', '--minutes', 'half'], '--minutes needs a whole number of 1 or more, got "half"'],
-  ])('refuses %j', (args, problem) => {
+  ])('is rejected in %j', (args, problem) => {
     expect(() => parseArguments(args, KNOWN, TIMED)).toThrow(problem);
   });
 
-  it('is in the help of those campaigns', () => {
+  it('appears in the help of timed campaigns', () => {
     const campaign = { name: 'kills', says: 'kills', defaultRuns: 1, defaultMinutes: 30 };
 
     expect(helpText([campaign])).toContain('  kills  kills (1 x 30 minutes, --minutes M)\n');
   });
 });
 
-describe('options of a campaign’s own', () => {
+describe('campaign-specific options', () => {
   const CHOICES = { kills: { store: ['sqlite', 'postgres'], broker: ['embedded', 'pulsar'] } };
 
-  it('are the first of what they may be unless another one is chosen', () => {
+  it('default to their first choice', () => {
     const parsed = parseArguments(['kills', '--store', 'postgres'], KNOWN, [], CHOICES);
     expect(parsed).toMatchObject({ choices: { store: 'postgres', broker: 'embedded' } });
     expect(parseArguments(['wire-cuts'], KNOWN, [], CHOICES)).toMatchObject({ choices: {} });
@@ -96,11 +96,11 @@ describe('options of a campaign’s own', () => {
     [['kills', '--store'], '--store must be one of sqlite, postgres, got ""'],
     [['wire-cuts', '--store', 'sqlite'], 'wire-cuts takes no --store'],
     [['kills', '--shop', 'sqlite'], 'unknown option "--shop"'],
-  ])('refuses %j', (args, problem) => {
+  ])('are rejected in %j', (args, problem) => {
     expect(() => parseArguments(args, KNOWN, [], CHOICES)).toThrow(problem);
   });
 
-  it('are named in the help and in the command that does a run again, where they are not the first', () => {
+  it('appear in the help, and in the replay command unless they have their default', () => {
     const campaign = { name: 'kills', says: 'kills', defaultRuns: 2, choices: CHOICES.kills };
     expect(helpText([campaign])).toContain('kills (2 runs, --store sqlite|postgres, --broker embedded|pulsar)');
     expect(replayCommand(campaign, 7, undefined, { store: 'postgres', broker: 'embedded' })).toBe(

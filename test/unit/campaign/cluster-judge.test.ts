@@ -8,7 +8,7 @@ import { judgeMessages } from '../../campaign/cluster/judge-messages.js';
 const ON = 'persistent://public/dedup-on';
 const OFF = 'persistent://public/dedup-off';
 
-describe('messages', () => {
+describe("the cluster campaign's message check", () => {
   const all = [0, 1, 2, 3, 4, 5, 6, 7, 8, 9];
   const correct = {
     inputs: all,
@@ -64,7 +64,7 @@ describe('messages', () => {
   });
 });
 
-describe('health', () => {
+describe("the cluster campaign's health check", () => {
   const kill: FaultRecord = { kind: 'kill', broker: 0, startedAtMs: 10_000, endedAtMs: 50_000, recoveredAtMs: 61_000 };
   const sightings = { [`${ON}/inputs`]: { 7: 11_000 }, [`${ON}/ordered`]: { 7: 60_000 } };
 
@@ -144,7 +144,7 @@ describe('health', () => {
   });
 });
 
-it('plans one fault of each kind, determined by the seed', () => {
+it('the cluster campaign plans one fault of each kind, determined by the seed', () => {
   expect(
     planFaults(1)
       .map(({ kind }) => kind)

@@ -44,12 +44,12 @@ function found(type: SubscriptionPlan['type'], ours: SubscriptionView, theirs: S
   return differences(publish, observation(ours), observation(theirs));
 }
 
-it('makes the same program of the same seed, and others of others', () => {
+it('differential programs are determined by their seed and differ between seeds', () => {
   expect(programFrom(7)).toEqual(programFrom(7));
   expect(new Set(Array.from({ length: 50 }, (_, seed) => JSON.stringify(programFrom(seed)))).size).toBe(50);
 });
 
-it('programs have every kind of step, every type and both flows', () => {
+it('differential programs cover every step kind, subscription type and flow mode', () => {
   const programs = Array.from({ length: 50 }, (_, seed) => programFrom(seed));
   const kinds = new Set(programs.flatMap(({ steps }) => steps.map((step) => step.do)));
   const plans = programs.flatMap(({ subscriptions }) => subscriptions);
@@ -72,7 +72,7 @@ it('programs have every kind of step, every type and both flows', () => {
   expect(new Set(plans.map(({ type, flow }) => `${type} ${flow}`)).size).toBe(8);
 });
 
-it('a program on the embedded broker is seen the same each time, and leaves nothing', async () => {
+it('a differential program is repeatable on the embedded broker and leaves no backlog', async () => {
   for (let seed = 1; seed <= 6; seed++) {
     const program = programFrom(seed);
     const once = await onEmbedded(program, TOPIC);
@@ -84,7 +84,7 @@ it('a program on the embedded broker is seen the same each time, and leaves noth
   }
 });
 
-it('sees what is missing, what came twice, another order, another count, another backlog', () => {
+it('the differential comparison detects missing, duplicate and reordered messages, and different counts and backlogs', () => {
   const [first, second] = view().arrivals;
   const others: readonly Partial<SubscriptionView>[] = [
     { arrivals: [first!] },
@@ -100,7 +100,7 @@ it('sees what is missing, what came twice, another order, another count, another
   for (const other of others) expect(found('shared', view(), view(other)), JSON.stringify(other)).not.toEqual([]);
 });
 
-it('of several Shared consumers anyone may get a message, of several Key_Shared ones only its own', () => {
+it('the differential comparison allows any Shared consumer to get a message, but only its owner on Key_Shared', () => {
   const both = { consumersBefore: 2, figures: undefined };
   const elsewhere = view().arrivals.map(({ text }) => ({ slot: 1, text }));
   const theirs = view({ ...both, arrivals: elsewhere, held: elsewhere });
@@ -110,13 +110,13 @@ it('of several Shared consumers anyone may get a message, of several Key_Shared 
   expect(found('shared', view(both), view({ ...both, arrivals: [], held: [] }))).not.toEqual([]);
 });
 
-it('one consumer alone leaves nothing open', () => {
+it('the differential comparison requires an exact sequence for a single consumer', () => {
   const types = ['exclusive', 'failover', 'shared', 'key-shared'] as const;
 
   expect(types.map((type) => freedomOf(wide(type), 1, 0, UNLOAD))).toEqual(types.map(() => 'sequence'));
 });
 
-it('makes a program as short as it still differs', async () => {
+it('shrinking reduces a differential program to the steps that cause the difference', async () => {
   const { subscriptions, steps } = programFrom(3);
   const isNack = (step: Step): boolean => step.do === 'ack-all' || step.do === 'finish';
   const wanted = steps.filter(isNack);

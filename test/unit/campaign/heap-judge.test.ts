@@ -15,7 +15,7 @@ function noise(n: number): number {
 }
 
 describe('judgeHeap', () => {
-  it('a heap that is level is flat', () => {
+  it('treats a constant heap as flat', () => {
     const verdict = judgeHeap(
       samplesOf(100, () => 20_000_000),
       LIMITS,
@@ -24,7 +24,7 @@ describe('judgeHeap', () => {
     expect(verdict).toMatchObject({ isFlat: true, growth: 0, grownBytes: 0 });
   });
 
-  it('one that is level with noise of 10 % is flat', () => {
+  it('treats a constant heap with 10 % noise as flat', () => {
     const { isFlat, growth } = judgeHeap(
       samplesOf(180, (n) => 20_000_000 + 2_000_000 * noise(n)),
       LIMITS,
@@ -34,7 +34,7 @@ describe('judgeHeap', () => {
     expect(Math.abs(growth)).toBeLessThan(0.02);
   });
 
-  it('one that grows by 6 % in all, under noise of 2 %, is not', () => {
+  it('detects 6 % growth under 2 % noise', () => {
     const { isFlat, growth } = judgeHeap(
       samplesOf(180, (n) => 20_000_000 * (1 + (0.06 * n) / 144) + 400_000 * noise(n)),
       LIMITS,
@@ -44,7 +44,7 @@ describe('judgeHeap', () => {
     expect(growth).toBeCloseTo(0.06, 2);
   });
 
-  it('what grows at the beginning and is level then is flat', () => {
+  it('ignores growth during warm-up', () => {
     const { isFlat } = judgeHeap(
       samplesOf(100, (n) => 10_000_000 + 500_000 * Math.min(n, 19)),
       LIMITS,
@@ -53,7 +53,7 @@ describe('judgeHeap', () => {
     expect(isFlat).toBe(true);
   });
 
-  it('a few samples that something else disturbed do not make it grow', () => {
+  it('ignores a few outliers', () => {
     const { isFlat } = judgeHeap(
       samplesOf(100, (n) => (n > 95 ? 60_000_000 : 20_000_000)),
       LIMITS,
@@ -62,7 +62,7 @@ describe('judgeHeap', () => {
     expect(isFlat).toBe(true);
   });
 
-  it('one that shrinks is flat', () => {
+  it('treats a shrinking heap as flat', () => {
     const { isFlat, growth } = judgeHeap(
       samplesOf(50, (n) => 20_000_000 - n * 100_000),
       LIMITS,
@@ -72,14 +72,14 @@ describe('judgeHeap', () => {
     expect(growth).toBeLessThan(0);
   });
 
-  it('growth within the slack is noise, and beyond it is not', () => {
+  it('ignores growth only within slackBytes', () => {
     const growing = samplesOf(50, (n) => 10_000_000 + n * 50_000);
 
     expect(judgeHeap(growing, { ...LIMITS, slackBytes: 3_000_000 }).isFlat).toBe(true);
     expect(judgeHeap(growing, { ...LIMITS, slackBytes: 1_000_000 }).isFlat).toBe(false);
   });
 
-  it('gives medians of the first and the last third', () => {
+  it('reports the medians of the first and last thirds', () => {
     const verdict = judgeHeap(
       samplesOf(9, (n) => n),
       { ...LIMITS, warmUpShare: 0 },
@@ -88,7 +88,7 @@ describe('judgeHeap', () => {
     expect(verdict).toMatchObject({ samples: 9, firstBytes: 1, lastBytes: 7 });
   });
 
-  it.each([0, 3])('%i samples say nothing', (count) => {
+  it.each([0, 3])('throws for only %i samples', (count) => {
     const judge = () =>
       judgeHeap(
         samplesOf(count, () => 1),

@@ -20,7 +20,7 @@ describe('JobLedger', () => {
     ['follow', 'receipt'],
     ['poisoned', 'letter'],
     ['thrown', 'letter'],
-  ] as const)('a %s job ends by being %s', (kind, end) => {
+  ] as const)('accepts a %s job that ends as %s', (kind, end) => {
     const ledger = ledgerOf(job(1, kind));
     ledger.ends(job(1, kind), end);
 
@@ -31,21 +31,21 @@ describe('JobLedger', () => {
     });
   });
 
-  it('a follow job that was handled is on its way until its receipt comes', () => {
+  it('reports a handled job as lost until its outgoing message arrives', () => {
     const ledger = ledgerOf(job(1, 'follow'));
     ledger.ends(job(1, 'follow'), 'handled');
 
     expect(ledger.violations()).toEqual(['1 messages are lost: follow 1']);
   });
 
-  it('names the first of those that are lost, once', () => {
+  it('lists the first five lost jobs, once', () => {
     const ledger = ledgerOf(...Array.from({ length: 7 }, (_, id) => job(id, 'plain')));
 
     expect(ledger.violations()).toEqual(['7 messages are lost: plain 0, plain 1, plain 2, plain 3, plain 4']);
     expect(ledger.violations()).toEqual([]);
   });
 
-  it('counts ends beyond the first, which are no fault', () => {
+  it('counts repeated completions without reporting them', () => {
     const ledger = ledgerOf(job(1, 'plain'));
     ledger.ends(job(1, 'plain'), 'handled');
     ledger.ends(job(1, 'plain'), 'handled');
@@ -57,14 +57,14 @@ describe('JobLedger', () => {
     });
   });
 
-  it('tells of a job that became a dead letter and should not', () => {
+  it('reports a job that was wrongly dead-lettered', () => {
     const ledger = ledgerOf(job(1, 'plain'));
     ledger.ends(job(1, 'plain'), 'letter');
 
     expect(ledger.violations()).toEqual(['a plain job ended by a letter', '1 messages are lost: plain 1']);
   });
 
-  it('lets a key go on once the one before has succeeded, and run one again', () => {
+  it("allows a key's jobs in order, including repeats", () => {
     const ledger = new JobLedger();
     const [first, second] = [job(1, 'plain', { key: 'k', place: 1 }), job(2, 'plain', { key: 'k', place: 2 })];
     for (const each of [first, first, second, first]) {
@@ -75,14 +75,14 @@ describe('JobLedger', () => {
     expect(ledger.violations()).toEqual([]);
   });
 
-  it('tells of a key whose later message overtook', () => {
+  it('reports a job that overtakes an earlier one of its key', () => {
     const ledger = new JobLedger();
     ledger.runs(job(2, 'plain', { key: 'k', place: 2 }));
 
     expect(ledger.violations()).toEqual(['number 2 of key k ran after number 0']);
   });
 
-  it('wakes who waits for an end', async () => {
+  it('resolves changed() when a job ends', async () => {
     const ledger = ledgerOf(job(1, 'plain'));
     const changed = ledger.changed();
     ledger.ends(job(1, 'plain'), 'handled');

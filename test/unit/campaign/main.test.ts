@@ -4,7 +4,7 @@ import { runProgram } from '../../support/process/run-node.js';
 
 const campaign = (...args: string[]) => runProgram('test/campaign/main.ts', { args });
 
-it('an unknown name is refused with the list, on standard error, with exit code 2', async () => {
+it('the campaign command prints the campaign list to stderr and exits with 2 for an unknown name', async () => {
   expect(await campaign('nothing')).toEqual({
     exit: 2,
     stdout: '',

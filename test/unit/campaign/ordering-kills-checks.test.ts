@@ -36,59 +36,59 @@ const violations = (lines: readonly string[], facts: Partial<OrderedFacts> = {})
     ...facts,
   }).map((text) => text.split('\n')[0] ?? '');
 
-it('nothing when each key went one by one, with a retry, and other keys at the same time', () => {
+it('the ordering-kills check accepts sequential runs per key, with a retry and concurrent keys', () => {
   const retried = ['0 run 2', '0 end 2 open', '0 settled 2 open', ...whole(0, 2)];
   expect(
     violations(['0 run 0', '0 run 1', '0 end 0 final', '0 settled 0 final', ...retried, ...whole(0, 3), ...B.slice(1)]),
   ).toEqual([]);
 });
 
-it('nothing when a killed process left a run, or an acknowledgement that nobody heard of', () => {
+it('the ordering-kills check accepts a run or an ack left unfinished by a killed process', () => {
   const first = ['0 run 0', '0 end 0 final'];
   expect(violations([...first, ...whole(1, 2), ...whole(1, 3), ...B], { killedMs: new Map([[0, 2]]) })).toEqual([]);
   const cut = ['0 run 0', ...whole(1, 0), ...whole(1, 2), ...whole(1, 3), ...B];
   expect(violations(cut, { killedMs: new Map([[0, 1]]) })).toEqual([]);
 });
 
-it('nothing when what was resolved comes again after a kill, and what follows it as well', () => {
+it('the ordering-kills check accepts finished messages that are redelivered in order after a kill', () => {
   const before = [...whole(0, 0), '0 run 2', '0 end 2 final'];
   const again = [...whole(1, 0), ...whole(1, 2), ...whole(1, 3), ...B];
   expect(violations([...before, ...again], { killedMs: new Map([[0, 5]]) })).toEqual([]);
 });
 
 it.each<[string, readonly string[], string]>([
-  ['a message before one that never ran', [...whole(0, 2)], 'key a: 2 started before 0 ever did'],
+  ['a message that overtakes one that never ran', [...whole(0, 2)], 'key a: 2 started before 0 ever did'],
   [
-    'a message before one that failed has run again',
+    'a message that overtakes a failed one',
     ['0 run 0', '0 end 0 open', '0 settled 0 open', ...whole(0, 2)],
     'key a: 2 started although 0 was not resolved (settled in process 0)',
   ],
   [
-    'a message while one before it runs in another process',
+    'a message that starts while an earlier one runs in another process',
     ['0 run 0', ...whole(1, 2)],
     'key a: 2 started although 0 was not resolved (run in process 0)',
   ],
   [
-    'a message before the settlement of the one before it in its own process',
+    'a message that starts before the previous one is settled',
     ['0 run 0', '0 end 0 final', ...whole(0, 2)],
     'key a: 2 started although 0 was not settled yet',
   ],
-  ['a message that overlaps itself', ['0 run 0', ...whole(1, 0)], 'key a: 0 started while 0 ran in process 0'],
+  ['a message that runs twice concurrently', ['0 run 0', ...whole(1, 0)], 'key a: 0 started while 0 ran in process 0'],
   [
-    'a message that comes again while a later one runs',
+    'a message that is redelivered while a later one runs',
     [...whole(0, 0), '0 run 2', '1 run 0'],
     'key a: 0 started while 2 ran in process 0',
   ],
   [
-    'positions that do not sort as the messages were published',
+    'positions that do not follow publish order',
     [...whole(0, 0), '0 run 2 a'],
     'key a: the position of 2 does not sort as that of 0',
   ],
-])('finds %s', (_, lines, expected) => {
+])('the ordering-kills check detects %s', (_, lines, expected) => {
   expect(violations(lines)).toContain(expected);
 });
 
-it('finds what is lost, given up, or left', () => {
+it('the ordering-kills check detects lost messages, wrong dead letters and a remaining backlog', () => {
   const done = [...whole(0, 0), ...whole(0, 2), ...whole(0, 3), ...B];
   expect(violations(done)).toEqual([]);
   expect(violations(done.filter((line) => !line.includes(' 1')))).toEqual(['key b: 1 (plain) was never done']);
@@ -97,7 +97,7 @@ it('finds what is lost, given up, or left', () => {
   expect(violations(done, { backlog: 2 })).toEqual(['a backlog of 2 is left']);
 });
 
-it('shows the log of the key up to the violation', () => {
+it("the ordering-kills check prints the key's log up to the violation", () => {
   const [text] = orderedViolations({
     ...{ jobs: JOBS, killedMs: new Map(), letters: new Set([3]), backlog: 0 },
     events: events('0 run 0', '1 run 1', ...whole(1, 2)),
@@ -108,7 +108,7 @@ it('shows the log of the key up to the violation', () => {
   ]);
 });
 
-it('makes the same plan of the same seed, with every kind of job and step among a few', () => {
+it('ordering-kills plans are determined by their seed and cover every kind of job and step', () => {
   expect(orderedPlan(7)).toEqual(orderedPlan(7));
   const plans = Array.from({ length: 5 }, (_, seed) => orderedPlan(seed + 1));
   expect(new Set(plans.flatMap(({ jobs }) => jobs.map(({ kind }) => kind)))).toEqual(new Set(JOB_KINDS));

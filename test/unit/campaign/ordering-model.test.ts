@@ -43,7 +43,7 @@ function rules(): readonly string[] {
 }
 
 describe('the observer of the ordering model', () => {
-  it('finds nothing wrong where each message waits for the one before', () => {
+  it('accepts messages that each wait for the previous one', () => {
     publish('A', 2);
     run(0, SUCCESS);
     acknowledge(0, 0);
@@ -54,7 +54,7 @@ describe('the observer of the ordering model', () => {
     expect(rules()).toEqual([]);
   });
 
-  it('sees a message that passes an earlier one of its key, not of another one', () => {
+  it('detects a message that overtakes an earlier one of the same key only', () => {
     publish('A');
     publish('B');
     publish('A');
@@ -64,7 +64,7 @@ describe('the observer of the ordering model', () => {
     expect(rules()).toEqual(['order']);
   });
 
-  it('sees two runs of a key at a time, unless the connection of the other process was lost since', () => {
+  it('detects two concurrent runs of a key, unless the first lost its connection', () => {
     publish('A');
     start(0);
     start(0, { process: 2, epoch: 1 });
@@ -73,7 +73,7 @@ describe('the observer of the ordering model', () => {
     expect(rules()).toEqual(['overlap']);
   });
 
-  it('sees what is acknowledged without having been handled, and a dead letter without a reason', () => {
+  it('detects an unhandled message that is acknowledged, and an unjustified dead letter', () => {
     publish('A');
     publish('B');
     acknowledge(0);
@@ -81,14 +81,14 @@ describe('the observer of the ordering model', () => {
     expect(rules()).toEqual(['loss', 'loss']);
   });
 
-  it('sees an attempt that is counted without a failure, and one that is not counted', () => {
+  it('detects attempt numbers that are too high or too low', () => {
     publish('A');
     run(0, RETRY, 2);
     run(0, SUCCESS, 1);
     expect(rules()).toEqual(['attempt', 'attempt']);
   });
 
-  it('sees a message that is handled twice, and one that is left', () => {
+  it('detects a message that is handled twice, and one that is never handled', () => {
     publish('A');
     publish('B');
     run(0, SUCCESS);
@@ -99,8 +99,8 @@ describe('the observer of the ordering model', () => {
   });
 });
 
-describe('a random interleaving', () => {
-  it('is the same for the same seed, with each kind of step in some', () => {
+describe('a random ordering program', () => {
+  it('is determined by its seed, and the seeds cover every kind of step', () => {
     expect(programOf(7, 'broker')).toEqual(programOf(7, 'broker'));
     const programs = Array.from({ length: 300 }, (_, seed) => programOf(seed, MODES[seed % MODES.length]!));
     expect(new Set(programs.flatMap(({ steps }) => steps.map((step) => step.do))).size).toBe(13);
@@ -108,7 +108,7 @@ describe('a random interleaving', () => {
     expect([calm > 100, calm < 250]).toEqual([true, true]);
   });
 
-  it('is made as small as it still violates its rule', async () => {
+  it('shrinks to the smallest program that still violates the rule', async () => {
     const program = programOf(3, 'broker');
     const violates = async ({ steps }: Program): Promise<boolean> =>
       steps.some((step) => step.do === 'publish') && steps.some((step) => step.do === 'pass' && step.ms > 0);

@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { runProgram } from '../../support/process/run-node.js';
 
-it('traces and measures a retry and a dead letter when the SDK is registered first, and says so when it is not', async () => {
+it('the otel-lines program traces and measures a retry and a dead letter with the installed OpenTelemetry version', async () => {
   const run = await runProgram('test/campaign/otel-lines/otel-lines-program.mjs');
 
   expect(run).toEqual({ stdout: `${process.version}: 13 spans, 21 metrics\n`, stderr: '', exit: 0 });

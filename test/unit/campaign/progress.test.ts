@@ -9,7 +9,7 @@ function watch(isTTY: boolean) {
   return { written, time, progress };
 }
 
-it('on a terminal is one line that is drawn anew', () => {
+it('campaign progress redraws one line on a terminal', () => {
   const { written, time, progress } = watch(true);
   time.ms = 4_000;
 
@@ -21,7 +21,7 @@ it('on a terminal is one line that is drawn anew', () => {
   expect(written.join('')).not.toContain('\n');
 });
 
-it('elsewhere is a line every fifteen seconds, without control characters', () => {
+it('campaign progress prints a plain line every fifteen seconds without a terminal', () => {
   const { written, time, progress } = watch(false);
   for (let done = 1; done <= 8; done++) {
     time.ms = done * 5_000;

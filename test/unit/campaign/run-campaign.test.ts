@@ -12,7 +12,7 @@ async function run(campaign: Partial<Campaign>, runs = 3, seed = 5) {
   return { exitCode, lines, text: lines.join('\n') };
 }
 
-it('gives each run the next seed, and 0 when all held', async () => {
+it('a campaign gives each run the next seed, and exits with 0 without violations', async () => {
   const seeds: number[] = [];
 
   const { exitCode, text } = await run({ run: async (seed) => (seeds.push(seed), []) });
@@ -21,7 +21,7 @@ it('gives each run the next seed, and 0 when all held', async () => {
   expect(text).toMatch(/^c: 3 runs, seeds 5 to 7, 0 violated, \d+\.\d s$/);
 });
 
-it('shows what was violated with the command that replays it, goes on, and gives 1', async () => {
+it('a campaign prints each violation with its replay command, continues, and exits with 1', async () => {
   const { exitCode, lines } = await run({ run: async (seed) => (seed === 6 ? ['one lost', 'one twice'] : []) });
 
   expect(exitCode).toBe(1);
@@ -34,11 +34,11 @@ it('shows what was violated with the command that replays it, goes on, and gives
   expect(lines[4]).toMatch(/^c: 3 runs, seeds 5 to 7, 1 violated/);
 });
 
-it('ends with what the runs did together', async () => {
+it("a campaign's report ends with its summary", async () => {
   expect((await run({ summary: () => '7 cuts' })).text).toMatch(/0 violated, .* s, 7 cuts$/);
 });
 
-it('a run that throws has violated something', async () => {
+it('a campaign run that throws counts as a violation', async () => {
   const { exitCode, text } = await run({ run: () => Promise.reject(new Error('broken')) }, 1);
 
   expect({ exitCode, text }).toEqual({
@@ -47,7 +47,7 @@ it('a run that throws has violated something', async () => {
   });
 });
 
-it('a run that does not end has violated something', async () => {
+it('a campaign run that times out counts as a violation', async () => {
   const { exitCode, text } = await run({ run: () => new Promise(() => undefined), runLimitMs: 1 }, 1);
 
   expect({ exitCode, text }).toEqual({
@@ -56,7 +56,7 @@ it('a run that does not end has violated something', async () => {
   });
 });
 
-it('an error that nobody handles counts for the run in which it came', async () => {
+it('an unhandled error counts as a violation of the current campaign run', async () => {
   const leave = async (): Promise<readonly string[]> => {
     // As node would: a true one would end the process of this test.
     process.emit('uncaughtException', new Error('left behind'));
@@ -74,13 +74,13 @@ it('an error that nobody handles counts for the run in which it came', async () 
   });
 });
 
-it('ends after ten violated runs', async () => {
+it('a campaign stops after ten runs with violations', async () => {
   const { text } = await run({ run: async () => ['broken'] }, 1_000, 0);
 
   expect(text).toMatch(/c: 10 runs, seeds 0 to 9, 10 violated/);
 });
 
-it('gives 2 and the reason where it cannot run, and tears down', async () => {
+it('a campaign that cannot run prints the reason, tears down and exits with 2', async () => {
   const steps: string[] = [];
 
   const { exitCode, text } = await run({
@@ -92,7 +92,7 @@ it('gives 2 and the reason where it cannot run, and tears down', async () => {
   expect({ exitCode, text, steps }).toEqual({ exitCode: 2, text: 'c cannot run: no broker', steps: ['tear down'] });
 });
 
-it('a run lasts the minutes that are asked for, else those of the campaign', async () => {
+it("a campaign run lasts the requested minutes, or the campaign's default", async () => {
   const asked: number[] = [];
   const campaign: Campaign = {
     name: 'c',

@@ -25,7 +25,7 @@ const GOOD: ServiceFacts = {
   backlog: 0,
 };
 
-it('nothing, when every job is done or a dead letter; what was done twice may be there twice', () => {
+it('the service check accepts a run in which every job is done or dead-lettered, even with duplicates', () => {
   expect(serviceViolations(JOBS, GOOD)).toEqual([]);
 });
 
@@ -43,6 +43,6 @@ it.each<[string, Partial<ServiceFacts>]>([
   ['follow-up 0 of plain is of no job', { follows: [...GOOD.follows, follow(0, 'c', 'plain')] }],
   ['copies of follow-up 0 of follow have different ids', { follows: [...GOOD.follows, follow(0, 'c')] }],
   ['2 follow-ups share 1 ids', { follows: [follow(0, 'a'), follow(1, 'a')] }],
-])('%s', (violation, wrong) => {
+])('the service check reports "%s"', (violation, wrong) => {
   expect(serviceViolations(JOBS, { ...GOOD, ...wrong })).toEqual([violation]);
 });

@@ -9,7 +9,7 @@ function span(id: string, attributes: Attributes = {}, name = 'process orders') 
 }
 
 describe('SpanAccount', () => {
-  it('has nothing to say when every span has ended', () => {
+  it('reports nothing when every span has ended', () => {
     const account = new SpanAccount();
     account.onStart(span('1'));
     account.onStart(span('2'));
@@ -24,7 +24,7 @@ describe('SpanAccount', () => {
     expect(account.violations()).toEqual([]);
   });
 
-  it('names those that have not, once', () => {
+  it('reports unended spans by name, once', () => {
     const account = new SpanAccount();
     account.onStart(span('1'));
     account.onStart(span('2'));
@@ -36,7 +36,7 @@ describe('SpanAccount', () => {
     expect(account.violations()).toEqual([]);
   });
 
-  it('tells of a span that only the close of its runtime ended', () => {
+  it("reports a span that was ended only by its runtime's close", () => {
     const account = new SpanAccount();
     account.onStart(span('1'));
     account.onEnd(span('1', { 'pulsework.unfinished': true }));
@@ -44,21 +44,21 @@ describe('SpanAccount', () => {
     expect(account.violations()).toEqual(['span "process orders" was left to the close of its runtime to be ended']);
   });
 
-  it('tells of an end without a start', () => {
+  it('reports a span that ends without being open', () => {
     const account = new SpanAccount();
     account.onEnd(span('1'));
 
     expect(account.violations()).toEqual(['span "process orders" ended twice']);
   });
 
-  it('tells one kind of fault once, however often it happens', () => {
+  it('reports each kind of violation once', () => {
     const account = new SpanAccount();
     for (let n = 0; n < 100; n++) account.onEnd(span(String(n)));
 
     expect(account.violations()).toHaveLength(1);
   });
 
-  it('counts the spans of an SDK as its processor', () => {
+  it('works as an SDK span processor', () => {
     const account = new SpanAccount();
     const tracer = new TracerProvider({ spanProcessors: [account] }).getTracer('t');
     tracer.startSpan('ended').end();

@@ -22,14 +22,14 @@ async function runsUntilFound({ make, rules, from }: Breakage): Promise<number |
   }
 }
 
-describe('a fault that is built in on purpose', () => {
+describe('the transaction model detects the injected bug', () => {
   it.each(BREAKAGES.map((breakage) => [breakage.what, breakage] as const))('%s', async (_, breakage) => {
     expect(await runsUntilFound(breakage)).toBeDefined();
   });
 });
 
-describe('a random program', () => {
-  it('is the same for the same seed, with each kind of step in some', async () => {
+describe('a random transaction program', () => {
+  it('is determined by its seed, and the seeds cover every kind of step', async () => {
     expect(programOf(7)).toEqual(programOf(7));
     const programs = Array.from({ length: 300 }, (_, seed) => programOf(seed));
     expect(new Set(programs.flatMap(({ steps }) => steps.map((step) => step.do))).size).toBe(14);
@@ -40,7 +40,7 @@ describe('a random program', () => {
     expect(second.story).toEqual(first.story);
   });
 
-  it('is made as small as it still violates its rule', async () => {
+  it('shrinks to the smallest program that still violates the rule', async () => {
     const program = programOf(3);
     const violates = async ({ steps }: Program): Promise<boolean> =>
       steps.some((step) => step.do === 'publish') && steps.some((step) => step.do === 'begin');

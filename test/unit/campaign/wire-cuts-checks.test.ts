@@ -25,12 +25,12 @@ const GOOD: CutFacts = {
 const violations = (facts: Partial<CutFacts>, plan: Partial<CutPlan> = {}) =>
   cutViolations({ ...PLAN, ...plan }, { ...GOOD, ...facts });
 
-it('nothing when all came in order, copies among it', () => {
+it('the wire-cuts check accepts in-order arrivals with duplicates', () => {
   expect(violations({ arrivals: [arrival(0), arrival(1), arrival(0), arrival(1), arrival(2)] })).toEqual([]);
 });
 
 it.each<[string, Partial<CutFacts>, readonly string[]]>([
-  ['a run without a cut', { cuts: 0 }, ['no connection was cut: the run has shown nothing']],
+  ['a run without a disconnect', { cuts: 0 }, ['no connection was cut: the run has shown nothing']],
   [
     'a message without a receipt',
     { published: [...GOOD.published, { text: 'm3', receipt: new Error('refused') }] },
@@ -38,7 +38,7 @@ it.each<[string, Partial<CutFacts>, readonly string[]]>([
   ],
   ['a lost message', { arrivals: [arrival(0), arrival(2)] }, ['1 published with a receipt but never received: m1']],
   [
-    'a receipt that names another place',
+    'a receipt with the wrong message id',
     { published: [...GOOD.published.slice(0, 2), { text: 'm2', receipt: id(9) }] },
     ['1 not at the place that the receipt names: m2 (receipt 1:9:-1, received from 1:2:-1)'],
   ],
@@ -48,27 +48,27 @@ it.each<[string, Partial<CutFacts>, readonly string[]]>([
     ['1 stored twice by a broker that deduplicates: m2 (1:2:-1, 1:3:-1)'],
   ],
   [
-    'one that came after a later one',
+    'an out-of-order message',
     { arrivals: [arrival(0), arrival(2), arrival(1)] },
     ['1 came after a later one: m1 of partition -1'],
   ],
   ['a backlog', { topics: [{ ...FIGURES, backlog: 2 }] }, ['the topic has a backlog of 2']],
-  ['what is not acknowledged', { topics: [{ ...FIGURES, unacknowledged: 1 }] }, ['the topic has 1 unacknowledged']],
-  ['a publisher too many', { topics: [{ ...FIGURES, publishers: 2 }] }, ['the topic has 2 publishers']],
-  ['a consumer too many', { topics: [{ ...FIGURES, permits: [10, 10] }] }, ['the topic has 2 consumers']],
-  ['permits too many', { topics: [{ ...FIGURES, permits: [11] }] }, ['the topic has 11 permits of 10']],
-  ['permits too few', { topics: [{ ...FIGURES, permits: [5] }] }, ['the topic has 5 permits of 10']],
-])('%s', (_, facts, expected) => {
+  ['an unacknowledged message', { topics: [{ ...FIGURES, unacknowledged: 1 }] }, ['the topic has 1 unacknowledged']],
+  ['an extra publisher', { topics: [{ ...FIGURES, publishers: 2 }] }, ['the topic has 2 publishers']],
+  ['an extra consumer', { topics: [{ ...FIGURES, permits: [10, 10] }] }, ['the topic has 2 consumers']],
+  ['too many permits', { topics: [{ ...FIGURES, permits: [11] }] }, ['the topic has 11 permits of 10']],
+  ['too few permits', { topics: [{ ...FIGURES, permits: [5] }] }, ['the topic has 5 permits of 10']],
+])('the wire-cuts check reports %s', (_, facts, expected) => {
   expect(violations(facts)).toEqual(expected);
 });
 
-it('a receipt without a place says nothing: the broker had the message before', () => {
+it('the wire-cuts check accepts the receipt id -1:-1 of a deduplicated message', () => {
   const published = [...GOOD.published.slice(0, 2), { text: 'm2', receipt: { ...id(-1), ledgerId: -1 } }];
 
   expect(violations({ published })).toEqual([]);
 });
 
-it('order counts per key on Key_Shared, and not at all on Shared', () => {
+it('the wire-cuts check requires order per key on Key_Shared, and no order on Shared', () => {
   const arrivals = [arrival(0, 'a'), arrival(2, 'b'), arrival(1, 'a')];
   const late = [arrival(1, 'a'), arrival(0, 'a'), arrival(2, 'b')];
 
@@ -77,6 +77,6 @@ it('order counts per key on Key_Shared, and not at all on Shared', () => {
   expect(violations({ arrivals: late }, { type: 'shared' })).toEqual([]);
 });
 
-it('a broker that does not deduplicate may store a message twice', () => {
+it('the wire-cuts check allows a message to be stored twice without deduplication', () => {
   expect(violations({ arrivals: [...GOOD.arrivals, arrival(2, 'k', 3)] }, { deduplicates: false })).toEqual([]);
 });

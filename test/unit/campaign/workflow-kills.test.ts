@@ -58,11 +58,11 @@ function judged(
   return judgedKills(COUNT, [ended(journal, more)], { effects, receipts });
 }
 
-it('finds nothing where all is right, an attempt that was cut and repeated included', () => {
+it('the workflow-kills check accepts a correct run with an interrupted and repeated attempt', () => {
   expect(judged()).toEqual([]);
 });
 
-it('finds a workflow that is not there, one that has not ended, another end and another result', () => {
+it('the workflow-kills check detects a missing or unfinished workflow, and a wrong status or result', () => {
   expect(judgedKills(COUNT, [], { effects: [], receipts: [] })).toEqual(['fulfil-order w0 is not there']);
   expect(judged(JOURNAL, EFFECTS, { status: 'blocked' })).toContainEqual(expect.stringContaining('has not ended'));
   expect(judged(JOURNAL, EFFECTS, { status: 'terminated' })).toContainEqual(
@@ -73,7 +73,7 @@ it('finds a workflow that is not there, one that has not ended, another end and 
   ]);
 });
 
-it('finds a step that ran again after its end was recorded', () => {
+it('the workflow-kills check detects a step that ran again after its end was recorded', () => {
   expect(judged([...JOURNAL, attempt(1, 2)])).toEqual([`attempt 2 of ${KEY}/1@s began after its end was recorded`]);
   expect(judged([...JOURNAL, done(1)])).toContainEqual('command 1 of fulfil-order w0 has two ends');
   expect(judged(JOURNAL, [...EFFECTS, effect(1, 'reserve w0', 2)])).toEqual([
@@ -84,11 +84,11 @@ it('finds a step that ran again after its end was recorded', () => {
   ]);
 });
 
-it('a handler may do its work twice for one attempt, since its delivery comes again', () => {
+it("the workflow-kills check allows a remote step's handler to run twice for one attempt", () => {
   expect(judged(JOURNAL, [...EFFECTS, { ...effect(1, 'reserve w0'), remote: true }])).toEqual([]);
 });
 
-it('finds what was done by a step without a recorded end, but for one that was given up by a cancellation', () => {
+it('the workflow-kills check detects an effect of a step without a recorded end, unless the workflow was cancelled', () => {
   const failed: JournalEntry = {
     kind: 'attempt-failed',
     at: 3,
@@ -104,7 +104,7 @@ it('finds what was done by a step without a recorded end, but for one that was g
   expect(judged([...open, { kind: 'cancelled', atMs: 0 }], effects)).toEqual([]);
 });
 
-it('finds what was not undone, was undone in another order, or in a workflow that completed', () => {
+it('the workflow-kills check detects missing, misordered and unnecessary compensations', () => {
   const w0 = { status: 'failed' };
   const undone = (journal = UNDONE, undoing: readonly Effect[] = UNDOING) =>
     judged(journal, [...EFFECTS, ...undoing], w0, []).filter((problem) => !problem.includes('right is completed'));
@@ -121,7 +121,7 @@ it('finds what was not undone, was undone in another order, or in a workflow tha
   ]);
 });
 
-it('finds a message that did not come, and one that nobody sent', () => {
+it('the workflow-kills check detects missing and unexpected outgoing messages', () => {
   expect(judged(JOURNAL, EFFECTS, {}, [])).toEqual([expect.stringContaining('receipts  came')]);
   expect(judged(JOURNAL, EFFECTS, {}, [`workflow/${KEY}/2@s`, `workflow/${KEY}/2@s`])).toEqual([]);
   expect(judged(JOURNAL, EFFECTS, {}, [`workflow/${KEY}/2@s`, 'other'])).toHaveLength(1);
