@@ -14,7 +14,7 @@ function samplesOf(samples: Record<string, readonly Measurement[]>): Map<string,
   return new Map(Object.entries(samples));
 }
 
-it('a row has the spread of the samples and the ratio to the baseline', () => {
+it('a report row has the spread of the samples and the ratio to the baseline', () => {
   const benchmark = benchmarkOf({}, { name: 'whole', baseline: 'bare' });
   const samples = samplesOf({ bare: [{ bytes: 10 }, { bytes: 20 }], whole: [{ bytes: 30 }, { bytes: 60 }] });
 
@@ -32,20 +32,20 @@ it('a row has the spread of the samples and the ratio to the baseline', () => {
   });
 });
 
-it('a baseline is compared with nothing', () => {
+it("a baseline's report row has no ratio", () => {
   const [row] = rowsOf(benchmarkOf({}), samplesOf({ bare: [{ bytes: 10 }] }));
 
   expect(row).toMatchObject({ variant: 'bare', baseline: null, ratio: null });
 });
 
-it('a unit that the baseline does not have is compared with nothing', () => {
+it('a report row has no ratio for a unit that the baseline lacks', () => {
   const benchmark = benchmarkOf({}, { name: 'whole', baseline: 'bare' });
   const rows = rowsOf(benchmark, samplesOf({ bare: [{ bytes: 10 }], whole: [{ bytes: 30, timers: 1 }] }));
 
   expect(rows.find(({ unit }) => unit === 'timers')).toMatchObject({ median: 1, baseline: null, ratio: null });
 });
 
-it('time per message is told as a rate too, its slow end and its ratio turned over', () => {
+it('time per message is also reported as a rate, with inverted percentiles and ratio', () => {
   const benchmark = benchmarkOf({}, { name: 'whole', baseline: 'bare' });
   const bare = [{ 'ns/message': 1_000 }, { 'ns/message': 1_000 }];
   const whole = [{ 'ns/message': 2_000 }, { 'ns/message': 4_000 }];
@@ -57,7 +57,7 @@ it('time per message is told as a rate too, its slow end and its ratio turned ov
   expect(rates[1]?.ratioP90).toBeCloseTo(1 / 2.2);
 });
 
-it('what is beyond the baseline is taken round by round where a variant asks for it', () => {
+it('lessBaseline subtracts the baseline round by round', () => {
   const benchmark = benchmarkOf({}, { name: 'held', baseline: 'bare', lessBaseline: true });
   const samples = samplesOf({ bare: [{ bytes: 40 }, { bytes: 90 }], held: [{ bytes: 160 }, { bytes: 210 }] });
   const row = rowsOf(benchmark, samples).find(({ variant }) => variant === 'held, less bare');
@@ -65,7 +65,7 @@ it('what is beyond the baseline is taken round by round where a variant asks for
   expect(row).toMatchObject({ unit: 'bytes', median: 120, p10: 120, p90: 120, baseline: null, ratio: null });
 });
 
-it('the table has a line for each row, all of one width', () => {
+it('the report table has one line per row, all of equal width', () => {
   const lines = tableOf(rowsOf(benchmarkOf({}), samplesOf({ bare: [{ 'ns/message': 1_234 }] }))).split('\n');
 
   expect(lines).toHaveLength(4);

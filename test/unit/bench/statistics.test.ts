@@ -7,7 +7,7 @@ describe('quantile', () => {
     expect(quantile([9, 1, 5], 0.5)).toBe(5);
   });
 
-  it('lies between the two in the middle of an even number', () => {
+  it('averages the two middle samples of an even number', () => {
     expect(quantile([1, 2, 4, 100], 0.5)).toBe(3);
   });
 
@@ -15,11 +15,11 @@ describe('quantile', () => {
     expect(quantile([0, 10, 20, 30, 40], 0.1)).toBeCloseTo(4);
   });
 
-  it('compares numbers as numbers', () => {
+  it('sorts numerically', () => {
     expect(quantile([9, 10, 100], 0)).toBe(9);
   });
 
-  it('leaves the samples as they were', () => {
+  it('does not mutate the samples', () => {
     const samples = [3, 1, 2];
 
     quantile(samples, 0.5);
@@ -33,19 +33,19 @@ describe('quantile', () => {
 });
 
 describe('summarize', () => {
-  it('gives the median with the tenth and the ninetieth percentile', () => {
+  it('returns the median and the 10th and 90th percentiles', () => {
     const samples = Array.from({ length: 101 }, (_, n) => n);
 
     expect(summarize(samples)).toEqual({ median: 50, p10: 10, p90: 90 });
   });
 
-  it('shows one sample as all three', () => {
+  it('returns a single sample as the median and both percentiles', () => {
     expect(summarize([7])).toEqual({ median: 7, p10: 7, p90: 7 });
   });
 });
 
 describe('pairedRatios', () => {
-  it('compares each round with the same round of the baseline, so that a slow minute does not count', () => {
+  it('compares each round with the same round of the baseline', () => {
     expect(pairedRatios([20, 200, 22], [10, 100, 11])).toEqual({ median: 2, p10: 2, p90: 2 });
   });
 
@@ -60,7 +60,7 @@ describe('pairedRatios', () => {
     expect(pairedRatios(samples, baseline)).toEqual({ median: 5, p10: 1, p90: 9 });
   });
 
-  it('refuses rounds that have no partner', () => {
+  it('rejects sample lists of different lengths', () => {
     expect(() => pairedRatios([1, 2], [1])).toThrow('equally many, got 2 and 1');
   });
 });
