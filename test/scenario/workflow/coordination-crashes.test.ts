@@ -11,7 +11,7 @@ it.each([1, 2, 3, 4, 5, 6, 7, 8])(
   },
 );
 
-it('they also work on a store of the first release', async ({ skip }) => {
+it('schedules, triggers, limits and heartbeats work on a store from the first release', async ({ skip }) => {
   skip(!hasRelease, 'this clone does not contain the released commit');
   const { memoryWorkflowStore } = await releasedPackage();
   expect(await runCoordination(9, memoryWorkflowStore())).toEqual([]);

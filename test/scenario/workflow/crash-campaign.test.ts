@@ -14,7 +14,7 @@ beforeAll(async () => {
   bases = await countedBases();
 }, 120_000);
 
-it('workflows end right whatever goes wrong', { timeout: 120_000 }, async () => {
+it("workflows end correctly under the crash campaign's faults", { timeout: 120_000 }, async () => {
   const violations: string[] = [];
   for (let n = 1; n <= RUNS && violations.length === 0; n++) {
     const seed = n * SEED_STRIDE;
@@ -26,7 +26,7 @@ it('workflows end right whatever goes wrong', { timeout: 120_000 }, async () => 
   expect(violations).toEqual([]);
 });
 
-it('each call of each base program goes wrong in each way, exactly once', () => {
+it("the campaign's seeds give distinct combinations of program, call and fault", () => {
   const programs = new Set<string>();
   const seeds = seedsOfAllCuts(bases);
   for (let seed = 2; seed <= seeds; seed += 2) programs.add(JSON.stringify(programOf(seed, bases)));
@@ -45,7 +45,7 @@ const SAYS: Readonly<Record<Mistake, RegExp>> = {
   'renames-messages': /the messages of receipts are/,
 };
 
-it.each(MISTAKES)('a service or a store that %s is found out', async (mistake) => {
+it.each(MISTAKES)('the campaign detects the injected mistake %s', async (mistake) => {
   const found: string[] = [];
   for (let seed = 1; seed < 200 && !SAYS[mistake].test(found.join('\n')); seed++) {
     const { violations } = await runCrash(programOf(seed, bases), mistake);

@@ -72,7 +72,7 @@ async function endedRight({ effects }: World, run: CrashedRun, isPacked: boolean
 }
 
 it.each([true, false])(
-  'an order ends right whatever call goes wrong, and however (packed: %s)',
+  'an order workflow ends correctly under every fault at every call (packed: %s)',
   { timeout: 120_000 },
   async (isPacked) => {
     const hits = new Set<string>();

@@ -69,7 +69,7 @@ it('workflows of a new version complete while an old worker is still running', a
   await deploy.close();
 });
 
-it('what the old process has started goes on under its version, whichever process takes the start', async () => {
+it('a workflow started by the old process keeps its version, whichever process runs it', async () => {
   const deploy = new Deploy();
   const young = await deploy.process(before, after);
   const old = await deploy.process(before);
@@ -81,7 +81,7 @@ it('what the old process has started goes on under its version, whichever proces
   await deploy.close();
 });
 
-it('goes on with the newest version that takes what it goes on with', async () => {
+it('continueAsNew uses the newest version whose schema accepts the input', async () => {
   const loop = (version: number, input: z.ZodType) =>
     defineWorkflow({
       name: 'loop',

@@ -13,42 +13,45 @@ const START = { id: '1', input: null };
 const originalNow = Date.now;
 
 const USES: readonly [string, (flow: Flow) => unknown, string][] = [
-  ['the time', () => Date.now(), 'the workflow code called Date.now() (determinism-guard.test.ts:'],
+  ['the current time', () => Date.now(), 'the workflow code called Date.now() (determinism-guard.test.ts:'],
   ['a new Date', () => new Date().toISOString(), 'use new Date(flow.now())'],
   ['a random number', () => Math.random(), 'which is not deterministic on replay; use flow.random()'],
   ['a random id', () => randomUUID(), 'use flow.random() or flow.uuid()'],
   ['a timer', () => void setTimeout(() => undefined, 1), 'use flow.sleep()'],
 ];
 
-it.each(USES)('%s in a method blocks the workflow in tests, at its start and behind a wait', async (_, use, says) => {
-  const atStart = job(async (flow) => flow.step('work', () => use(flow)));
-  const outside = job(async (flow) => {
-    use(flow);
-    return flow.step('work', () => 1);
-  });
-  const behind = job(async (flow) => {
-    await flow.sleep('nap', minutes(1));
-    use(flow);
-    return flow.step('work', () => 1);
-  });
-  const blocked = {
-    status: 'blocked',
-    error: { code: 'WORKFLOW_DIVERGED', message: expect.stringContaining(says) as string },
-  };
-  for (const wrong of [outside, behind]) {
-    await using test = await testWorkflow(wrong);
-    await test.start(wrong, START);
-    await test.advanceBy(minutes(2));
+it.each(USES)(
+  'using %s in workflow code blocks the workflow in tests, before or after a wait',
+  async (_, use, says) => {
+    const atStart = job(async (flow) => flow.step('work', () => use(flow)));
+    const outside = job(async (flow) => {
+      use(flow);
+      return flow.step('work', () => 1);
+    });
+    const behind = job(async (flow) => {
+      await flow.sleep('nap', minutes(1));
+      use(flow);
+      return flow.step('work', () => 1);
+    });
+    const blocked = {
+      status: 'blocked',
+      error: { code: 'WORKFLOW_DIVERGED', message: expect.stringContaining(says) as string },
+    };
+    for (const wrong of [outside, behind]) {
+      await using test = await testWorkflow(wrong);
+      await test.start(wrong, START);
+      await test.advanceBy(minutes(2));
 
-    expect(await test.describe(wrong, '1')).toMatchObject(blocked);
-    expect(test.steps).toEqual([]);
-  }
-  await using right = await testWorkflow(atStart);
-  await right.start(atStart, START);
-  expect(await right.ended(atStart, '1')).toMatchObject({ status: 'completed' });
-});
+      expect(await test.describe(wrong, '1')).toMatchObject(blocked);
+      expect(test.steps).toEqual([]);
+    }
+    await using right = await testWorkflow(atStart);
+    await right.start(atStart, START);
+    expect(await right.ended(atStart, '1')).toMatchObject({ status: 'completed' });
+  },
+);
 
-it('steps, compensations, queries and handlers are left alone', async () => {
+it('the determinism guard ignores steps, compensations, queries and handlers', async () => {
   const free = job(async (flow) => {
     flow.query('now', () => Date.now());
     await flow.step('charge', async () => (await Promise.resolve(), Date.now()), {
@@ -64,7 +67,7 @@ it('steps, compensations, queries and handlers are left alone', async () => {
   expect(await test.query(free, '1', 'now')).toBeGreaterThan(0);
 });
 
-it('the replay of a history finds it where it changes nothing that is recorded', async () => {
+it('replayHistory detects Date.now() even when it does not change the journal', async () => {
   const right = job((flow) => flow.step('work', () => 1));
   const wrong = job((flow) => (Date.now(), flow.step('work', () => 1)));
   await using test = await testWorkflow(right);
@@ -74,7 +77,7 @@ it('the replay of a history finds it where it changes nothing that is recorded',
   await expect(replayHistory(wrong, history)).rejects.toThrow(/the workflow code called Date\.now\(\)/);
 });
 
-it('a test may do without, and afterwards everything is as it was, however the process ends', async () => {
+it('the determinism guard can be turned off, and restores the globals after a kill or close', async () => {
   const wrong = job(async () => Date.now());
   const free = await testWorkflow(wrong, { determinismGuard: 'off' });
   await free.start(wrong, START);
@@ -104,7 +107,7 @@ async function ended(
   return lines;
 }
 
-it('outside tests it is off; asked for, it warns once of each place, and goes on', async () => {
+it('the determinism guard is off outside tests, and in warn mode warns once per call site', async () => {
   const run = async (flow: Flow): Promise<unknown> => (Date.now(), Date.now(), flow.step('work', () => 1));
 
   expect(await ended(run, undefined)).toEqual([]);
@@ -114,7 +117,7 @@ it('outside tests it is off; asked for, it warns once of each place, and goes on
   expect(Date.now).toBe(originalNow);
 });
 
-it('a start that fails leaves everything as it was', async () => {
+it('a failed start restores the globals that the determinism guard patched', async () => {
   const runtime = await Runtime.start({
     transport: embedded(),
     handlers: [],
@@ -129,6 +132,6 @@ it('a start that fails leaves everything as it was', async () => {
   await runtime.close();
 });
 
-it('a guard that is none is refused at start', async () => {
+it('an invalid determinismGuard option is rejected at start', async () => {
   await expect(ended(async () => 1, 'loud' as never)).rejects.toThrow(/"determinismGuard" must be/);
 });

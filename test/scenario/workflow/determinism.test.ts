@@ -22,12 +22,12 @@ const old = job(async (flow) => {
 
 const CHANGES: readonly [string, (flow: Flow) => Promise<unknown>, string][] = [
   [
-    'another name',
+    'a renamed step',
     (flow) => flow.step('authorise', () => 1),
     'the history has step "charge", but the code requested step "authorise" (command 0)',
   ],
   [
-    'another kind',
+    'a different command type',
     (flow) => flow.sleep('charge', 1),
     'the history has step "charge", but the code requested sleep "charge" (command 0)',
   ],
@@ -37,12 +37,12 @@ const CHANGES: readonly [string, (flow: Flow) => Promise<unknown>, string][] = [
     'the history has sleep "nap", but the workflow code has ended (command 1)',
   ],
   [
-    'another order',
+    'reordered commands',
     async (flow) => (await nap(flow), await flow.step('charge', () => 1)),
     'the history has step "charge", but the code requested sleep "nap" (command 0)',
   ],
   [
-    'an await that is not of flow',
+    'an await of a non-flow promise',
     async (flow) => {
       await delay(200);
       await flow.step('charge', () => 1);
@@ -50,7 +50,7 @@ const CHANGES: readonly [string, (flow: Flow) => Promise<unknown>, string][] = [
     'the workflow method is awaiting a non-flow promise',
   ],
   [
-    'a wait for what nobody brings',
+    'a promise that never settles',
     async (flow) => {
       await flow.step('charge', () => 1);
       await new Promise(() => undefined);
@@ -58,15 +58,15 @@ const CHANGES: readonly [string, (flow: Flow) => Promise<unknown>, string][] = [
     'or one that can never settle after step "charge"',
   ],
   [
-    'a mistake',
+    'a TypeError',
     (flow) => (flow as unknown as { stepp: () => Promise<void> }).stepp(),
     'the workflow code threw TypeError',
   ],
-  ['a wrong call', (flow) => flow.step('charge', () => 1, { timeout: 5 } as never), 'unknown option "timeout"'],
+  ['an invalid flow call', (flow) => flow.step('charge', () => 1, { timeout: 5 } as never), 'unknown option "timeout"'],
 ];
 
 it.each(CHANGES)(
-  '%s blocks the workflow with what differs, and it goes on after a correction',
+  'code with %s blocks the workflow with the difference, and corrected code continues it',
   async (_what, run, says) => {
     await using test = await testWorkflow(old);
     await test.start(old, START);
@@ -85,7 +85,7 @@ it.each(CHANGES)(
   },
 );
 
-it.each(CHANGES)('%s is caught by the replay of an exported history too', async (_what, run, says) => {
+it.each(CHANGES)('code with %s also fails replayHistory on an exported history', async (_what, run, says) => {
   await using test = await testWorkflow(old);
   await test.start(old, START);
   const history: unknown = JSON.parse(JSON.stringify(await test.history(old, '1')));
@@ -97,7 +97,7 @@ it.each(CHANGES)('%s is caught by the replay of an exported history too', async 
   await expect(replayHistory(old, history)).resolves.toBeUndefined();
 });
 
-it('the replay of an ended history compares how it ended', async () => {
+it('replayHistory compares the outcome of an ended workflow', async () => {
   await using test = await testWorkflow(old);
   await test.start(old, START);
   await test.result(old, '1');
@@ -115,7 +115,7 @@ it('the replay of an ended history compares how it ended', async () => {
   );
 });
 
-it('code that was patched goes the old way where the journal is older, and the new way elsewhere', async () => {
+it('flow.patched takes the old path for older journals and the new path otherwise', async () => {
   const patched = job(async (flow) => {
     await flow.step('charge', () => 1);
     if (flow.patched('check-address')) await flow.step('check', () => 'ok');
@@ -144,7 +144,7 @@ it('code that was patched goes the old way where the journal is older, and the n
   await expect(replayHistory(patched, await test.history(patched, '2'))).resolves.toBeUndefined();
 });
 
-it('a call of patched may be taken out again once no older workflow is left', async () => {
+it('a flow.patched call can be removed once no older workflow is left', async () => {
   const patched = job(async (flow) => {
     if (flow.patched('check')) await flow.step('check', () => 1);
     await nap(flow);
@@ -163,7 +163,7 @@ it('a call of patched may be taken out again once no older workflow is left', as
   expect(test.steps).toEqual(['check']);
 });
 
-it('a workflow goes on under its own version; one of a version that is not here is put off, not failed', async () => {
+it('a workflow continues under its own version, and waits if that version is not registered', async () => {
   const first = version(1, async (flow) => (await nap(flow), 'first'));
   const second = version(2, async (flow) => (await nap(flow), 'second'));
   await using test = await testWorkflow(first);
@@ -177,7 +177,7 @@ it('a workflow goes on under its own version; one of a version that is not here 
   expect(await test.result(first, '1')).toBe('first');
 });
 
-it('the result of a step is kept although the code behind it is wrong', async () => {
+it("a step's result is kept when the code after it throws a TypeError", async () => {
   const wrong = job(async (flow) => {
     const value = await flow.step('charge', () => 7);
     (value as unknown as () => void)();
@@ -191,7 +191,7 @@ it('the result of a step is kept although the code behind it is wrong', async ()
   expect(await test.result(right, '1')).toBe(7);
 });
 
-it('a result that does not match its schema blocks, and a blocked workflow can be terminated', async () => {
+it('a result that does not match its schema blocks the workflow, which can then be terminated', async () => {
   const wrong = defineWorkflow({
     name: 'job',
     version: 1,

@@ -15,13 +15,13 @@ function workflow(run: (flow: Flow) => Promise<unknown>, name = 'job') {
   return defineWorkflow({ name, version: 1, input: z.null(), run: (flow) => run(flow) });
 }
 
-describe('a method that never waits', () => {
+describe('workflow code that never waits', () => {
   const ENDLESS: readonly [string, (flow: Flow, turn: number) => Promise<unknown>][] = [
-    ['publishes for ever', (flow, turn) => flow.publish('out', turn)],
-    ['sleeps for no time for ever', (flow) => flow.sleep('none', 0)],
+    ['publishes forever', (flow, turn) => flow.publish('out', turn)],
+    ['sleeps for 0 ms forever', (flow) => flow.sleep('none', 0)],
   ];
 
-  it.each(ENDLESS)('%s: it is written down, and can be ended', async (_what, again) => {
+  it.each(ENDLESS)('and %s is recorded in the journal and can be stopped', async (_what, again) => {
     let turns = 0;
     const job = workflow(async (flow) => {
       await flow.step('first', () => 'done');
@@ -41,7 +41,7 @@ describe('a method that never waits', () => {
     expect(turns).toBe(afterwards);
   });
 
-  it('what it publishes together is done together, however much it is', async () => {
+  it('completes 150 concurrent publishes', async () => {
     const job = workflow(async (flow) => {
       const all = Array.from({ length: 150 }, (_, n) => flow.publish('out', n));
       await flow.all(all);
@@ -55,7 +55,7 @@ describe('a method that never waits', () => {
   });
 });
 
-describe('a step that has its result is not run again', () => {
+describe('a completed step does not run again', () => {
   const broken = topic('out', {
     payload: z.object({ n: z.number() }).refine(() => {
       throw new TypeError('the schema is broken');
@@ -63,9 +63,9 @@ describe('a step that has its result is not run again', () => {
   });
 
   it.each<[string, (flow: Flow) => Promise<unknown>]>([
-    ['a message', (flow) => flow.publish(broken, { n: 1 })],
-    ['the work of a handler', (flow) => flow.step('ship', { topic: broken, input: { n: 1 } })],
-  ])('where the schema of %s throws', async (_what, next) => {
+    ['a published message', (flow) => flow.publish(broken, { n: 1 })],
+    ["a remote step's input", (flow) => flow.step('ship', { topic: broken, input: { n: 1 } })],
+  ])('when the schema of %s throws', async (_what, next) => {
     const job = workflow(async (flow) => {
       await flow.step('charge', () => 'ok', { compensate: () => undefined });
       await next(flow);
@@ -77,7 +77,7 @@ describe('a step that has its result is not run again', () => {
     expect(test.steps).toEqual(['charge', 'undo charge']);
   });
 
-  it('where a child that cannot be sent is left behind by a failure', async () => {
+  it('when the workflow fails with an oversized child start pending', async () => {
     const job = workflow(async (flow) => {
       await flow.step('charge', () => 'ok');
       void flow.child('job', null, { id: 'x'.repeat(6_000_000) });
@@ -90,7 +90,7 @@ describe('a step that has its result is not run again', () => {
     expect(test.steps).toEqual(['charge']);
   });
 
-  it('where the inbox cannot be read when it ends, and others that run go on', async () => {
+  it('when reading the inbox fails as it ends, and concurrent steps continue', async () => {
     let fails = 0;
     const memory = memoryWorkflowStore();
     const store = storeWith(memory, {
@@ -126,7 +126,7 @@ describe('a step that has its result is not run again', () => {
     await Promise.all([runtime.close(), clock.advanceBy(seconds(1))]);
   });
 
-  it('and is written down where the workflow is terminated as it ends', async () => {
+  it('and is recorded when the workflow is terminated as it ends', async () => {
     let charged: (id: string) => void = () => undefined;
     const memory = memoryWorkflowStore();
     const store = storeWith(memory, {

@@ -11,7 +11,7 @@ function workflow(run: (flow: Flow, input: number) => Promise<unknown>, name = '
 
 const START = { id: '1', input: 0 };
 
-it('signals of one name are consumed once each, in the order of their arrival, also by waits that began before', async () => {
+it('signals with the same name are each consumed once, in arrival order, even by concurrent waits', async () => {
   const Job = workflow(async (flow) => {
     const both = await flow.all([flow.signal('n'), flow.signal('n')]);
     await flow.sleep('nap', minutes(1));
@@ -25,7 +25,7 @@ it('signals of one name are consumed once each, in the order of their arrival, a
   expect(await test.result(Job, '1')).toEqual([1, 2, 3, 'x']);
 });
 
-it('two signals that come of one thing, under one event id, both come', async () => {
+it('two different signals with the same event id are both delivered', async () => {
   const Job = workflow(async (flow) => [await flow.signal('paid'), await flow.signal('shipped')]);
   await using test = await testWorkflow(Job);
   await test.start(Job, START);
@@ -34,7 +34,7 @@ it('two signals that come of one thing, under one event id, both come', async ()
   expect(await test.result(Job, '1')).toEqual(['paid', 'shipped']);
 });
 
-it('a signal sent again under the same event id comes once', async () => {
+it('a signal repeated with the same event id is delivered once', async () => {
   const Job = workflow(async (flow) => [await flow.signal('n'), await flow.signal('n')]);
   await using test = await testWorkflow(Job);
   await test.start(Job, START);
@@ -48,7 +48,7 @@ it('a signal sent again under the same event id comes once', async () => {
   expect(await test.result(Job, '1')).toEqual([1, 2]);
 });
 
-it('a signal that does not match the schema of the wait is dropped, and the wait goes on', async () => {
+it("a signal that does not match the wait's schema is dropped, and the wait continues", async () => {
   const Job = workflow((flow) => flow.signal('n', { payload: z.number() }));
   await using test = await testWorkflow(Job);
   await test.start(Job, START);
@@ -58,7 +58,7 @@ it('a signal that does not match the schema of the wait is dropped, and the wait
   expect(await test.result(Job, '1')).toBe(5);
 });
 
-it('a signal reaches a workflow while a step runs, and the step is waited for before the end', async () => {
+it('a signal reaches a workflow while a step runs, and the workflow ends only after that step', async () => {
   let end: (value: string) => void = () => undefined;
   const log: string[] = [];
   const Job = workflow(async (flow) => {
@@ -77,7 +77,7 @@ it('a signal reaches a workflow while a step runs, and the step is waited for be
   expect(await test.result(Job, '1')).toEqual({ winner: 'stop', value: 'now' });
 });
 
-it('what lost a race takes no signal from whoever waits next', async () => {
+it("a signal wait that lost a race does not consume a later wait's signal", async () => {
   const Job = workflow(async (flow) => {
     const first = await flow.race({ a: flow.signal('a'), nap: flow.sleep('nap', minutes(1)) });
     return [first.winner, await flow.signal('a')];
@@ -96,7 +96,7 @@ it.each<[string, (flow: Flow) => Promise<unknown>]>([
   ['all', (flow) => flow.all([flow.signal('a'), flow.signal('b')])],
   ['race', (flow) => flow.race({ a: flow.signal('a'), b: flow.signal('b') })],
   ['all of races', (flow) => flow.all([flow.race({ a: flow.signal('a'), b: flow.signal('b') }), flow.signal('c')])],
-])('what is waited for in `%s` that lost a race takes no signal either', async (_what, inner) => {
+])('a signal wait inside `%s` that lost a race does not consume a later signal', async (_what, inner) => {
   const Job = workflow(async (flow) => {
     const { winner } = await flow.race({ inner: inner(flow), late: flow.sleep('late', minutes(1)) });
     return [winner, await flow.signal('a')];
@@ -109,7 +109,7 @@ it.each<[string, (flow: Flow) => Promise<unknown>]>([
   expect(await test.result(Job, '1')).toEqual(['late', 7]);
 });
 
-it('a race that is over can be waited for again with others', async () => {
+it('a finished race can be awaited again in flow.all', async () => {
   const Job = workflow(async (flow) => {
     const race = flow.race({ a: flow.signal('a'), b: flow.signal('b') });
     const first = await race;
@@ -123,7 +123,7 @@ it('a race that is over can be waited for again with others', async () => {
   expect(await test.result(Job, '1')).toEqual([won, won, 'c']);
 });
 
-it('what lost a race and is raced again blocks the workflow, instead of never coming', async () => {
+it('racing a wait that already lost a race blocks the workflow with an error', async () => {
   const Job = workflow(async (flow) => {
     const a = flow.signal('a');
     await flow.race({ a, nap: flow.sleep('nap', minutes(1)) });
@@ -139,7 +139,7 @@ it('what lost a race and is raced again blocks the workflow, instead of never co
   });
 });
 
-it('times, random numbers and ids are the same in each replay, and differ between workflows and places', async () => {
+it('flow times, random numbers and ids are stable on replay, and differ between workflows and calls', async () => {
   const seen: unknown[][] = [];
   const Job = workflow(async (flow) => {
     const values: unknown[] = [flow.now(), flow.random(), flow.random(), flow.uuid()];
@@ -162,7 +162,7 @@ it('times, random numbers and ids are the same in each replay, and differ betwee
   expect(first[3]).toMatch(/^[0-9a-f]{8}-[0-9a-f]{4}-4[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$/);
 });
 
-it('children without an id are not confused with those of other workflows of the same id', async () => {
+it('default child ids do not collide for different workflows with the same id', async () => {
   const Child = workflow(async (_flow, n) => n, 'child');
   const parents = ['order', 'invoice'].map((name, n) => workflow((flow) => flow.child(Child, n), name));
   await using test = await testWorkflow([Child, ...parents]);
@@ -171,7 +171,7 @@ it('children without an id are not confused with those of other workflows of the
   expect(await Promise.all(parents.map((parent) => test.result(parent, '1')))).toEqual([0, 1]);
 });
 
-it('a child’s result comes to its parent, its failure too', async () => {
+it("a child's result or failure reaches its parent", async () => {
   const Child = workflow(async (flow, n) => {
     await flow.sleep('work', hours(n));
     if (n === 3) throw flow.failure('three is too many');
@@ -193,7 +193,7 @@ it('a child’s result comes to its parent, its failure too', async () => {
   ]);
 });
 
-it('a workflow begins anew with another input, an empty journal and the signals that nobody took', async () => {
+it('continueAsNew starts a run with the new input, an empty journal and the unconsumed signals', async () => {
   const Job = defineWorkflow({
     name: 'subscription',
     version: 1,
@@ -218,7 +218,7 @@ it('a workflow begins anew with another input, an empty journal and the signals 
   ).toHaveLength(3);
 });
 
-it('a sleep until a point in time that has passed is over at once', async () => {
+it('a sleep until a past time ends immediately', async () => {
   const Job = workflow(async (flow) => (await flow.sleep('past', new Date(0)), 'done'));
   await using test = await testWorkflow(Job);
   await test.start(Job, START);
@@ -227,7 +227,7 @@ it('a sleep until a point in time that has passed is over at once', async () => 
   expect((await test.describe(Job, '1'))?.status).toBe('completed');
 });
 
-it('a message has the same id in every process that sends it', async () => {
+it("a workflow's outgoing messages are each published once", async () => {
   const Job = workflow(async (flow) => {
     await flow.publish('out', { n: 1 }, { key: 'k' });
     await flow.publish('out', { n: 2 });
@@ -240,7 +240,7 @@ it('a message has the same id in every process that sends it', async () => {
   expect(await test.published('out')).toEqual([{ n: 1 }, { n: 2 }]);
 });
 
-it('a message that can never be sent is refused where it is asked for', async () => {
+it('flow.publish rejects an invalid payload inside the workflow', async () => {
   const Job = workflow((flow) =>
     flow.publish(topic('numbers', { payload: z.number() }), 'text' as never).then(
       () => 'sent',
@@ -253,12 +253,12 @@ it('a message that can never be sent is refused where it is asked for', async ()
   expect(await test.result(Job, '1')).toBe('PUBLISH_REFUSED');
 });
 
-describe('what is larger than the broker takes is refused where somebody still hears of it', () => {
+describe("payloads above the broker's size limit", () => {
   const LARGE = 'x'.repeat(6 * 1024 * 1024);
   const code = (error: unknown): string => (error as { code: string }).code;
   const causeOf = (error: unknown): string => (error as { cause: Error }).cause.message;
 
-  it('a message and the work of a step in the method that asks for them, and what it sends later goes on', async () => {
+  it('fail a publish or remote step inside the workflow, and later messages are still sent', async () => {
     const Job = workflow(async (flow) => {
       const sent = await flow.publish('papers', LARGE).catch(code);
       const done = await flow.step('read', { topic: 'books', input: LARGE }).catch(causeOf);
@@ -277,7 +277,7 @@ describe('what is larger than the broker takes is refused where somebody still h
     expect(await test.published('papers')).toEqual(['small']);
   });
 
-  it('the input of a child, and its result, in the parent', async () => {
+  it("fail in the parent if they are a child's input or result", async () => {
     const Child = defineWorkflow({ name: 'child', version: 1, input: z.string(), run: async () => LARGE });
     const Parent = defineWorkflow({
       name: 'parent',
@@ -296,7 +296,7 @@ describe('what is larger than the broker takes is refused where somebody still h
     expect((await test.describe(Child, 'c-2'))?.status).toBe('completed');
   });
 
-  it('of the error of a child its beginning reaches the parent', async () => {
+  it("are avoided by truncating a child's error for its parent", async () => {
     const Child = defineWorkflow({
       name: 'child',
       version: 1,

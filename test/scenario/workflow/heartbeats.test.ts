@@ -24,7 +24,7 @@ function failOnce(step: RunningStep, progress: unknown): unknown {
   throw new Error('interrupted');
 }
 
-it('gives each of many parallel steps the last progress of its failed attempt', async () => {
+it('each of many parallel steps gets the last heartbeat progress of its failed attempt', async () => {
   const dates = Array.from({ length: 105 }, (_, i) => new Date(i));
   const copy = define('copy', (flow) =>
     flow.all(dates.map((date) => flow.step('rows', (step) => failOnce(step, date)))),
@@ -36,7 +36,7 @@ it('gives each of many parallel steps the last progress of its failed attempt', 
   expect(await test.result(copy, '1')).toEqual(dates);
 });
 
-it('keeps the progress of a compensation', async () => {
+it("a compensation's retry gets its own heartbeat progress", async () => {
   let seen: unknown;
   const copy = define('copy', async (flow) => {
     await flow.step('rows', ({ heartbeat }) => heartbeat(1), {
@@ -50,7 +50,7 @@ it('keeps the progress of a compensation', async () => {
   expect(seen).toBe(2);
 });
 
-it('keeps progress through a crash and a bad deploy, without growing the journal', async () => {
+it('heartbeat progress survives a crash and a bad deploy, without growing the journal', async () => {
   const { attempts, workflow } = hanging();
   await using test = await testWorkflow(workflow);
   await test.start(workflow, START);
@@ -68,7 +68,7 @@ it('keeps progress through a crash and a bad deploy, without growing the journal
   expect(attempts.map(({ progress }) => progress)).toEqual([undefined, { row: 30 }]);
 });
 
-it('retries a silent attempt and ignores its later heartbeats', async () => {
+it('a step attempt that misses its heartbeat is retried, and its later heartbeats are ignored', async () => {
   const { attempts, workflow } = hanging(seconds(10));
   await using test = await testWorkflow(workflow);
   await test.start(workflow, START);

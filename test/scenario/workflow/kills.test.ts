@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { runWorkflowKills } from '../../campaign/workflow-kills/workflow-kills.js';
 
-it('every workflow ends right, whichever process is killed', { timeout: 180_000 }, async () => {
+it('every workflow ends correctly, whichever process is killed', { timeout: 180_000 }, async () => {
   const totals = { kills: 0, workflows: 0, effects: 0, inDoubt: 0 };
   const place = { store: { kind: 'sqlite' }, broker: { kind: 'embedded' } } as const;
 

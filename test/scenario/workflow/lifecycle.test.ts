@@ -62,7 +62,7 @@ async function setUp(options: Partial<RuntimeOptions> = {}) {
   return { world, clock, runtime, closed, start, run };
 }
 
-describe('concurrent starts', () => {
+describe('concurrent Workflows.start calls', () => {
   it('both join the runtime', async () => {
     const { clock, runtime, start, run } = await setUp();
     const [slow, orders] = [start(['slow']), start(['orders'])];
@@ -103,7 +103,7 @@ describe('concurrent starts', () => {
   });
 });
 
-describe('a failed start', () => {
+describe('a failed Workflows.start', () => {
   it('leaves a shared resolver open until the runtime closes', async () => {
     const resolve = newResolver();
     const { world, runtime, start } = await setUp({ resolve });
@@ -128,7 +128,7 @@ describe('a failed start', () => {
   });
 });
 
-describe('a shutdown during a start', () => {
+describe('a shutdown during Workflows.start', () => {
   it.each(['drain', 'close', 'fatal'] as const)('%s cancels the current and the queued start', async (how) => {
     const stopper = defineHandler({
       name: 'stop',

@@ -35,7 +35,7 @@ it.each<[WorkflowLimits<string>, number[]]>([
   [{ concurrency: 2, perKey: { key, concurrency: 1 } }, [0, 10, 20, 0, 10]],
   // The rate of key "b" counts from when b1 began, not from when it passed the limit of its key.
   [{ concurrency: 1, perKey: { key, rate: { limit: 1, perMs: seconds(30) } } }, [0, 30, 60, 10, 40]],
-])('with %j, workflows begin after %j seconds', async (limits, expected) => {
+])('with the limits %j, workflows begin after %j seconds', async (limits, expected) => {
   await using test = await testWorkflow(job(limits));
   await startAll(test, 'a1 a2 a3 b1 b2');
   await test.result('job', 'a3');
@@ -44,7 +44,7 @@ it.each<[WorkflowLimits<string>, number[]]>([
   expect(records.map(({ createdMs, endedMs = 0 }) => (endedMs - createdMs) / 1_000 - 10)).toEqual(expected);
 });
 
-it('keeps the order of a long queue across a crash', async () => {
+it('a concurrency limit keeps the order of a long queue across a crash', async () => {
   await using test = await testWorkflow(job({ concurrency: 1 }));
   const ids = Array.from({ length: 230 }, (_, i) => i).join(' ');
   await startAll(test, ids);
@@ -54,7 +54,7 @@ it('keeps the order of a long queue across a crash', async () => {
   expect(begun(test)).toBe(ids);
 });
 
-it('keeps a permit across continueAsNew, and shows the wait in the timeline', async () => {
+it("a workflow keeps its concurrency permit across continueAsNew, and the timeline shows a queued workflow's wait", async () => {
   await using test = await testWorkflow(job({ perKey: { key, concurrency: 1 } }, { runs: 2 }));
   await startAll(test, 'a1 a2');
   expect(workflowTimeline(await test.history('job', 'a2'))).toContain('waits for the limit of key "a"');
@@ -66,7 +66,7 @@ it('keeps a permit across continueAsNew, and shows the wait in the timeline', as
 it.each([
   ['cancel', 'cancelled'],
   ['terminate', 'terminated'],
-] as const)('%s frees a place in the queue or a permit, and a retry queues again', async (end, status) => {
+] as const)("%s frees a workflow's queue position or permit, and a retry queues it again", async (end, status) => {
   await using test = await testWorkflow(job({ concurrency: 1, perKey: { key, concurrency: 2 } }));
   await startAll(test, 'a1 a2 a3');
   for (const id of ['a2', 'a1']) {
@@ -81,21 +81,24 @@ it.each([
   expect(begun(test)).toBe('a1 a3 a2');
 });
 
-it.each([[{ concurrency: 3 }], [undefined]])('releases the queue after a deploy with the limits %j', async (limits) => {
-  await using test = await testWorkflow(job({ concurrency: 1 }, { waits: true }));
-  await startAll(test, 'a b c');
-  await test.restart(job(limits, { waits: true }));
-  await test.advanceBy(minutes(10));
-  expect(begun(test)).toBe('a b c');
-});
+it.each([[{ concurrency: 3 }], [undefined]])(
+  'queued workflows are released after a deploy with the limits %j',
+  async (limits) => {
+    await using test = await testWorkflow(job({ concurrency: 1 }, { waits: true }));
+    await startAll(test, 'a b c');
+    await test.restart(job(limits, { waits: true }));
+    await test.advanceBy(minutes(10));
+    expect(begun(test)).toBe('a b c');
+  },
+);
 
-it('lets the test kit report a workflow that is queued behind a missing signal', async () => {
+it('the test kit reports a workflow that is queued behind one waiting for a signal', async () => {
   await using test = await testWorkflow(job({ concurrency: 1 }, { waits: true }));
   await startAll(test, 'a b');
   await expect(test.result('job', 'b')).rejects.toThrow('the limit of the workflow type');
 });
 
-it('blocks a workflow without a key until the function is corrected', async () => {
+it('a limit key function that returns no string blocks the workflow until it is corrected', async () => {
   await using test = await testWorkflow(job({ perKey: { key: () => undefined as never, concurrency: 1 } }));
   await startAll(test, 'a');
   expect((await test.describe('job', 'a'))?.error?.message).toContain('"limits.perKey.key" must return a string');
@@ -103,7 +106,7 @@ it('blocks a workflow without a key until the function is corrected', async () =
   expect(await test.describe('job', 'a')).toMatchObject({ status: 'completed' });
 });
 
-it('rejects invalid limits at startup', async () => {
+it('invalid workflow limits are rejected at startup', async () => {
   await expect(testWorkflow(job({ concurrency: 0, rate: { limit: 1e6, perMs: 1 }, perKey: { key } }))).rejects.toThrow(
     /limits.concurrency.*at most 10000.*needs "concurrency" or "rate"/s,
   );

@@ -16,34 +16,42 @@ const loose = (run: (flow: Loose) => Promise<unknown>) => job((flow) => run(flow
 const strict = defineWorkflow({ name: 'strict', version: 1, input: z.number(), run: async (_flow, n) => n });
 
 const CALLS: readonly [string, (flow: Loose) => Promise<unknown>, string][] = [
-  ['child of a name that none can have', (flow) => flow['child']!('a/b', 1), 'a workflow name may contain only'],
-  ['itself as child', (flow) => flow['child']!('job', null, { id: '1' }), 'would otherwise wait for itself'],
+  ['an invalid child name', (flow) => flow['child']!('a/b', 1), 'a workflow name may contain only'],
+  ['starting itself as a child', (flow) => flow['child']!('job', null, { id: '1' }), 'would otherwise wait for itself'],
   ['attributes', (flow) => flow['child']!('strict', 1, { attributes: { a: 5 } }), '"attributes" must be an object'],
-  ['options of a step', (flow) => flow['step']!('s', () => 1, null), '"options" must be an object, got null'],
-  ['options of a signal', (flow) => flow['signal']!('s', null), '"options" must be an object, got null'],
-  ['schema of a signal', (flow) => flow['signal']!('s', { payload: 5 }), '"payload" must be a Standard Schema'],
-  ['a race of values', (flow) => flow['race']!({ a: 5 }), 'flow.race() expects an object of promises returned by flow'],
+  ['null step options', (flow) => flow['step']!('s', () => 1, null), '"options" must be an object, got null'],
+  ['null signal options', (flow) => flow['signal']!('s', null), '"options" must be an object, got null'],
+  ['an invalid signal schema', (flow) => flow['signal']!('s', { payload: 5 }), '"payload" must be a Standard Schema'],
   [
-    'a race of nothing',
+    'a race of plain values',
+    (flow) => flow['race']!({ a: 5 }),
+    'flow.race() expects an object of promises returned by flow',
+  ],
+  [
+    'a race of null',
     (flow) => flow['race']!(null),
     'flow.race() expects an object of promises returned by flow, got null',
   ],
-  ['all of nothing', (flow) => flow['all']!(5), 'flow.all() expects an array, got 5'],
-  ['a query', async (flow) => flow['query']!('q', 5), 'flow.query() expects a name and a function'],
-  ['a patch', async (flow) => flow['patched']!(undefined), 'flow.patched() needs the name of the change'],
+  ['flow.all without an array', (flow) => flow['all']!(5), 'flow.all() expects an array, got 5'],
+  ['a query without a function', async (flow) => flow['query']!('q', 5), 'flow.query() expects a name and a function'],
   [
-    'a step in a step',
+    'flow.patched without a name',
+    async (flow) => flow['patched']!(undefined),
+    'flow.patched() needs the name of the change',
+  ],
+  [
+    'a step inside a step',
     (flow) => flow['step']!('a', () => flow['step']!('b', () => 1)),
     'step "b" was requested inside',
   ],
   [
-    'chance in a step',
+    'flow randomness inside a step',
     (flow) => flow['step']!('a', () => flow['uuid']!()),
     'flow.random() or flow.uuid() was called inside a step',
   ],
 ];
 
-it.each(CALLS)('%s: the workflow is blocked with what is wrong', async (_what, run, says) => {
+it.each(CALLS)('%s blocks the workflow with an explanation', async (_what, run, says) => {
   await using test = await testWorkflow([loose(run), strict]);
   await test.start('job', START);
   await test.advanceBy(seconds(1));
@@ -68,7 +76,7 @@ const CHANGED: readonly [string, () => unknown, string][] = [
     }),
     'it cannot be read: no such',
   ],
-  ['more levels than the stack has room for', () => nested(100_000), 'it cannot be read'],
+  ['nesting that overflows the stack', () => nested(100_000), 'it cannot be read'],
 ];
 
 function nested(levels: number): unknown {
@@ -77,7 +85,7 @@ function nested(levels: number): unknown {
   return value;
 }
 
-it.each(CHANGED)('%s is no result of a step and no input', async (_what, make, says) => {
+it.each(CHANGED)('%s is rejected as a step result and as a workflow input', async (_what, make, says) => {
   const run = job((flow) => flow.step('s', make as () => number));
   const open = defineWorkflow({ name: 'open', version: 1, input: z.unknown(), run: async () => 1 });
   await using test = await testWorkflow([run, open]);
@@ -90,8 +98,8 @@ it.each(CHANGED)('%s is no result of a step and no input', async (_what, make, s
   });
 });
 
-describe('a parent hears that its child was not started', () => {
-  it('because its input is wrong', async () => {
+describe('a parent is notified that its child could not start', () => {
+  it('because the input is invalid', async () => {
     const parent = loose((flow) => flow['child']!('strict', 'no number'));
     await using test = await testWorkflow([parent, strict]);
     await test.start(parent, START);
@@ -102,7 +110,7 @@ describe('a parent hears that its child was not started', () => {
     });
   });
 
-  it('because somebody else has started one of that id', async () => {
+  it('because a workflow with that id already exists', async () => {
     const parent = job((flow) => flow.child(strict, 1, { id: 'taken' }));
     await using test = await testWorkflow([parent, strict]);
     await test.start(strict, { id: 'taken', input: 5 });
@@ -124,7 +132,7 @@ describe('a parent hears that its child was not started', () => {
 });
 
 describe('queries', () => {
-  it('an answer is plain data, and one that asks the flow for something is refused', async () => {
+  it('must return plain data and cannot request steps', async () => {
     const asked = job(async (flow) => {
       flow.query('pattern', () => /a/);
       flow.query('later', async () => 5);
@@ -142,25 +150,21 @@ describe('queries', () => {
 });
 
 const EVENTS: readonly (readonly [string, Record<string, unknown>, string])[] = [
+  ["a child's end with a null error", { kind: 'child-ended', payload: { run: 1, at: 0, error: null } }, '"payload"'],
+  ['a null parent', { kind: 'start', id: 'x', input: null, parent: null }, '"parent"'],
   [
-    'the end of a child without an error',
-    { kind: 'child-ended', payload: { run: 1, at: 0, error: null } },
-    '"payload"',
-  ],
-  ['a start for nobody', { kind: 'start', id: 'x', input: null, parent: null }, '"parent"'],
-  [
-    'a start for what no workflow is',
+    'an invalid parent name',
     { kind: 'start', id: 'x', input: null, parent: { name: 'a/b', id: 'x', run: 1, at: 0 } },
     '"parent"',
   ],
   [
-    'a wait without end',
+    'an excessive retry delay',
     { kind: 'step-done', payload: { run: 1, at: 0, attempt: 1, error: { name: 'E', message: 'm' }, retry: 1e300 } },
     '"payload"',
   ],
 ];
 
-it.each(EVENTS)('%s is a dead letter, and the workflow goes on', async (_what, event, says) => {
+it.each(EVENTS)('an event with %s is dead-lettered, and the workflow continues', async (_what, event, says) => {
   const waiting = job((flow) => flow.child('waits', null));
   const waits = defineWorkflow({ name: 'waits', version: 1, input: z.null(), run: (flow) => flow.signal('end') });
   await using test = await testWorkflow([waiting, waits]);
@@ -176,7 +180,7 @@ it.each(EVENTS)('%s is a dead letter, and the workflow goes on', async (_what, e
   expect(await test.result(waiting, '1')).toBe('well');
 });
 
-it('options that are no object, and filters that are none, are refused by name', async () => {
+it('the workflow API rejects invalid options and filters by name', async () => {
   const runtime = await Runtime.start({ transport: embedded(), handlers: [], logger: silent() });
   const workflows = await Workflows.start({ runtime, store: memoryWorkflowStore(), definitions: [strict] });
   const handle = await workflows.start(strict, { id: '1', input: 1 });
@@ -201,7 +205,7 @@ it('options that are no object, and filters that are none, are refused by name',
   await runtime.drain();
 });
 
-it('stepFailure says what is wrong with its own call', () => {
+it('stepFailure rejects invalid arguments', () => {
   const delivery = { properties: {} };
 
   expect(() => stepFailure(delivery, null as never)).toThrow('"reason" must be a string or an Error, got null');

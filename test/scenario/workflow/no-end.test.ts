@@ -28,7 +28,7 @@ async function toldOf(
   return (end as Error).message;
 }
 
-it('it waits for a signal, and one that came was dropped', async () => {
+it('the test kit explains that a workflow waits for a signal, and that one was dropped', async () => {
   const run = (flow: Flow) => flow.signal('packed', { payload: z.object({ by: z.string() }) });
   expect(await toldOf(run)).toBe('the workflow is running and cannot finish: it waits for signal "packed"');
   expect(await toldOf(run, (test, job) => test.signal(job, '1', 'packed', { by: 7 }))).toBe(
@@ -37,7 +37,7 @@ it('it waits for a signal, and one that came was dropped', async () => {
   );
 });
 
-it('it waits for a handler that has not answered', async () => {
+it("the test kit explains that a workflow waits for a remote step's reply", async () => {
   const run = (flow: Flow) => flow.step('label', { topic: labels, input: 1 });
   expect(await toldOf(run, undefined, { handlers: [forgetful] })).toBe(
     'the workflow is running and cannot finish: ' +
@@ -45,7 +45,7 @@ it('it waits for a handler that has not answered', async () => {
   );
 });
 
-it('it waits for a child of a name that nobody here has defined', async () => {
+it('the test kit explains that a workflow waits for an unregistered child', async () => {
   const told = await toldOf((flow) => flow.child('jobb', 1, { id: 'c' }));
   expect(told).toBe(
     'the workflow is running and cannot finish: it waits for child "jobb"; the last warning was: ' +
@@ -53,7 +53,7 @@ it('it waits for a child of a name that nobody here has defined', async () => {
   );
 });
 
-it('it runs a step that does not end', async () => {
+it("the test kit explains that a workflow's step hangs", async () => {
   const told = await toldOf((flow) => flow.step('read', hang));
   expect(told).toBe(
     'the workflow is running and cannot finish: it waits for step "read", which awaits a promise that advancing the fake clock does not resolve',
@@ -61,12 +61,15 @@ it('it runs a step that does not end', async () => {
 });
 
 it.each([
-  ['its time limit', (flow: Flow) => flow.step('read', hang, { timeoutMs: days(2), redelivery: { maxDeliveries: 1 } })],
   [
-    'a sleep that it races with',
+    "the step's timeout",
+    (flow: Flow) => flow.step('read', hang, { timeoutMs: days(2), redelivery: { maxDeliveries: 1 } }),
+  ],
+  [
+    'a sleep that races with the step',
     (flow: Flow) => flow.race({ read: flow.step('read', hang), limit: flow.sleep('limit', days(2)) }),
   ],
-])('it runs a step that does not end, and %s is waited for', async (_what, run) => {
+])('with a hanging step, the test kit advances time to %s', async (_what, run) => {
   const job = defineWorkflow({
     name: 'job',
     version: 1,
@@ -85,7 +88,7 @@ it.each([
   expect(journal.some(({ kind, atMs }) => kind !== 'command' && atMs >= beganMs + days(2))).toBe(true);
 });
 
-it('a handler that gave the work up is named', async () => {
+it("the test kit names the handler that dead-lettered a remote step's request", async () => {
   const gaveUp = { ...forgetful, handle: () => poison('no paper') };
   const told = await toldOf((flow) => flow.step('label', { topic: labels, input: 1 }), undefined, {
     handlers: [gaveUp],
@@ -94,7 +97,7 @@ it('a handler that gave the work up is named', async () => {
   expect(told).toContain('no paper');
 });
 
-it('of one that is blocked or stuck, why', async () => {
+it('the test kit explains why a workflow is blocked or stuck', async () => {
   expect(await toldOf(() => new Promise(() => undefined))).toMatch(
     /^the workflow is blocked and cannot finish: the workflow method is awaiting/,
   );
@@ -105,7 +108,7 @@ it('of one that is blocked or stuck, why', async () => {
   expect(await toldOf(stuck)).toBe('the workflow is stuck and cannot finish: the bank is closed');
 });
 
-it('one that was never started is not there', async () => {
+it('the test kit reports that a workflow was never started', async () => {
   const job = defineWorkflow({ name: 'job', version: 1, input: z.null(), run: () => Promise.resolve(1) });
   await using test = await testWorkflow(job);
   await expect(test.result(job, '2')).rejects.toThrow(
@@ -113,7 +116,7 @@ it('one that was never started is not there', async () => {
   );
 });
 
-it('one that real time has brought to its end after all has a result', async () => {
+it('the test kit returns the result of a workflow whose step needs real time', async () => {
   const job = defineWorkflow({
     name: 'job',
     version: 1,
@@ -125,7 +128,7 @@ it('one that real time has brought to its end after all has a result', async () 
   expect(await test.result(job, '1')).toBe(1);
 });
 
-it('options that do not exist, and steps that are replaced by no function, are refused', async () => {
+it('testWorkflow rejects unknown options and step stubs that are not functions', async () => {
   const job = defineWorkflow({ name: 'job', version: 1, input: z.null(), run: async () => undefined });
   const options = { stebs: {}, steps: { pack: 'done' } } as unknown as TestWorkflowOptions;
 

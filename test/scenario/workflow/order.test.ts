@@ -30,7 +30,7 @@ it('an order that is packed in time ends with its receipt, two weeks later', asy
   expect(test.steps).toEqual(['charge', 'reserve']);
 });
 
-it('an order that is never packed fails after its time, and what was done is undone in reverse', async () => {
+it('an order that is never packed times out, and its steps are compensated in reverse', async () => {
   const outside = shop();
   const FulfilOrder = orderWorkflow(outside);
   await using test = await testWorkflow(FulfilOrder);
@@ -45,7 +45,7 @@ it('an order that is never packed fails after its time, and what was done is und
   expect(outside.log).toEqual(['charge A-1', 'reserve A-1', 'release A-1', 'refund ch-A-1']);
 });
 
-it('the same id twice is the same workflow', async () => {
+it('starting the same id twice runs one workflow', async () => {
   const outside = shop();
   const FulfilOrder = orderWorkflow(outside);
   await using test = await testWorkflow(FulfilOrder);
@@ -55,7 +55,7 @@ it('the same id twice is the same workflow', async () => {
   expect(outside.log).toEqual(['charge A-1', 'reserve A-1']);
 });
 
-it('a process that is killed while the workflow waits changes nothing', async () => {
+it('a waiting workflow survives a process kill without repeating steps', async () => {
   const outside = shop();
   const FulfilOrder = orderWorkflow(outside);
   await using test = await testWorkflow(FulfilOrder);
@@ -68,7 +68,7 @@ it('a process that is killed while the workflow waits changes nothing', async ()
   expect(outside.log).toEqual(['charge A-1', 'reserve A-1']);
 });
 
-it('a signal before the start is kept for it, for a day', async () => {
+it('a signal sent before the start is kept for one day', async () => {
   const FulfilOrder = orderWorkflow(shop());
   await using test = await testWorkflow(FulfilOrder);
   await test.signal(FulfilOrder, 'A-1', 'packed', { by: 'early' });

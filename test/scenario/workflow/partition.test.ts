@@ -8,21 +8,27 @@ import { describe, it } from 'vitest';
 import { PARTITIONS, expectNoOlderWrites } from '../../support/workflow/partition-cases.js';
 
 describe('two workers on a store in memory', () => {
-  it.each(PARTITIONS)('no write under an older epoch is accepted (%s, back %s)', async (partition, comesBack) => {
-    const store = memoryWorkflowStore();
-    await expectNoOlderWrites(partition, comesBack, () => store);
-  });
+  it.each(PARTITIONS)(
+    'accept no write with an older lease epoch after a partition (%s, reconnected %s)',
+    async (partition, comesBack) => {
+      const store = memoryWorkflowStore();
+      await expectNoOlderWrites(partition, comesBack, () => store);
+    },
+  );
 });
 
 describe('two workers on a store in SQLite', () => {
-  it.each(PARTITIONS)('no write under an older epoch is accepted (%s, back %s)', async (partition, comesBack) => {
-    const folder = mkdtempSync(join(tmpdir(), 'pulsework-partition-'));
-    try {
-      await expectNoOlderWrites(partition, comesBack, () =>
-        sqliteWorkflowStore({ path: join(folder, 'workflows.db') }),
-      );
-    } finally {
-      rmSync(folder, { recursive: true });
-    }
-  });
+  it.each(PARTITIONS)(
+    'accept no write with an older lease epoch after a partition (%s, reconnected %s)',
+    async (partition, comesBack) => {
+      const folder = mkdtempSync(join(tmpdir(), 'pulsework-partition-'));
+      try {
+        await expectNoOlderWrites(partition, comesBack, () =>
+          sqliteWorkflowStore({ path: join(folder, 'workflows.db') }),
+        );
+      } finally {
+        rmSync(folder, { recursive: true });
+      }
+    },
+  );
 });

@@ -55,10 +55,10 @@ function transferOn(bank: Bank) {
 }
 
 it.each([
-  { says: 'arrives, although the bank is not there at first', to: 'bob', amount: 30, outages: 3, ann: 70, bob: 30 },
-  { says: 'to an account that is not there is given back', to: 'eve', amount: 30, outages: 0, ann: 100, bob: 0 },
-  { says: 'of more than there is moves nothing', to: 'bob', amount: 300, outages: 0, ann: 100, bob: 0 },
-])('money transfer: one that $says', async ({ to, amount, outages, ann, bob }) => {
+  { says: 'completes after bank outages', to: 'bob', amount: 30, outages: 3, ann: 70, bob: 30 },
+  { says: 'to a missing account is refunded', to: 'eve', amount: 30, outages: 0, ann: 100, bob: 0 },
+  { says: 'above the balance moves nothing', to: 'bob', amount: 300, outages: 0, ann: 100, bob: 0 },
+])('a money transfer $says', async ({ to, amount, outages, ann, bob }) => {
   const bank = new Bank();
   bank.outages = outages;
   const Transfer = transferOn(bank);
@@ -71,7 +71,7 @@ it.each([
   expect([bank.balances.get('ann'), bank.balances.get('bob')]).toEqual([ann, bob]);
 });
 
-it('expense approval: reminders each eight hours, a director after three of them, and both may decide', async () => {
+it('an expense approval sends reminders every eight hours, escalates after three, and accepts a decision', async () => {
   const mails: string[] = [];
   const Approval = defineWorkflow({
     name: 'expense',
@@ -99,7 +99,7 @@ it('expense approval: reminders each eight hours, a director after three of them
   expect(mails).toHaveLength(5);
 });
 
-it('subscription: a trial, then three years of months, each a run of its own, with a price that changes on the way', async () => {
+it('a subscription bills 36 months in separate runs after a trial, with a price change', async () => {
   const bills: string[] = [];
   const Subscription = defineWorkflow({
     name: 'subscription',
@@ -142,46 +142,42 @@ function nextMonth(ms: number): number {
   return Date.UTC(date.getUTCFullYear(), date.getUTCMonth() + 1, 1);
 }
 
-it(
-  'fan-out: 1,000 children that end one after the other come back, and the parent is not replayed for each',
-  { timeout: 180_000 },
-  async () => {
-    const Child = defineWorkflow({
-      name: 'child',
-      version: 1,
-      input: z.number(),
-      async run(flow, n) {
-        await flow.sleep('work', seconds(n));
-        return n;
-      },
-    });
-    let replays = 0;
-    const Parent = defineWorkflow({
-      name: 'parent',
-      version: 1,
-      input: z.number(),
-      async run(flow, count) {
-        replays += 1;
-        const results = await flow.all(Array.from({ length: count }, (_, n) => flow.child(Child, n)));
-        return results.reduce<number>((sum, n) => sum + Number(n), 0);
-      },
-    });
-    await using test = await testWorkflow([Parent, Child]);
-    await test.start(Parent, { id: 'p', input: 1_000 });
-    await test.advanceBy(minutes(5));
-    test.kill();
-    await test.restart();
+it('a parent collects 1,000 children without replaying for each one', { timeout: 180_000 }, async () => {
+  const Child = defineWorkflow({
+    name: 'child',
+    version: 1,
+    input: z.number(),
+    async run(flow, n) {
+      await flow.sleep('work', seconds(n));
+      return n;
+    },
+  });
+  let replays = 0;
+  const Parent = defineWorkflow({
+    name: 'parent',
+    version: 1,
+    input: z.number(),
+    async run(flow, count) {
+      replays += 1;
+      const results = await flow.all(Array.from({ length: count }, (_, n) => flow.child(Child, n)));
+      return results.reduce<number>((sum, n) => sum + Number(n), 0);
+    },
+  });
+  await using test = await testWorkflow([Parent, Child]);
+  await test.start(Parent, { id: 'p', input: 1_000 });
+  await test.advanceBy(minutes(5));
+  test.kill();
+  await test.restart();
 
-    expect(await test.result(Parent, 'p')).toBe(499_500);
-    expect((await test.workflows.list({ name: 'child', status: 'completed', limit: 2_000 })).length).toBe(1_000);
-    expect(replays).toBeLessThan(5);
-  },
-);
+  expect(await test.result(Parent, 'p')).toBe(499_500);
+  expect((await test.workflows.list({ name: 'child', status: 'completed', limit: 2_000 })).length).toBe(1_000);
+  expect(replays).toBeLessThan(5);
+});
 
 it.each([
   { says: 'before the deadline', signalAfterMs: hours(1) - 1, end: 'yes' },
-  { says: 'after it', signalAfterMs: hours(1) + 1, end: undefined },
-])('a person against a deadline: an answer that comes $says, also across a crash', async ({ signalAfterMs, end }) => {
+  { says: 'after the deadline', signalAfterMs: hours(1) + 1, end: undefined },
+])('a signal $says gives the same result with and without a crash', async ({ signalAfterMs, end }) => {
   const Question = defineWorkflow({
     name: 'question',
     version: 1,
@@ -198,7 +194,7 @@ it.each([
   for (const id of ['here', 'crashed']) expect(await test.result(Question, id)).toBe(end);
 });
 
-it('a person against a deadline: an answer that lies there when the process is back wins, however late that is', async () => {
+it('a signal sent before its deadline wins, however late the worker restarts', async () => {
   const Question = defineWorkflow({
     name: 'question',
     version: 1,
@@ -215,7 +211,7 @@ it('a person against a deadline: an answer that lies there when the process is b
   expect(await test.result(Question, 'q')).toBe('in time');
 });
 
-it('cancellation in the middle of a step: it is told, says how far it came, and just that is undone', async () => {
+it('a cancelled step reports its partial progress, and only that part is compensated', async () => {
   const rows = new Set<number>();
   const undone: number[] = [];
   const Import = importInto(rows, undone, (ms, run) => void test.clock.setTimer(ms, run));

@@ -33,7 +33,7 @@ async function all<T>(events: AsyncIterable<T>): Promise<T[]> {
   return told;
 }
 
-it('a listener is told of everything in order, and its listening ends with the runtime', async () => {
+it('an event listener receives all workflow events in order, and ends with the runtime', async () => {
   const test = await testWorkflow(trial);
   const events = test.workflows.events();
   await test.start(trial, { id: 'a', input: { attempts: 2 } });
@@ -63,7 +63,7 @@ it('a listener is told of everything in order, and its listening ends with the r
   expect(told.find(({ kind }) => kind === 'ended')).toMatchObject({ durationMs: seconds(61) });
 });
 
-it('a listener hears only what it asked for', async () => {
+it('an event listener receives only the events that match its filter', async () => {
   const test = await testWorkflow([trial, orderWorkflow(shop())]);
   const one = test.workflows.events({ name: 'trial', id: 'b' });
   const other = test.workflows.events({ name: 'fulfil-order' });
@@ -76,7 +76,7 @@ it('a listener hears only what it asked for', async () => {
   expect(await all(other)).toEqual([]);
 });
 
-it('a slow listener misses the oldest and is told how many; workflows and other listeners do not wait for it', async () => {
+it('a slow event listener drops the oldest events and gets their count, without delaying workflows or other listeners', async () => {
   const test = await testWorkflow(trial);
   const slow = test.workflows.events({ buffer: 2 });
   const quick = test.workflows.events();
@@ -88,7 +88,7 @@ it('a slow listener misses the oldest and is told how many; workflows and other 
   expect(await all(quick)).toHaveLength(10);
 });
 
-it('a listening ends by its signal, by leaving the loop, and at once where the runtime has closed', async () => {
+it('an event stream ends on its signal, on leaving the loop, and immediately on a closed runtime', async () => {
   const test = await testWorkflow(trial);
   const controller = new AbortController();
   const aborted = test.workflows.events({ signal: controller.signal });
@@ -109,7 +109,7 @@ it('a listening ends by its signal, by leaving the loop, and at once where the r
   expect(await workflows.events().next()).toMatchObject({ done: true });
 });
 
-it('options that are wrong are refused, all of them', async () => {
+it('workflows.events reports all invalid options together', async () => {
   await using test = await testWorkflow(trial);
 
   expect(() => test.workflows.events({ buffer: 0, limit: 5, signal: 'x' } as never)).toThrow(
@@ -117,7 +117,7 @@ it('options that are wrong are refused, all of them', async () => {
   );
 });
 
-it('what a listener hears is recorded: what the store does not get is not told', async () => {
+it('an event listener receives only events that the store has recorded', async () => {
   let cut = (): void => undefined;
   const job = defineWorkflow({
     name: 'job',
@@ -145,7 +145,7 @@ async function follow(events: AsyncIterable<WorkflowProgress>, told: WorkflowPro
   return 'ended';
 }
 
-it('one workflow is followed from its beginning to its end, over processes that worked on it', async () => {
+it('following a workflow yields its events from start to end, across processes', async () => {
   await using test = await testWorkflow(orderWorkflow(shop()));
   await test.start('fulfil-order', { id: 'o', input: { id: 'o', amount: 1 } });
   test.kill();
@@ -181,7 +181,7 @@ it('one workflow is followed from its beginning to its end, over processes that 
   ]);
 });
 
-it('following ends with its signal and with the runtime, and waits for a workflow that has not begun', async () => {
+it('following waits for a workflow that has not started, and ends on its signal or with the runtime', async () => {
   const test = await testWorkflow(trial);
   const controller = new AbortController();
   const [first, second]: [WorkflowProgress[], WorkflowProgress[]] = [[], []];
@@ -199,7 +199,7 @@ it('following ends with its signal and with the runtime, and waits for a workflo
   expect(second.map(text)).toContain('asked sleep nap');
 });
 
-it('a workflow that continues as new is followed from run to run', async () => {
+it('following a workflow continues across continueAsNew', async () => {
   const loop = defineWorkflow({
     name: 'loop',
     version: 1,

@@ -87,7 +87,7 @@ it('a bug in an async function that is never awaited blocks the workflow', async
   await expect(test.result('job', '1')).rejects.toThrow(/blocked.*SyntaxError/);
 });
 
-it('a workflow that is blocked by a result does not repeat the step', async () => {
+it('a workflow blocked by an unserialisable step result does not repeat the step', async () => {
   class Money {
     readonly #cents = 5;
     get cents(): number {
@@ -115,7 +115,7 @@ it('a late success is compensated when a later attempt fails, also after a resta
   expect(refunds).toEqual([7]);
 });
 
-it('a message has the payload that it had when it was published', async () => {
+it('flow.publish copies the payload when it is called', async () => {
   await using test = await started((flow) => {
     const payload = { page: 0 };
     return flow.all([1, 2].map((page) => flow.publish('pages', Object.assign(payload, { page }))));

@@ -31,7 +31,7 @@ import { describe, expect, it } from 'vitest';
 import { STEP_PROPERTY } from '../../../src/core/records/step-address.js';
 import { INPUT, Order, START, charger, charges, type Charge } from '../../support/workflow/charging.js';
 
-it('a transactional handler answers in the transaction of its acknowledgement', async () => {
+it('a transactional handler replies to a remote step in the transaction of its acknowledgement', async () => {
   const handler = defineHandler({
     name: 'Bank.charge',
     source: charges,
@@ -49,7 +49,7 @@ it('a transactional handler answers in the transaction of its acknowledgement', 
   await runtime.close();
 });
 
-describe('an answer goes to where the work says, whatever names the runtime of the handler gives to topics', () => {
+describe("a remote step's reply reaches the request's reply topic despite the handler's topic mapping", () => {
   async function chargedBy(handler: HandlerDefinition, outbox?: MemoryOutbox): Promise<unknown> {
     const broker = new EmbeddedBroker({ clock: systemClock });
     const logger = consoleLogger({ level: 'silent' });
@@ -64,11 +64,11 @@ describe('an answer goes to where the work says, whatever names the runtime of t
     return result;
   }
 
-  it('with its outcome', async () => {
+  it('when it is returned as the outcome', async () => {
     expect(await chargedBy(charger((delivery) => stepResult(delivery, { id: 'ch-1' })))).toBe('charged ch-1');
   });
 
-  it('from the outbox, in the transaction of its effects', async () => {
+  it("when it is added to the outbox with the handler's effects", async () => {
     const outbox = memoryOutbox();
     const bank = effects<MemoryOutboxTransaction, Charge>({ store: outbox.effects(), ttlMs: hours(1) });
     const handler = defineHandler({
@@ -86,7 +86,7 @@ describe('an answer goes to where the work says, whatever names the runtime of t
   });
 });
 
-it('an answer that a message asks for elsewhere is refused where `publishes` does not list it', async () => {
+it('a reply to a topic that `publishes` does not list is rejected', async () => {
   const address = { v: 1, name: 'order', id: 'A-1', run: 1, at: 0, step: 'charge', attempt: 1, idempotencyKey: 'k' };
   const handler = charger((delivery) => stepResult(delivery, { id: 'ch-1' }));
   await using test = await testRuntime({ handlers: [handler] });
@@ -101,7 +101,7 @@ it('an answer that a message asks for elsewhere is refused where `publishes` doe
   expect(test.deadLetters(charges)).toMatchObject([{ reason }]);
 });
 
-it('a handler that is idempotent is asked again after a failure that it has told of', async () => {
+it("an idempotent handler runs again for a remote step's next attempt after stepFailure", async () => {
   const answers = [stepFailure, stepFailure, stepResult];
   const store = memoryIdempotencyStore();
   const asked: (number | undefined)[] = [];

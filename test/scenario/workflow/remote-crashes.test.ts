@@ -78,14 +78,18 @@ const GATE_FAULTS = FAULTS.filter((fault) => fault !== 'rejects-late' && fault !
 it.each([
   [true, GATE_FAULTS],
   [false, ['answer-lost', 'process-gone']],
-] as const)('each call cut, in each way (fails: %s)', { timeout: 120_000 }, async (fails, faults) => {
-  const hits = new Set<string>();
-  const calls = (count: number) => Array.from({ length: Math.min(count, 60) }, (_, i) => i + 1);
-  for await (const { scenario, run } of workflowCrashes(() => order(fails), { calls, faults })) {
-    endedRight(scenario, run, fails);
-    if (run.cut !== undefined) hits.add(`${run.hit} ${run.cut.fault}`);
-  }
+] as const)(
+  'remote steps end once under every fault at every call (fails: %s)',
+  { timeout: 120_000 },
+  async (fails, faults) => {
+    const hits = new Set<string>();
+    const calls = (count: number) => Array.from({ length: Math.min(count, 60) }, (_, i) => i + 1);
+    for await (const { scenario, run } of workflowCrashes(() => order(fails), { calls, faults })) {
+      endedRight(scenario, run, fails);
+      if (run.cut !== undefined) hits.add(`${run.hit} ${run.cut.fault}`);
+    }
 
-  for (const fault of faults)
-    for (const call of ['store', 'publish', 'acknowledge']) expect(hits).toContain(`${call} ${fault}`);
-});
+    for (const fault of faults)
+      for (const call of ['store', 'publish', 'acknowledge']) expect(hits).toContain(`${call} ${fault}`);
+  },
+);

@@ -9,7 +9,7 @@ import { AGAIN, Done, INPUT, Order, START, charger, charges, workflow } from '..
 
 const refunds = topic('refunds', { payload: z.object({ id: z.string() }) });
 
-it('a handler gets the payload and what it belongs to, and its result is that of the step', async () => {
+it("a remote step's handler gets the payload and the workflow's identity, and its reply is the step's result", async () => {
   const seen: unknown[] = [];
   const handlers = [
     charger((delivery) => {
@@ -30,7 +30,7 @@ it('a handler gets the payload and what it belongs to, and its result is that of
   await replayHistory(Order, history);
 });
 
-it('waits for its answer without a process, in which only a row is kept', async () => {
+it('a remote step waits for its reply across a restart, without resending the request', async () => {
   await using test = await testWorkflow(Order);
   await test.start(Order, START);
   const untilMs = test.clock.now() + minutes(5);
@@ -42,7 +42,7 @@ it('waits for its answer without a process, in which only a row is kept', async 
   expect(await test.published('charges')).toEqual([INPUT]);
 });
 
-it('a failure that the handler tells of is tried again by the policy of the step, at once given up, or after its time', async () => {
+it('stepFailure makes a remote step retry by its policy, retry after a delay, or fail immediately', async () => {
   const attempts: string[] = [];
   const answers = [
     (delivery: Delivery) => stepFailure(delivery, new RangeError('busy')),
@@ -69,7 +69,7 @@ it('a failure that the handler tells of is tried again by the policy of the step
   ]);
 });
 
-it('a step that nobody answers has failed at its time limit, and is given up after its attempts', async () => {
+it('an unanswered remote step times out on each attempt and then fails', async () => {
   await using test = await testWorkflow(Order);
   await test.start(Order, START);
 
@@ -80,7 +80,7 @@ it('a step that nobody answers has failed at its time limit, and is given up aft
   expect(failed).toMatchObject({ at: 0, error: { code: 'WORKFLOW_STEP_TIMED_OUT' } });
 });
 
-it('a result of an earlier attempt is a result; a failure of one says nothing about the one under way', async () => {
+it('a late result from an earlier attempt completes a remote step, but a late failure is ignored', async () => {
   const late: Delivery[] = [];
   const told: string[] = [];
   const fails = defineHandler({
@@ -111,7 +111,7 @@ it('a result of an earlier attempt is a result; a failure of one says nothing ab
   expect(told).toEqual(['fail', 'done']);
 });
 
-it('the first answer of an attempt counts, however often the handler runs', async () => {
+it("the first reply to a remote step's attempt wins, however often the handler runs", async () => {
   let runs = 0;
   const handlers = [
     charger(async (delivery) => {
@@ -132,7 +132,7 @@ it('the first answer of an attempt counts, however often the handler runs', asyn
   await test.close();
 });
 
-it('a result that does not match its schema is a failed attempt', async () => {
+it("a remote step's result that does not match its schema is a failed attempt", async () => {
   const handlers = [
     charger((delivery) => stepResult(delivery, remoteStep(delivery)?.attempt === 2 ? { id: 'ok' } : 'no')),
   ];
@@ -145,7 +145,7 @@ it('a result that does not match its schema is a failed attempt', async () => {
   expect(failed).toMatchObject({ error: { code: 'WORKFLOW_VALUE_INVALID' }, spent: true });
 });
 
-it('a payload that the topic refuses gives the step up at once', async () => {
+it("a remote step fails immediately if its topic's schema rejects the input", async () => {
   const Wrong = workflow((flow) => flow.step('charge', { topic: charges, input: { orderId: 'A-1' } as never }));
   await using test = await testWorkflow(Wrong);
   await test.start(Wrong, START);
@@ -153,7 +153,7 @@ it('a payload that the topic refuses gives the step up at once', async () => {
   await expect(test.result(Wrong, 'A-1')).rejects.toThrow(/payload does not match its schema/);
 });
 
-it('is undone by a handler too, with its result, in reverse order', async () => {
+it('remote steps are compensated by handlers, with their results, in reverse order', async () => {
   const log: string[] = [];
   const Undone = workflow(async (flow) => {
     await flow.step(
@@ -183,7 +183,7 @@ it('is undone by a handler too, with its result, in reverse order', async () => 
   expect(log).toEqual(['pack', 'unpack', `refund ch-1 1 order/A-1/1/3@${seed}`, `refund ch-1 2 order/A-1/1/3@${seed}`]);
 });
 
-it('a compensation whose payload cannot be made is stuck, and goes on after a repair', async () => {
+it('a remote compensation whose input function throws leaves the workflow stuck until it is repaired', async () => {
   const version = (input: (done: { readonly id: string }) => { readonly id: string }) =>
     workflow(async (flow) => {
       const charge = { topic: charges, input: INPUT, result: Done };
@@ -211,7 +211,7 @@ it('a compensation whose payload cannot be made is stuck, and goes on after a re
   expect(await test.published('refunds')).toEqual([{ id: 'ch-1' }]);
 });
 
-it('a cancellation waits for the answer to what was sent, and undoes it', async () => {
+it("a cancellation waits for a remote step's reply and then compensates it", async () => {
   const waiting: Delivery[] = [];
   const log: string[] = [];
   const answers = defineHandler({
@@ -238,7 +238,7 @@ it('a cancellation waits for the answer to what was sent, and undoes it', async 
   expect(log).toEqual(['refund ch-1']);
 });
 
-it('a step that ran here and is a handler’s now is in doubt and sent; and the other way round it runs here', async () => {
+it('an unfinished step can switch between local and remote across deploys', async () => {
   const here = workflow((flow) => flow.step('charge', () => new Promise<string>(() => undefined)));
   const there = workflow((flow) => flow.step('charge', { topic: charges, input: INPUT }));
   const backHere = workflow((flow) => flow.step('charge', ({ attempt }) => `here ${attempt}`));
@@ -254,7 +254,7 @@ it('a step that ran here and is a handler’s now is in doubt and sent; and the 
   expect(await test.result(backHere, 'A-1')).toBe('here 3');
 });
 
-it('does not mind deliveries that no workflow sent', async () => {
+it('the remote step helpers return ordinary outcomes for messages that no workflow sent', async () => {
   const outcomes: string[] = [];
   const handlers = [
     charger((delivery) => {
@@ -277,7 +277,7 @@ it('does not mind deliveries that no workflow sent', async () => {
   expect(outcomes).toEqual(['success', 'retry', 'retry-after', 'poison']);
 });
 
-it('can be replaced in tests like any other step', async () => {
+it('a remote step can be stubbed in tests like any other step', async () => {
   await using test = await testWorkflow(Order, { steps: { charge: () => ({ id: 'of the test' }) } });
   await test.start(Order, START);
 
@@ -292,7 +292,7 @@ it.each([
   ['charges', {}, /the second argument must be a function, or \{ topic, input \}/],
   [{ topic: 'x' }, { compensate: { topic: '', input: () => 1 } }, /"compensate.topic" must be a topic/],
   [{ topic: 'x' }, { compensate: { topic: 'y' } }, /compensate.input/],
-] as const)('what is wrong with a step is told: %j', async (work, options, message) => {
+] as const)('the invalid remote step %j blocks the workflow with an explanation', async (work, options, message) => {
   const Wrong = workflow((flow) => flow.step('charge', work as never, options as never));
   await using test = await testWorkflow(Wrong);
   await test.start(Wrong, START);

@@ -18,7 +18,7 @@ function failingOn(...calls: number[]) {
   return () => (calls.includes(++call) ? poison('down') : call);
 }
 
-it('a retry keeps values, sleeps, messages and handled failures, but not the work of its catch block', async () => {
+it('a workflow retry reuses values, sleeps, messages and handled failures, but not the work of its catch block', async () => {
   const ship = failingOn(1);
   const main = define(async (flow) => {
     const values = [flow.uuid(), flow.now(), flow.run].join();
@@ -45,7 +45,7 @@ it('a retry keeps values, sleeps, messages and handled failures, but not the wor
   await expect(test.fork(main, '1', { id: '2', from: 'shop' })).rejects.toThrow('recorded steps: save, primary');
 });
 
-it('a retry waits again for a signal that timed out, and blocks if the code skips a kept step', async () => {
+it('a workflow retry waits again for a signal that timed out, and blocks if the code skips a reused step', async () => {
   const version = (step: string) =>
     define(async (flow) => {
       await flow.step(step, () => 1);
@@ -64,7 +64,7 @@ it('a retry waits again for a signal that timed out, and blocks if the code skip
   expect(test.steps).toEqual(['charge']);
 });
 
-it('a retry resumes a failed child, and a reused parent id starts its child from the beginning', async () => {
+it('a workflow retry resumes a failed child, and a reused parent id starts its child from the beginning', async () => {
   const ship = failingOn(1);
   const child = define(
     async (flow, input) => [await flow.step('charge', () => input), await flow.step('ship', ship)],
@@ -83,7 +83,7 @@ it('a retry resumes a failed child, and a reused parent id starts its child from
   expect(test.steps).toEqual(['charge', 'ship', 'ship', 'charge', 'ship']);
 });
 
-it.each(['cancel', 'terminate'] as const)('after %s, a retry receives an unread signal', async (end) => {
+it.each(['cancel', 'terminate'] as const)('after %s, a workflow retry receives an unread signal', async (end) => {
   const main = define(async (flow) => {
     await flow.sleep('nap', days(1));
     return (await flow.signal('ok', { timeoutMs: days(1) })) ?? 'timed out';
@@ -115,7 +115,7 @@ function family(depth: number, undoMs: number) {
   return { effects, main, definitions: [main, between, booking] };
 }
 
-it.each([1, 2])('a retry waits for the compensations of a cancelled child at depth %i', async (depth) => {
+it.each([1, 2])('a workflow retry waits for the compensations of a cancelled child at depth %i', async (depth) => {
   const { effects, main, definitions } = family(depth, 3_000);
   await using test = await testWorkflow(definitions);
   await test.start(main, START);
@@ -128,7 +128,7 @@ it.each([1, 2])('a retry waits for the compensations of a cancelled child at dep
   expect(effects).toEqual(['book', 'unbook', 'book']);
 });
 
-it('a retry is rejected while a child is running, and later reuses its result', async () => {
+it('a workflow retry is rejected while a child is running, and later reuses its result', async () => {
   const { effects, main, definitions } = family(1, 0);
   await using test = await testWorkflow(definitions);
   await test.start(main, START);

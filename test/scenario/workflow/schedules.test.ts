@@ -32,20 +32,23 @@ it.each([
   ['each hour in spring', '0 * * * *', 'America/New_York', '2030-03-10T05:30Z', hours(3), '06:00 07:00 08:00'],
   ['each hour in autumn', '0 * * * *', 'America/New_York', '2030-11-03T04:30Z', hours(3), '05:00 06:00 07:00'],
   ['a half-hour change', '45 1 * * *', 'Australia/Lord_Howe', '2030-04-05T00:00Z', days(3), '14:45 14:45 15:15'],
-])('starts one workflow for %s of a daylight saving change', async (...[, cron, timeZone, from, forMs, expected]) => {
-  await using test = await startAt(from);
-  await test.workflows.schedules.set(report, 's', { cron, timeZone, input: 0 });
-  await test.advanceBy(forMs);
-  expect(await ticks(test)).toBe(expected);
-  for (const record of await test.workflows.list()) expect(record.createdMs).toBe(scheduledTime(record)?.getTime());
-});
+])(
+  'a schedule starts one workflow for %s of a daylight saving change',
+  async (...[, cron, timeZone, from, forMs, expected]) => {
+    await using test = await startAt(from);
+    await test.workflows.schedules.set(report, 's', { cron, timeZone, input: 0 });
+    await test.advanceBy(forMs);
+    expect(await ticks(test)).toBe(expected);
+    for (const record of await test.workflows.list()) expect(record.createdMs).toBe(scheduledTime(record)?.getTime());
+  },
+);
 
 it.each([
   ['allow', '01:00 completed, 02:00 running, 03:00 running'],
   ['skip', '01:00 completed, 03:00 running'],
   ['queue', '01:00 completed, 02:00 running'],
   ['replace', '01:00 cancelled, 02:00 cancelled, 03:00 running'],
-] as const)('applies the overlap policy "%s"', async (overlap, expected) => {
+] as const)('a schedule applies the overlap policy "%s"', async (overlap, expected) => {
   await using test = await startAt();
   await test.workflows.schedules.set(report, 's', { ...HOURLY, input: minutes(90), overlap });
   await test.advanceBy(minutes(190));
@@ -57,7 +60,7 @@ it.each([
   ['all', '01:00 02:00 03:00 04:00'],
   [undefined, '03:00 04:00'],
   ['none', '04:00'],
-] as const)('applies the catch-up policy %s, although the schedule is set again', async (catchUp, expected) => {
+] as const)('a schedule applies the catch-up policy %s, even if it is set again', async (catchUp, expected) => {
   await using test = await startAt();
   await test.workflows.schedules.set(report, 's', { ...HOURLY, catchUp });
   await test.settled();
@@ -69,7 +72,7 @@ it.each([
   expect(await ticks(test)).toBe(expected);
 });
 
-it('catches up on more ticks than its queue holds', async () => {
+it('a schedule catches up on more ticks than its queue holds', async () => {
   await using test = await startAt();
   await test.workflows.schedules.set(report, 's', { ...HOURLY, catchUp: 'all' });
   test.kill();
@@ -78,7 +81,7 @@ it('catches up on more ticks than its queue holds', async () => {
   expect(await test.workflows.list({ limit: 1_000 })).toHaveLength(130);
 });
 
-it('pauses, triggers, resumes, changes, deletes and recreates a schedule', async () => {
+it('a schedule can be paused, triggered, resumed, changed, deleted and recreated', async () => {
   await using test = await startAt();
   const { schedules } = test.workflows;
   await schedules.set(report, 's', HOURLY);
@@ -102,7 +105,7 @@ it('pauses, triggers, resumes, changes, deletes and recreates a schedule', async
   expect(await ticks(test)).toBe('02:10 03:00 03:20 07:00');
 });
 
-it('reports an input that a new version rejects', async () => {
+it('a schedule reports an input that a new workflow version rejects', async () => {
   await using test = await startAt();
   await test.workflows.schedules.set(report, 's', HOURLY);
   await test.restart(defineWorkflow({ name: 'report', version: 2, input: z.string(), run: async () => undefined }));
@@ -117,7 +120,7 @@ it.each([
   [{ cron: '@daily', timeZone: 'Berlin' }, 'IANA time zone'],
   [{ everyMs: 5 }, '"everyMs"'],
   [{ everyMs: seconds(5), input: 'text' as never }, 'does not match the schema'],
-])('rejects %j', async (options, message) => {
+])('schedules.set rejects %j', async (options, message) => {
   await using test = await testWorkflow(report);
   await expect(test.workflows.schedules.set(report, 's', { input: 0, ...options })).rejects.toThrow(message);
 });

@@ -41,7 +41,7 @@ async function started(handle: (delivery: Delivery) => Outcome, options: Handler
   return { workflows, after };
 }
 
-it('a slow reply wins, and the delayed failure does not reach a later workflow with the same id', async () => {
+it("a slow reply wins over another subscription's dead letter, whose failure does not reach a later workflow with the same id", async () => {
   const { workflows, after } = await started((delivery) =>
     delivery.attempt === 1 ? retryAfter(minutes(20)) : stepResult(delivery, 'paid'),
   );
@@ -52,14 +52,14 @@ it('a slow reply wins, and the delayed failure does not reach a later workflow w
   expect(await after(minutes(21))).toMatchObject({ result: 'paid' });
 });
 
-it('the step fails after 30 minutes if no handler replies', async () => {
+it('a remote step fails 30 minutes after its request is dead-lettered if no handler replies', async () => {
   const { after } = await started(() => poison('declined'));
 
   expect(await after(minutes(29))).toMatchObject({ status: 'running' });
   expect(await after(minutes(2))).toMatchObject({ status: 'failed' });
 });
 
-it('a handler that declares the reply topic fails the step at once', async () => {
+it('a dead letter from a handler that declares the reply topic fails the remote step immediately', async () => {
   const { after } = await started(() => poison('declined'), { publishes: [workflowEvents(charge)] });
 
   expect(await after(seconds(1))).toMatchObject({ error: { message: expect.stringContaining('declined') } });
@@ -92,20 +92,20 @@ const replyAfter =
   (delivery) =>
     delivery.attempt === 1 ? retryAfter(ms) : stepResult(delivery, 'paid');
 
-it('an audit handler in another process does not overtake the reply', async () => {
+it("a dead letter from an audit handler in another process does not overtake a remote step's reply", async () => {
   const run = await deployed({ remote: [failingAudit, replyAfter(minutes(20))] });
 
   expect(await run('a', minutes(21))).toMatchObject({ result: 'paid' });
 });
 
-it('no audit handler fails a step that has a timeout', async () => {
+it('a dead letter from an audit handler does not fail a remote step that has a timeout', async () => {
   const remote = [failingAudit, replyAfter(minutes(40))];
   const run = await deployed({ local: [failingAudit], remote, timeoutMs: minutes(50) });
 
   expect(await run('a', minutes(41))).toMatchObject({ result: 'paid' });
 });
 
-it('a handler that has replied before fails the step at once', async () => {
+it('a dead letter from a handler that has replied before fails the remote step immediately', async () => {
   const bank: Handle = (delivery) => (delivery.key === 'a' ? stepResult(delivery, 'paid') : poison('declined'));
   const run = await deployed({ remote: [bank], timeoutMs: minutes(50) });
 

@@ -35,7 +35,7 @@ class WithArguments {
   }
 }
 
-it('all that is wrong with options and definitions is said at once', async () => {
+it('Workflows.start reports all problems of options and definitions together', async () => {
   const run = async () => undefined;
   const wrong = [
     { kind: 'workflow', name: 'a b', options: { version: 0, input: 5, sginals: {} }, run },
@@ -71,7 +71,7 @@ it('all that is wrong with options and definitions is said at once', async () =>
   });
 });
 
-it('two sets of workflows of one name on one runtime are refused, and the store is closed again', async () => {
+it('a second Workflows.start with the same workflow name is rejected and closes its store', async () => {
   await using test = await testWorkflow(Job);
   const store = memoryWorkflowStore();
 
@@ -81,8 +81,8 @@ it('two sets of workflows of one name on one runtime are refused, and the store 
   await expect(store.get({ name: 'job', id: '1' })).rejects.toMatchObject({ code: 'ALREADY_CLOSED' });
 });
 
-describe('values from outside', () => {
-  it('are checked where they are given', async () => {
+describe('invalid workflow inputs and events', () => {
+  it('are rejected by the API call', async () => {
     await using test = await testWorkflow(Job);
     const invalid = { code: 'WORKFLOW_VALUE_INVALID' };
 
@@ -97,21 +97,17 @@ describe('values from outside', () => {
   });
 
   it.each([
-    ['no event at all', 'text', /an event must be an object/],
+    ['a string instead of an event', 'text', /an event must be an object/],
     ['an event with an invalid format number', { v: 0, id: '1', kind: 'start', input: { n: 1 } }, /"v" must be 1/],
     ['an event without an id', { v: 1, kind: 'cancel', eventId: 'e' }, /"id" must be a non-empty string/],
     ['an unknown kind', { v: 1, id: '1', kind: 'pause', eventId: 'e' }, /"kind" must be one of start, signal/],
+    ['a start with invalid input', { v: 1, id: '1', kind: 'start', input: {} }, /its input does not match the schema/],
     [
-      'a start whose input is wrong',
-      { v: 1, id: '1', kind: 'start', input: {} },
-      /its input does not match the schema/,
-    ],
-    [
-      'a signal that is not accepted',
+      'an undeclared signal',
       { v: 1, id: '1', kind: 'signal', eventId: 'e', name: 'other' },
       /its definition does not declare the signal "other"/,
     ],
-  ])('that come as a message become dead letters: %s', async (_what, event, reason) => {
+  ])('are dead-lettered when they arrive as messages: %s', async (_what, event, reason) => {
     await using test = await testWorkflow(Job);
     const payload = new TextEncoder().encode(JSON.stringify(event));
     await test.broker.publish('pulsework-workflow-job', { payload, properties: {}, key: '1' });
@@ -124,7 +120,7 @@ describe('values from outside', () => {
   });
 });
 
-it('events that come while the store is down wait for it, in their order, and none is lost', async () => {
+it('workflow events sent during a store outage are applied afterwards in order', async () => {
   await using test = await testWorkflow(Job);
   const ends = test.isolateStore();
   await test.start(Job, START);
@@ -137,7 +133,7 @@ it('events that come while the store is down wait for it, in their order, and no
   expect(await test.deadLetters('job')).toEqual([]);
 });
 
-it('the end of a workflow is awaited for as long as was said, and not beyond the runtime', async () => {
+it('handle.result() fails after its timeout or when the runtime closes', async () => {
   await using test = await testWorkflow(Job);
   const handle = await test.start(Job, START);
   const limited = handle.result({ timeoutMs: seconds(10) }).catch((error: unknown) => error);
@@ -149,7 +145,7 @@ it('the end of a workflow is awaited for as long as was said, and not beyond the
   expect(await endless).toMatchObject({ code: 'ALREADY_CLOSED' });
 });
 
-it('attributes and status find a workflow, page by page', async () => {
+it('workflows are listed by attributes and status, page by page', async () => {
   await using test = await testWorkflow(Job);
   for (const id of ['1', '2', '3'])
     await test.start(Job, { ...START, id, attributes: { parity: Number(id) % 2 === 0 ? 'even' : 'odd' } });

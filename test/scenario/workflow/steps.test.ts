@@ -26,7 +26,7 @@ function oneStep(run: (context: StepContext) => unknown, options?: StepOptions<u
   return workflow((flow) => flow.step('work', run, options));
 }
 
-it('a step that throws is tried again after the backoff of its policy, and gets the same idempotency key', async () => {
+it('a step that throws is retried after its backoff with the same idempotency key', async () => {
   const seen: StepContext[] = [];
   const Job = oneStep(
     (context) => {
@@ -47,7 +47,7 @@ it('a step that throws is tried again after the backoff of its policy, and gets 
   expect(new Set(seen.map(({ idempotencyKey }) => idempotencyKey)).size).toBe(1);
 });
 
-it('a step that has failed as often as it may rejects with the last error as its cause', async () => {
+it('a step that exhausts its attempts rejects with the last error as the cause', async () => {
   const caught: unknown[] = [];
   const Job = workflow(async (flow) => {
     try {
@@ -72,7 +72,7 @@ it('a step that has failed as often as it may rejects with the last error as its
   });
 });
 
-it('poison gives a step up at once', async () => {
+it('poison fails a step without retries', async () => {
   const Job = oneStep(() => poison('card is stolen'));
   await using test = await testWorkflow(Job);
   await test.start(Job, START);
@@ -81,7 +81,7 @@ it('poison gives a step up at once', async () => {
   expect(test.steps).toEqual(['work']);
 });
 
-it('retryAfter waits exactly that long, and spends an attempt', async () => {
+it('retryAfter delays a step by exactly that long and counts as an attempt', async () => {
   let runs = 0;
   const Job = oneStep(() => (++runs === 1 ? retryAfter(hours(3), 'closed') : retryAfter(1)), {
     redelivery: { maxDeliveries: 2 },
@@ -96,7 +96,7 @@ it('retryAfter waits exactly that long, and spends an attempt', async () => {
   await expect(test.result(Job, '1')).rejects.toMatchObject({ code: 'WORKFLOW_FAILED' });
 });
 
-it('dependencyDown and defer spend no attempt; the waits for what is down double up to a minute', async () => {
+it('dependencyDown and defer use no step attempts, and outage delays double up to a minute', async () => {
   const times: number[] = [];
   let began = 0;
   const Job = oneStep(
@@ -117,7 +117,7 @@ it('dependencyDown and defer spend no attempt; the waits for what is down double
 });
 
 it.each([
-  ['an outcome for handlers', () => success(), /success\(\), which only message handlers may return/],
+  ['a handler outcome', () => success(), /success\(\), which only message handlers may return/],
   ['a RegExp', () => ({ at: /a/ }), /blocked.*\.at is an instance of RegExp/],
   ['NaN', () => [Number.NaN], /\[0\] is NaN|\.0 is NaN/],
 ])('a step that returns %s is not retried, and the error says why', async (_what, run, says) => {
@@ -129,7 +129,7 @@ it.each([
   expect(test.steps).toEqual(['work']);
 });
 
-it('past its time limit a step is told, and counts as failed once it has ended', async () => {
+it("a step's signal aborts at its timeout, and the step is retried once it has ended", async () => {
   const ends: string[] = [];
   const Job = oneStep(
     async ({ signal, attempt }) => {
@@ -150,7 +150,7 @@ it('past its time limit a step is told, and counts as failed once it has ended',
   expect(ends).toEqual(['step "work" timed out after 5 s']);
 });
 
-it('a step that does not end even then is given up after as long again, and runs no second time before', async () => {
+it('a step that ignores its timeout is abandoned after the same time again, and not retried earlier', async () => {
   let running = 0;
   let most = 0;
   const Job = oneStep(
@@ -169,7 +169,7 @@ it('a step that does not end even then is given up after as long again, and runs
   expect(await test.result(Job, '1')).toBe('done');
 });
 
-it('a step whose process dies is in doubt: it runs again, before anything that came meanwhile', async () => {
+it('a step interrupted by a crash runs again before signals that arrived meanwhile are handled', async () => {
   const log: string[] = [];
   let hangs = true;
   const Job = workflow(async (flow) => {
@@ -202,7 +202,7 @@ async function killAgainAndAgain(test: WorkflowTest, beganMs: readonly number[])
   }
 }
 
-describe('a step that ends its process again and again', () => {
+describe('a step that repeatedly crashes its process', () => {
   let beganMs: number[] = [];
   let kills = true;
   beforeEach(() => ([beganMs, kills] = [[], true]));
@@ -212,7 +212,7 @@ describe('a step that ends its process again and again', () => {
       return [done, await flow.signal('more')];
     });
 
-  it('is left alone for longer and longer, and so is what came meanwhile', async () => {
+  it('is retried with growing backoff, and pending signals wait with it', async () => {
     const warnings: string[] = [];
     const warn = (message: string): void => void warnings.push(message);
     const logger = Object.assign(consoleLogger({ level: 'silent' }), { warn });
@@ -240,7 +240,7 @@ describe('a step that ends its process again and again', () => {
     expect(test.violations).toEqual([]);
   });
 
-  it('does not hide that code does not fit', async () => {
+  it('does not hide a divergence between code and history', async () => {
     const parcel = (then: string) =>
       workflow(async (flow) => {
         const work = flow.step('work', () => (beganMs.push(test.clock.now()), new Promise(() => undefined)));
@@ -265,7 +265,7 @@ describe('a step that ends its process again and again', () => {
     });
   });
 
-  it('is ended by terminate while it is left alone', async () => {
+  it('can be terminated during its backoff', async () => {
     const job = Job(() => test.clock.now());
     await using test = await testWorkflow(job);
     await test.start(job, START);
@@ -281,7 +281,7 @@ describe('a step that ends its process again and again', () => {
   });
 });
 
-it('steps that are asked for together run together; each result is recorded when it comes', async () => {
+it('parallel steps run concurrently, and each result is recorded as it completes', async () => {
   const ends: (() => void)[] = [];
   const Job = workflow((flow) =>
     flow.all(
@@ -304,7 +304,7 @@ it('steps that are asked for together run together; each result is recorded when
   expect(await test.result(Job, '1')).toEqual(['a', 'b', 'c']);
 });
 
-it('a drain lets a running step finish and records it; the next process does not run it again', async () => {
+it('a graceful shutdown lets a running step finish, and the next process does not rerun it', async () => {
   let end: (value: string) => void = () => undefined;
   const Job = workflow(async (flow) => {
     const a = await flow.step('a', () => new Promise<string>((resolve) => (end = resolve)));
@@ -325,7 +325,7 @@ it('a drain lets a running step finish and records it; the next process does not
   expect(test.steps).toEqual(['a', 'b']);
 });
 
-it('past the deadline of a drain a step is told to end; without a result it runs again elsewhere', async () => {
+it('a step aborted at the shutdown deadline runs again in the next process', async () => {
   const Job = oneStep(({ signal, attempt }) =>
     attempt > 1
       ? 'done'
@@ -342,7 +342,7 @@ it('past the deadline of a drain a step is told to end; without a result it runs
   expect(await test.result(Job, '1')).toBe('done');
 });
 
-it('undefined as a result, and a step without one, survive a restart', async () => {
+it("a step's undefined result survives a restart", async () => {
   const Job = workflow(async (flow) => {
     const nothing = await flow.step('nothing', (): string | undefined => undefined);
     await flow.sleep('nap', minutes(1));

@@ -21,7 +21,7 @@ function booking(result: z.ZodType = z.unknown(), version = 1) {
   });
 }
 
-describe('steps that are replaced', () => {
+describe('step stubs', () => {
   async function warningsWith(steps: Readonly<Record<string, () => unknown>>) {
     const warnings: unknown[] = [];
     const warn = (message: string, fields: unknown): void => void warnings.push(message, fields);
@@ -36,19 +36,19 @@ describe('steps that are replaced', () => {
     return warnings;
   }
 
-  it('a name that no step has is warned of, once, with the steps that ran as they are', async () => {
+  it('that match no step cause one warning, which lists the unstubbed steps', async () => {
     expect(await warningsWith({ 'charge-crad': () => 1, 'book-hotel': () => 2 })).toEqual([
       'testWorkflow: some stubs in "steps" matched no step while other steps ran unstubbed; check the names',
       { replacedNothing: 'charge-crad', ranAsTheyAre: 'charge-card' },
     ]);
   });
 
-  it('nothing is said where all that ran was replaced, or all that is there replaced something', async () => {
+  it('cause no warning if every step is stubbed or every stub is used', async () => {
     expect(await warningsWith({ 'charge-card': () => 1, 'book-hotel': () => 2, 'send-mail': () => 3 })).toEqual([]);
     expect(await warningsWith({ 'charge-card': () => 1 })).toEqual([]);
   });
 
-  it('a compensation is replaced as `undo NAME`', async () => {
+  it('replace a compensation under the name `undo NAME`', async () => {
     const undone: string[] = [];
     const steps = {
       'charge-card': () => Promise.reject(new Error('stolen')),
@@ -61,7 +61,7 @@ describe('steps that are replaced', () => {
   });
 });
 
-describe('a history', () => {
+describe('replayHistory', () => {
   async function historyOf() {
     await using test = await testWorkflow(booking());
     await test.start(booking(), START);
@@ -69,7 +69,7 @@ describe('a history', () => {
     return await test.history(booking(), '1');
   }
 
-  it('with a result that the definition would no longer take does not pass, as the running worker would be blocked', async () => {
+  it("rejects a result that the definition's schema no longer accepts", async () => {
     await expect(replayHistory(booking(z.number()), await historyOf())).rejects.toMatchObject({
       code: 'WORKFLOW_DIVERGED',
       message: expect.stringMatching(/the return value of the workflow does not match the "result" schema/) as unknown,
@@ -77,7 +77,7 @@ describe('a history', () => {
     await replayHistory(booking(z.string()), await historyOf());
   });
 
-  it('is for the definition of its own version, and is no text', async () => {
+  it('rejects a history of another version, and an unparsed JSON string', async () => {
     const history = await historyOf();
     await expect(replayHistory(booking(z.unknown(), 2), history)).rejects.toThrow(
       'the history has version 1, but the definition has version 2; replay it with the matching definition',
@@ -90,7 +90,7 @@ it.each<[unknown, RegExp]>([
   [{ definitions: [booking()], events: [] }, /expected a function that returns the scenario, got an object/],
   [() => booking(), /"definitions" of the scenario must be an array, got undefined.*\n.*"events" of the scenario/s],
   [() => [booking()], /"scenario" must be an object/],
-])('what is no scenario is said', async (given, message) => {
+])('workflowCrashes rejects an invalid scenario', async (given, message) => {
   const runs = workflowCrashes(given as Parameters<typeof workflowCrashes>[0]);
   await expect(runs.next()).rejects.toThrow(message);
 });

@@ -91,22 +91,25 @@ const STORIES: readonly [
   ],
 ];
 
-it.each(STORIES)('the timeline of one that is %s', async (name, run, happen = () => Promise.resolve()) => {
-  const running: { test?: WorkflowTest } = {};
-  const job = define('job', (flow) => run(flow, running.test as WorkflowTest));
-  await using test = await testWorkflow([job, child]);
-  running.test = test;
-  await test.start(job, { id: '1', input: null });
-  await happen(test);
-  await test.ended(job, '1');
-  const timeline = await test.workflows.handle(job, '1').timeline();
+it.each(STORIES)(
+  'the timeline of a workflow matches the snapshot %s',
+  async (name, run, happen = () => Promise.resolve()) => {
+    const running: { test?: WorkflowTest } = {};
+    const job = define('job', (flow) => run(flow, running.test as WorkflowTest));
+    await using test = await testWorkflow([job, child]);
+    running.test = test;
+    await test.start(job, { id: '1', input: null });
+    await happen(test);
+    await test.ended(job, '1');
+    const timeline = await test.workflows.handle(job, '1').timeline();
 
-  await expect(`${timeline}\n`).toMatchFileSnapshot(`expected/timeline-${name}.txt`);
-  const exported = JSON.parse(JSON.stringify(await test.history(job, '1'))) as WorkflowHistory;
-  expect(workflowTimeline(exported)).toBe(timeline);
-});
+    await expect(`${timeline}\n`).toMatchFileSnapshot(`expected/timeline-${name}.txt`);
+    const exported = JSON.parse(JSON.stringify(await test.history(job, '1'))) as WorkflowHistory;
+    expect(workflowTimeline(exported)).toBe(timeline);
+  },
+);
 
-it('the timeline of a step that a crash cut short has both attempts', async () => {
+it('the timeline shows both attempts of a step interrupted by a crash', async () => {
   const job = define('job', async (flow) =>
     flow.step('charge', ({ attempt }) => (attempt === 1 ? new Promise(() => undefined) : 'done')),
   );
@@ -121,7 +124,7 @@ it('the timeline of a step that a crash cut short has both attempts', async () =
   );
 });
 
-it('the timeline has no line for the milliseconds between the asking for a step and its begin', () => {
+it('the timeline omits the "requested" line of a step that starts within milliseconds', () => {
   const record = {
     name: 'job',
     id: '1',
@@ -152,7 +155,7 @@ it('the timeline has no line for the milliseconds between the asking for a step 
   ]);
 });
 
-it('the timeline of one that waits says for what, and that of a later run since when', async () => {
+it('the timeline shows what a workflow waits for, and when its current run began', async () => {
   const loop = defineWorkflow({
     name: 'loop',
     version: 1,

@@ -15,7 +15,7 @@ const order = defineWorkflow({
   run: async (flow) => (await flow.signal('paid', { timeoutMs: seconds(10) })) ?? 'refunded',
 });
 
-it('the success of another message does not release the timeout', async () => {
+it('a trigger message that waits for a retry still beats a signal timeout after another message succeeds', async () => {
   const inner = memoryWorkflowStore();
   const failuresLeft = new Map([
     ['ann', 8],

@@ -23,7 +23,7 @@ async function add(test: WorkflowTest, user: string | undefined, item: string, p
   await test.settled();
 }
 
-it('starts a workflow once and signals it once for each message', async () => {
+it('topic triggers start a workflow once and signal it once per message', async () => {
   await using test = await testWorkflow(cart);
   await add(test, 'ann', 'tea', { 'pulsework-message-id': 'm' });
   await add(test, 'ann', 'tea', { 'pulsework-message-id': 'm' });
@@ -36,7 +36,7 @@ it('starts a workflow once and signals it once for each message', async () => {
   );
 });
 
-it('dead-letters invalid messages, but none because of a store outage', async () => {
+it('topic triggers dead-letter invalid messages, but none because of a store outage', async () => {
   await using test = await testWorkflow(cart);
   const restore = test.isolateStore();
   await add(test, '', 'no id');
@@ -51,7 +51,7 @@ it('dead-letters invalid messages, but none because of a store outage', async ()
   ]);
 });
 
-it.each(['worker', 'store'])('a message beats a later timeout after an outage of the %s', async (what) => {
+it.each(['worker', 'store'])('a trigger message beats a later timeout after an outage of the %s', async (what) => {
   const wait = defineWorkflow({
     name: 'wait',
     version: 1,
@@ -72,7 +72,7 @@ it.each(['worker', 'store'])('a message beats a later timeout after an outage of
   expect(await test.result(wait, 'bob')).toBeUndefined();
 });
 
-it('rejects triggers that do not fit the workflow', async () => {
+it("triggers that do not match the workflow's definition are rejected", async () => {
   const wrong = defineWorkflow({
     name: 'wrong',
     version: 1,

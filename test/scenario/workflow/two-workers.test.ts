@@ -70,7 +70,7 @@ class Office {
 
 const input = z.null();
 
-it('many workflows are shared out, and each step runs once', async () => {
+it('two workers share many workflows, and each step runs once', async () => {
   const office = new Office();
   const runs: string[] = [];
   const define = (worker: string) =>
@@ -100,7 +100,7 @@ it('many workflows are shared out, and each step runs once', async () => {
   await office.close(one, two);
 });
 
-it('a long workflow goes from one to the other and back, and neither goes on from what it had kept of it', async () => {
+it('a long workflow moves between two workers without either using a stale cached state', async () => {
   const office = new Office();
   const runs: string[] = [];
   const define = (worker: string) =>
@@ -167,7 +167,7 @@ it('a signal reaches a step that runs in the other process within a scan interva
   await office.close(...workers);
 });
 
-it('a process that is cut off from the store loses its work to the other, and writes nothing when it is back', async () => {
+it('a worker cut off from the store loses its workflow to the other, and writes nothing when it reconnects', async () => {
   const office = new Office();
   const clock: Clock = office.clock;
   const log: string[] = [];

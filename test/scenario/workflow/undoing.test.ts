@@ -12,7 +12,7 @@ function workflow(run: (flow: Flow) => Promise<unknown>, name = 'job') {
 const START = { id: '1', input: null };
 const AT_ONCE = { backoff: fixedBackoff(0) };
 
-it('results are undone in the reverse order in which they came, each with its own result', async () => {
+it('steps are compensated in reverse completion order, each with its own result', async () => {
   const undone: string[] = [];
   const Job = workflow(async (flow) => {
     const ends: Record<string, () => void> = {};
@@ -31,7 +31,7 @@ it('results are undone in the reverse order in which they came, each with its ow
   expect(undone).toEqual(['slow s', 'quick q']);
 });
 
-it('a step that failed for good is not undone, those before it are', async () => {
+it('a permanently failed step is not compensated, but earlier steps are', async () => {
   const undone: string[] = [];
   const Job = workflow(async (flow) => {
     await flow.step('a', () => 1, { compensate: () => void undone.push('a') });
@@ -47,7 +47,7 @@ it('a step that failed for good is not undone, those before it are', async () =>
   expect(undone).toEqual(['a']);
 });
 
-it('a compensation that gives up leaves the workflow stuck, and it goes on from there after resume', async () => {
+it('a compensation that fails permanently leaves the workflow stuck, and resume continues from it', async () => {
   let isRepaired = false;
   const undone: string[] = [];
   const Job = workflow(async (flow) => {
@@ -81,7 +81,7 @@ it('a compensation that gives up leaves the workflow stuck, and it goes on from 
   expect(undone).toEqual(['second', 'second', 'second', 'first']);
 });
 
-it('a cancelled workflow stops waiting, undoes what it did, and says so', async () => {
+it('a cancelled workflow stops waiting, compensates its steps and ends as cancelled', async () => {
   const log: string[] = [];
   const Job = workflow(async (flow) => {
     await flow.step('a', () => 1, { compensate: () => void log.push('undo a') });
@@ -102,7 +102,7 @@ it('a cancelled workflow stops waiting, undoes what it did, and says so', async 
   expect(log.filter((line) => line === 'undo a')).toHaveLength(1);
 });
 
-it('a cancelled workflow may still tidy up in its own way, and complete', async () => {
+it('a workflow can catch its cancellation, run cleanup steps and complete', async () => {
   const Job = workflow(async (flow) => {
     try {
       await flow.signal('never');
@@ -165,7 +165,7 @@ it('a cancelled step that is lost in a crash can still report a result to compen
   expect(log).toEqual(['charge 1', 'charge 2', 'refund']);
 });
 
-it('a step that waits for its next attempt is not tried again after a cancellation', async () => {
+it('a step that waits for its next attempt is not retried after a cancellation', async () => {
   const Job = workflow((flow) =>
     flow.step('work', () => Promise.reject(new Error('busy')), { redelivery: { backoff: fixedBackoff(hours(1)) } }),
   );
@@ -193,7 +193,7 @@ it('a cancelled parent cancels the child it waits for', async () => {
   expect(log).toEqual(['child undone']);
 });
 
-it('a cancellation reaches the children that a parent has left running, and it ends with what it has returned', async () => {
+it('cancelling a parent cancels the children that it left running, and the parent keeps its result', async () => {
   const Child = workflow((flow) => flow.sleep('long', hours(9)), 'child');
   const Parent = workflow((flow) => (void flow.child(Child, null, { id: 'c' }), Promise.resolve('returned')), 'parent');
   await using test = await testWorkflow([Parent, Child]);
@@ -205,7 +205,7 @@ it('a cancellation reaches the children that a parent has left running, and it e
   expect(await test.result(Parent, '1')).toBe('returned');
 });
 
-it('a failed parent cancels the children it has not waited for', async () => {
+it('a failed parent cancels the children that it has not awaited', async () => {
   const Child = workflow((flow) => flow.sleep('long', hours(9)), 'child');
   const Parent = workflow(async (flow) => {
     const child = flow.child(Child, null, { id: 'c' });
@@ -221,9 +221,9 @@ it('a failed parent cancels the children it has not waited for', async () => {
 });
 
 it.each<[string, (flow: Flow, child: () => Promise<unknown>) => Promise<unknown>, unknown]>([
-  ['at once', (_flow, child) => (void child(), Promise.resolve()), null],
+  ['immediately', (_flow, child) => (void child(), Promise.resolve()), null],
   [
-    'while the start of its own is refused',
+    "while its child's start is being rejected",
     (flow, child) => {
       const told = flow.publish('told', 1);
       child().catch(() => undefined);
@@ -246,7 +246,7 @@ it.each<[string, (flow: Flow, child: () => Promise<unknown>) => Promise<unknown>
   expect((await test.describe(Other, 'shared'))?.status).toBe('running');
 });
 
-it('a terminated workflow ends at once, its step is told, and nothing is undone', async () => {
+it('a terminated workflow ends immediately, aborts its step and runs no compensations', async () => {
   const log: string[] = [];
   const Job = workflow(async (flow) => {
     await flow.step('a', () => 1, { compensate: () => void log.push('undone') });
@@ -261,7 +261,7 @@ it('a terminated workflow ends at once, its step is told, and nothing is undone'
   expect(log).toEqual(['told']);
 });
 
-it('nobody works on a workflow under a lease that another process has taken', async () => {
+it('a worker that cannot renew its lease aborts its step, which runs again later', async () => {
   const log: string[] = [];
   const Job = workflow(async (flow) => {
     await flow.step('work', ({ attempt, signal }) => {
