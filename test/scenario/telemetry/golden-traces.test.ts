@@ -25,7 +25,7 @@ function embeddedPlace(world: World): TracedPlace {
 }
 
 describe('golden traces on the embedded broker', () => {
-  it.each(traceScenarios)('$name', async (scenario) => {
+  it.each(traceScenarios)('the spans of $name match the snapshot', async (scenario) => {
     const sdk = new OtelSdk();
     sdk.register();
     const world = new World();
@@ -37,7 +37,7 @@ describe('golden traces on the embedded broker', () => {
     await expect(traceTree(sdk.spans, sdk)).toMatchFileSnapshot(`./expected/${scenario.name}.txt`);
   });
 
-  it('are what log lines about a run lead to', async () => {
+  it('log lines about a run carry its trace and span ids', async () => {
     const sdk = new OtelSdk();
     sdk.register();
     const world = new World();
@@ -51,7 +51,7 @@ describe('golden traces on the embedded broker', () => {
     );
   });
 
-  it('there is one for each file of expectations', () => {
+  it('every snapshot file has a scenario', () => {
     const files = readdirSync(new URL('expected/', import.meta.url)).map((file) => file.replace(/\.txt$/, ''));
 
     expect(files.sort()).toEqual(traceScenarios.map(({ name }) => name).sort());

@@ -49,7 +49,7 @@ async function played(options: TestWorkflowOptions = {}) {
   return test;
 }
 
-it('workflows are counted by name, and by how they ended and how long that took', async () => {
+it('workflow metrics count starts, outcomes and durations by name', async () => {
   await using test = await played();
   await test.result('good', '1');
 
@@ -58,7 +58,7 @@ it('workflows are counted by name, and by how they ended and how long that took'
   expect(await pointsOf('pulsework.workflow.duration')).toEqual(['good completed 2 1204']);
 });
 
-it('attempts of steps are counted by how they ended, compensations under a name of their own', async () => {
+it('step attempts are counted by outcome, with compensations under their own name', async () => {
   await using test = await played();
   await test.result('good', '1');
 
@@ -71,7 +71,7 @@ it('attempts of steps are counted by how they ended, compensations under a name 
   expect((await pointsOf('pulsework.step.duration')).length).toBe(5);
 });
 
-it('how late a sleep was seen to be over is measured', async () => {
+it("the lateness of a workflow's sleep is measured", async () => {
   const test = await played();
   await test.advanceBy(minutes(1));
   test.kill();
@@ -86,7 +86,7 @@ it('how late a sleep was seen to be over is measured', async () => {
   expect(sum).toBeGreaterThan(2 * 50 * 60);
 });
 
-it('those that have not ended are told by how they stand, once a minute, and read 0 where nobody is there any more', async () => {
+it('open workflows are reported by status, and the gauge drops to 0 after close', async () => {
   const test = await played();
   await test.restart();
   const open = await pointsOf('pulsework.workflows.open');
@@ -99,7 +99,7 @@ it('those that have not ended are told by how they stand, once a minute, and rea
   expect((await pointsOf('pulsework.workflows.open')).filter((point) => !point.endsWith(' 0'))).toEqual([]);
 });
 
-it('how many are worked on is told, and 0 once that is over', async () => {
+it('the active workflow gauge is 1 during a step and 0 afterwards', async () => {
   let during: readonly string[] = [];
   const busy = define('busy', (flow) =>
     flow.step('count', async () => void (during = await pointsOf('pulsework.workflows.active'))),
@@ -112,7 +112,7 @@ it('how many are worked on is told, and 0 once that is over', async () => {
   expect(await pointsOf('pulsework.workflows.active')).toEqual(['busy 0']);
 });
 
-it('names of steps that a method makes up are bounded', async () => {
+it('dynamic step names in metrics are capped and the rest grouped as _other', async () => {
   const many = define('many', async (flow) => {
     for (let n = 0; n < 4; n++) await flow.step(`charge ${n}`, () => n);
   });
@@ -127,7 +127,7 @@ it('names of steps that a method makes up are bounded', async () => {
   ]);
 });
 
-it('what a step starts belongs to its span, and what is behind it does not', async () => {
+it("a step's span is the active span inside the step, and not after it", async () => {
   const seen: (string | undefined)[] = [];
   const look = (): void => void seen.push(trace.getActiveSpan()?.spanContext().spanId);
   const job = define('job', (flow) =>
@@ -144,7 +144,7 @@ it('what a step starts belongs to its span, and what is behind it does not', asy
   expect(new Set(seen)).toEqual(new Set([sdk.span('step charge').spanContext().spanId]));
 });
 
-it.each(['parent', 'link'] as const)('all of a workflow are in one trace (traceMode %s)', async (traceMode) => {
+it.each(['parent', 'link'] as const)('all spans of a workflow are in one trace (traceMode %s)', async (traceMode) => {
   const test = await testWorkflow(good, { telemetry: openTelemetry({ traceMode }) });
   await test.start(good, { id: '1', input: null });
   await test.close();
@@ -159,7 +159,7 @@ it.each(['parent', 'link'] as const)('all of a workflow are in one trace (traceM
   expect(own[0]?.spanContext().traceId === sent).toBe(traceMode === 'parent');
 });
 
-it('without a context manager the context of the message has to do', async () => {
+it('a workflow stays in one trace without an OpenTelemetry context manager', async () => {
   context.disable();
   await using test = await testWorkflow(good, { telemetry: openTelemetry() });
   await test.start(good, { id: '1', input: null });
@@ -169,7 +169,7 @@ it('without a context manager the context of the message has to do', async () =>
   expect(traces.size).toBe(1);
 });
 
-it('a message of a workflow never belongs to what is active where it is sent', async () => {
+it("a workflow's outgoing message belongs to its activation's span, not to the relay's active span", async () => {
   const job = define('job', async (flow) => {
     await flow.sleep('nap', days(1));
     await flow.publish('receipts', 1);
@@ -188,7 +188,7 @@ it('a message of a workflow never belongs to what is active where it is sent', a
   expect(sent.links).toEqual([]);
 });
 
-it('telemetry that throws at everything changes nothing, and what it threw is logged', async () => {
+it('workflow telemetry that throws in every hook is logged and does not affect the workflow', async () => {
   const lines: string[] = [];
   const logger = consoleLogger({ level: 'error', write: (line) => lines.push(line) });
   const telemetry: Telemetry = {
@@ -215,7 +215,7 @@ it('telemetry that throws at everything changes nothing, and what it threw is lo
     expect(lines.filter((line) => line.includes(`"hook":"${hook}"`))).not.toEqual([]);
 });
 
-it('without telemetry nothing is kept with a workflow, and its messages carry nothing', async () => {
+it('a workflow stores no trace context without telemetry', async () => {
   await using test = await testWorkflow(good);
   await trace.getTracer('app').startActiveSpan('elsewhere', async (span) => {
     await test.start(good, { id: '1', input: null });

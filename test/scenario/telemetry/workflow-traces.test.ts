@@ -78,13 +78,13 @@ const SCENARIOS: readonly Scenario[] = [
   ],
 ];
 
-it('there is one for each file of expectations', () => {
+it('every workflow trace snapshot has a scenario', () => {
   const files = readdirSync(new URL('expected-workflows/', import.meta.url)).map((file) => file.replace(/\.txt$/, ''));
 
   expect(files.sort()).toEqual(SCENARIOS.map(([name]) => name).sort());
 });
 
-it.each(SCENARIOS)('the trace of a workflow: %s', async (name, run, happen) => {
+it.each(SCENARIOS)('the trace of the workflow scenario %s matches its snapshot', async (name, run, happen) => {
   const sdk = new OtelSdk();
   sdk.register();
   const job = defineJob('job', run);
