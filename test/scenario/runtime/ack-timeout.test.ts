@@ -27,8 +27,8 @@ function lasting(world: World, durationsMs: readonly number[], end: (run: number
   return { attempts, handle };
 }
 
-describe('a run that exceeds the ack timeout', () => {
-  it('gives another consumer the message; both may end it', async () => {
+describe('an ack timeout', () => {
+  it("redelivers a slow run's message to another consumer", async () => {
     const world = new World();
     const slow = lasting(world, [seconds(60)]);
     await world.start({ handlers: [handler(slow.handle, { concurrency: 1, prefetch: 1 })] });
@@ -45,7 +45,7 @@ describe('a run that exceeds the ack timeout', () => {
     await world.end();
   });
 
-  it('whose copy comes back here is not run twice, and counts each timeout as an attempt', async () => {
+  it('does not start a second run in the same worker, and each expiry counts as an attempt', async () => {
     const world = new World();
     const { attempts, handle } = lasting(world, [seconds(12), 0], (run) => (run === 0 ? retryAfter(10) : success()));
     await world.start({ handlers: [handler(handle)] });
@@ -59,7 +59,7 @@ describe('a run that exceeds the ack timeout', () => {
   });
 
   // what waits for its slot is not timed; A-06: the backoff is added to the timeout.
-  it('A-03, A-06: is timed from its start, the backoff by the broker count added', async () => {
+  it("A-03, A-06: counts from the start of the run, not from the message's arrival", async () => {
     const world = new World();
     const { handle } = lasting(world, [seconds(4), seconds(4), seconds(4)]);
     await world.start({ handlers: [handler(handle, { concurrency: 1, ackTimeoutBackoff: fixedBackoff(100) })] });
@@ -77,7 +77,7 @@ describe('a run that exceeds the ack timeout', () => {
     [{ type: 'failover' }, /"ackTimeoutMs" cannot be used with "ordering"/],
     [{ type: 'key-shared', ordering: 'key' }, /"ackTimeoutMs" cannot be used with "ordering"/],
     [{ ackTimeoutMs: undefined, ackTimeoutBackoff: fixedBackoff(1) }, /"ackTimeoutBackoff" requires "ackTimeoutMs"/],
-  ] as const)('with %j is refused at start', async (options, reason) => {
+  ] as const)('with %j is rejected at start', async (options, reason) => {
     const world = new World();
     await expect(world.start({ handlers: [handler(() => success(), options)] })).rejects.toThrow(reason);
   });

@@ -27,7 +27,7 @@ const fail = (error: Error): never => {
 };
 
 describe('a batch handler', () => {
-  it('gets full batches, and after maxWaitMs what there is', async () => {
+  it('gets a full batch immediately, and a partial batch after maxWaitMs', async () => {
     await world.startBatches(() => success(), { batch: { maxWaitMs: 200 } });
     await world.publishAll('a b c d');
     await world.clock.advanceBy(199);
@@ -38,7 +38,7 @@ describe('a batch handler', () => {
     expect(world.backlog('orders', 's')).toBe(0);
   });
 
-  it('waits 100 ms where nothing else is said', async () => {
+  it('waits 100 ms for more messages by default', async () => {
     await world.startBatches(() => success());
     await world.publishAll('a');
     await world.clock.advanceBy(99);
@@ -48,7 +48,7 @@ describe('a batch handler', () => {
     expect(world.batches).toEqual(['a#1']);
   });
 
-  it('takes as many bytes at a time as it may', async () => {
+  it('gets batches of at most maxBytes', async () => {
     await world.startBatches(() => success(), { batch: { maxMessages: 100, maxBytes: 10 } });
     await world.publishAll('aa bb cc dd ee');
     await world.clock.advanceBy(seconds(1));
@@ -56,7 +56,7 @@ describe('a batch handler', () => {
     expect(world.batches).toEqual(['aa#1 bb#1', 'cc#1 dd#1', 'ee#1']);
   });
 
-  it('runs as often at a time as `concurrency` says and has no more in flight than that fills', async () => {
+  it('runs at most `concurrency` batches at once and prefetches a bounded number of messages', async () => {
     let running = 0;
     let most = 0;
     const runtime = await world.startBatches(
@@ -79,7 +79,7 @@ describe('a batch handler', () => {
     expect(world.backlog('orders', 's')).toBe(0);
   });
 
-  it('never sees what cannot be read: that is a dead letter, its neighbours run', async () => {
+  it('never sees an undecodable message, which is dead-lettered while the others run', async () => {
     await world.startBatches(() => success());
     await world.publishAll('a');
     await world.publish('orders', 17);
@@ -90,7 +90,7 @@ describe('a batch handler', () => {
     expect(await world.deadLetterPayloads()).toEqual([17]);
   });
 
-  it('has the time of its run reported, not that of collecting', async () => {
+  it('has a reported duration that excludes collecting the batch', async () => {
     await world.startBatches(() => world.wait(5).then(() => success()));
     await world.publishAll('a');
     await world.clock.advanceBy(seconds(1));
@@ -98,7 +98,7 @@ describe('a batch handler', () => {
     expect(world.reports.map(({ durationMs }) => durationMs)).toEqual([5]);
   });
 
-  it('stands inside the plugins of each delivery', async () => {
+  it("runs inside each delivery's aroundHandler hooks", async () => {
     const around: string[] = [];
     const plugin = {
       name: 'watcher',
@@ -132,7 +132,7 @@ describe('each delivery of a batch', () => {
     expect(world.backlog('orders', 's')).toBe(0);
   });
 
-  it('is settled by the one outcome for all', async () => {
+  it('is settled by a single outcome returned for the whole batch', async () => {
     await world.startBatches(() => poison('bad'));
     await world.publishAll('a b c');
     await world.clock.advanceBy(0);
@@ -149,7 +149,7 @@ describe('each delivery of a batch', () => {
     expect(await world.deadLetterPayloads()).toEqual(['a', 'b', 'c']);
   });
 
-  it('is retried, loudly and whatever `onError` says, when it got no answer', async () => {
+  it('is retried with an error log, whatever `onError` says, if the handler returns too few outcomes', async () => {
     await world.startBatches(({ length }) => (length === 3 ? [success()] : success()), {
       onError: [on(Error, poison)],
     });
@@ -167,7 +167,7 @@ describe('each delivery of a batch', () => {
     expect(errors[1]?.fields['error']).toMatchObject({ code: 'HANDLER_RETURNED_NO_OUTCOME' });
   });
 
-  it('sends its own messages, under its own ids', async () => {
+  it('publishes its own outgoing messages with distinct ids', async () => {
     await world.startBatches((all) => all.map(({ payload }) => success(receipts.message(payload))));
     await world.publishAll('a b c');
     await world.clock.advanceBy(0);
@@ -177,7 +177,7 @@ describe('each delivery of a batch', () => {
     expect(new Set(sent.map(({ properties }) => properties['pulsework-message-id'])).size).toBe(3);
   });
 
-  it('sends nothing that was meant for all: it would be sent once for each', async () => {
+  it("fails and publishes nothing if the batch's single outcome has outgoing messages", async () => {
     await world.startBatches(() => success(receipts.message('all')));
     await world.publishAll('a b c');
     await world.clock.advanceBy(seconds(5));
@@ -186,7 +186,7 @@ describe('each delivery of a batch', () => {
     expect((await world.deadLetterPayloads()).sort()).toEqual(['a', 'b', 'c']);
   });
 
-  it('of a producer batch comes again alone, its acknowledged neighbours do not', async () => {
+  it('from a producer batch is retried alone, without its acknowledged neighbours', async () => {
     await world.startBatches((all) =>
       all.map(({ payload, attempt }) => (payload === 'b' && attempt === 1 ? retry() : success())),
     );
@@ -197,7 +197,7 @@ describe('each delivery of a batch', () => {
     expect(world.backlog('orders', 's')).toBe(0);
   });
 
-  it('waits for a dependency that is down: one is the probe, and all run again', async () => {
+  it('waits out a dependency outage and then succeeds as attempt 1', async () => {
     let down = true;
     const runtime = await world.startBatches(() => (down ? dependencyDown('bank') : success()));
     await world.publishAll('a b c');
@@ -212,10 +212,10 @@ describe('each delivery of a batch', () => {
   });
 });
 
-describe('ordering: key', () => {
+describe('a batch handler with key ordering', () => {
   const ordered = { type: 'key-shared', ordering: 'key' } as const;
 
-  it('a batch has one message of a key, the next comes after that is settled', async () => {
+  it('gets one message per key in a batch, and the next only after that one is settled', async () => {
     await world.startBatches(() => success(), { ...ordered, batch: { maxMessages: 10 } });
     await world.publishAll('a1 a2 b1 a3 c1 b2', true);
     await world.clock.advanceBy(seconds(1));
@@ -223,7 +223,7 @@ describe('ordering: key', () => {
     expect(world.batches).toEqual(['a1#1 b1#1 c1#1', 'a2#1 b2#1', 'a3#1']);
   });
 
-  it('a message that failed in a batch holds its key and no other', async () => {
+  it('blocks only the key of a failed message', async () => {
     await world.startBatches(
       (all) => all.map(({ payload, attempt }) => (payload === 'a1' && attempt === 1 ? retry() : success())),
       { ...ordered, batch: { maxMessages: 10 } },
@@ -235,7 +235,7 @@ describe('ordering: key', () => {
   });
 });
 
-it('a decorated method gets the batch on its instance', async () => {
+it('a decorated batch method is called on its class instance', async () => {
   const seen: string[] = [];
   @Handler({ subscription: 's' })
   class Billing {
@@ -255,8 +255,8 @@ it('a decorated method gets the batch on its instance', async () => {
   expect(world.backlog('orders', 's')).toBe(0);
 });
 
-describe('at start', () => {
-  it('`batch` on a class is refused: a class has methods of both kinds', async () => {
+describe('batch option validation', () => {
+  it('rejects `batch` on a class', async () => {
     @Handler({ subscription: 's', batch: {} } as never)
     class Billing {
       @Subscribe(orders)
@@ -270,7 +270,7 @@ describe('at start', () => {
     });
   });
 
-  it('every problem of `batch` is named', async () => {
+  it('reports all problems of `batch` together', async () => {
     const batch = { maxMessages: 0, maxWaitMs: -1, maxBytes: 1.5, maxMesages: 5 };
     const list = { name: 'list', source: orders, subscription: 'x', batch: [] as never, handle: () => success() };
     const starting = world.start({

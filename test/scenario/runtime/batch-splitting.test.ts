@@ -45,19 +45,19 @@ it.each<[string, HandlerOptions]>([
     'a rule that makes the error permanent',
     { onError: [{ errorClass: RowError, outcome: (error: Error) => poison(error) }] },
   ],
-])('dead-letters only the bad rows with %s', async (_, options) => {
+])('a throwing batch handler dead-letters only the bad rows with %s', async (_, options) => {
   const { inserted } = await insertRows({ ...options, concurrency: 1 }, hours(1));
   expect(inserted).toEqual(ROWS.filter((row) => !BAD.includes(row)).map((row) => [row, 1]));
   expect((await world.deadLetters('rows', 's')).map(payloadOf)).toEqual(BAD);
 });
 
-it('does not split a batch during an outage', async () => {
+it('a failing batch is not split during an outage', async () => {
   const { sizes } = await insertRows({ outage: [{ dependency: 'database', errors: [RowError] }] }, 500);
   expect(sizes).toEqual([100]);
 });
 
 it.each<HandlerOptions>([{ timeoutMs: 1_000 }, { timeoutMs: 1_000, retryTopic: true }, { ackTimeoutMs: 1_000 }])(
-  'dead-letters only the rows that hang with %j',
+  'a hanging batch handler dead-letters only the rows that hang with %j',
   async (options) => {
     const { inserted } = await insertRows({ ...options, redelivery: { maxDeliveries: 3 } }, hours(1));
     expect(inserted).toHaveLength(ROWS.length - BAD.length);

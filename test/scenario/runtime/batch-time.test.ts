@@ -9,7 +9,7 @@ afterEach(() => world.end());
 
 const exceeded = (): number => world.log.filter(({ message }) => message.includes('ack timeout exceeded')).length;
 
-describe('time limits', () => {
+describe('batch handler timeouts', () => {
   it('count from the start of the batch, not from the wait for it', async () => {
     await world.startBatches(() => world.wait(80).then(() => success()), {
       batch: { maxWaitMs: 500 },
@@ -24,7 +24,7 @@ describe('time limits', () => {
     expect(world.settled).toEqual(['success#1', 'success#1']);
   });
 
-  it('that began before, in a plugin, stop while a delivery waits for its batch', async () => {
+  it('that started in a plugin are suspended while the delivery waits for its batch', async () => {
     const around = async (_: Delivery, next: () => Outcome | Promise<Outcome>): Promise<Outcome> => {
       await world.wait(10);
       return next();
@@ -50,7 +50,7 @@ describe('time limits', () => {
     expect(world.settled).toEqual(Array.from({ length: 9 }, () => 'success#1'));
   });
 
-  it('abort the signal of each delivery, and each has failed', async () => {
+  it("abort each delivery's signal and fail each delivery", async () => {
     const aborted: string[] = [];
     await world.startBatches(
       (all) =>
@@ -68,7 +68,7 @@ describe('time limits', () => {
     expect((await world.deadLetterPayloads()).toSorted()).toEqual(['a', 'b', 'c']);
   });
 
-  it('give up a batch that does not end: its slot is free, and it is counted as one run', async () => {
+  it('abandon a hanging batch as one run and free its slot', async () => {
     const endings: (() => void)[] = [];
     const runtime = await world.startBatches(
       ([first]) =>
@@ -90,7 +90,7 @@ describe('time limits', () => {
     expect(world.backlog('orders', 's')).toBe(0);
   });
 
-  it('of the ack timeout do not count while a delivery waits for its batch', async () => {
+  it('for acks do not run while a delivery waits for its batch', async () => {
     await world.startBatches(() => success(), {
       batch: { maxWaitMs: seconds(5) },
       ackTimeoutMs: seconds(1),
@@ -103,7 +103,7 @@ describe('time limits', () => {
   });
 });
 
-it('the ack timeout of each delivery counts from the start of the batch', async () => {
+it('for acks count from the start of the batch', async () => {
   await world.startBatches(() => world.wait(seconds(3)).then(() => success()), {
     ackTimeoutMs: seconds(1),
     redelivery: { maxDeliveries: 10 },
@@ -118,8 +118,8 @@ it('the ack timeout of each delivery counts from the start of the batch', async 
   expect(world.backlog('orders', 's')).toBe(0);
 });
 
-describe('a drain', () => {
-  it('starts what has been collected, and takes no more', async () => {
+describe('a graceful shutdown with a batch handler', () => {
+  it('runs the partial batch immediately and receives no more', async () => {
     const runtime = await world.startBatches(() => success(), { batch: { maxWaitMs: seconds(3_600) } });
     await world.publishAll('a b');
     await world.clock.advanceBy(seconds(1));
@@ -131,7 +131,7 @@ describe('a drain', () => {
     expect(world.clock.pendingTimers).toEqual([]);
   });
 
-  it('past its deadline interrupts each delivery of a batch, and all go back uncounted', async () => {
+  it('interrupts a batch at the deadline and returns its messages without raising their count', async () => {
     const runtime = await world.startBatches(
       (all) => new Promise((_, reject) => all[0]?.signal.addEventListener('abort', () => reject(new Error('cut')))),
       { redelivery: { maxDeliveries: 1 } },
@@ -146,7 +146,7 @@ describe('a drain', () => {
     expect({ backlog, unacked, redeliveries }).toEqual({ backlog: 3, unacked: 0, redeliveries: 0 });
   });
 
-  it('past its deadline never acknowledges what no handler has had', async () => {
+  it('never acknowledges a message that no handler has seen, even after the deadline', async () => {
     const runtime = await world.startBatches(
       (all) => new Promise((resolve) => all[0]?.signal.addEventListener('abort', () => resolve(success()))),
       { concurrency: 1, onError: [on(Error, () => skip('not mine'))], batch: { maxMessages: 2, maxWaitMs: 10 } },

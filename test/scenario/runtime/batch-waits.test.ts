@@ -11,7 +11,7 @@ beforeEach(() => void (world = new BatchWorld()));
 afterEach(() => world.end());
 
 describe('a delivery that waits for its batch', () => {
-  it('does not start while an operator has paused the subscription, and runs when it goes on', async () => {
+  it('does not start while the subscription is paused, and runs after resume', async () => {
     const runtime = await world.startBatches(() => success(), { batch: { maxWaitMs: 500 } });
     await world.publishAll('a b');
     await world.clock.advanceBy(100);
@@ -25,7 +25,7 @@ describe('a delivery that waits for its batch', () => {
     expect(world.settled).toEqual(['success#1', 'success#1']);
   });
 
-  it('goes back, unstarted, when a paused subscription drains', async () => {
+  it('returns to the broker without running when a paused subscription shuts down', async () => {
     const runtime = await world.startBatches(() => success(), { batch: { maxWaitMs: 500 } });
     await world.publishAll('a');
     await world.clock.advanceBy(100);
@@ -37,7 +37,7 @@ describe('a delivery that waits for its batch', () => {
     expect(world.backlog('orders', 's')).toBe(1);
   });
 
-  it('does not start while a dependency is down, unless it is a probe or a trial', async () => {
+  it('does not start during an outage, except to test the dependency', async () => {
     let down = true;
     await world.startBatches(() => (down ? dependencyDown('db', { retryAfterMs: seconds(1) }) : success()), {
       batch: { maxMessages: 1, maxWaitMs: 10 },
@@ -53,7 +53,7 @@ describe('a delivery that waits for its batch', () => {
     expect(world.settled.slice(-3)).toEqual(['success#1', 'success#1', 'success#1']);
   });
 
-  it('leaves a plugin to clean up, which cannot make an outcome of it', async () => {
+  it('throws DELIVERY_PUT_OFF through plugins when paused, and they cannot turn it into an outcome', async () => {
     const seen: string[] = [];
     const aroundHandler = async (_: Delivery, next: () => Outcome | Promise<Outcome>): Promise<Outcome> => {
       try {
@@ -80,13 +80,13 @@ describe('a delivery that waits for its batch', () => {
   });
 });
 
-describe('a connection that is lost while deliveries wait for their batch', () => {
+describe('a disconnect while deliveries wait for their batch', () => {
   let cut: CutTransport;
   beforeEach(() => void (cut = new CutTransport(embedded({ broker: world.broker }))));
   const link = (): CutSubscription => cut.links[0] as CutSubscription;
 
   it.each(['none', 'key'] as const)(
-    'keeps them from starting until their copies come (ordering %s)',
+    'keeps them from starting until they are redelivered (ordering %s)',
     async (ordering) => {
       const type = ordering === 'key' ? 'key-shared' : 'shared';
       const options = { type, ordering, batch: { maxWaitMs: 500 } } as const;
@@ -104,7 +104,7 @@ describe('a connection that is lost while deliveries wait for their batch', () =
     },
   );
 
-  it('lets them start where their copies came first', async () => {
+  it('lets them run once if they are redelivered before the batch starts', async () => {
     await world.startBatches(() => success(), { batch: { maxWaitMs: 500 }, runtime: { transport: cut.transport } });
     await world.publishAll('a b');
     await world.clock.advanceBy(100);
@@ -117,7 +117,7 @@ describe('a connection that is lost while deliveries wait for their batch', () =
     expect(world.backlog('orders', 's')).toBe(0);
   });
 
-  it('writes no attempt down for them', async () => {
+  it('records no attempt for them', async () => {
     const attemptStore = memoryAttemptStore();
     await world.startBatches(() => success(), {
       batch: { maxWaitMs: 500 },
@@ -134,7 +134,7 @@ describe('a connection that is lost while deliveries wait for their batch', () =
     expect(world.settled).toEqual(['success#1']);
   });
 
-  it('does not pause the subscription for ever when one of them was the probe of a dependency', async () => {
+  it('does not pause the subscription permanently if one of them was an outage probe', async () => {
     let down = true;
     await world.startBatches(() => (down ? dependencyDown('db', { retryAfterMs: seconds(1) }) : success()), {
       batch: { maxMessages: 2, maxWaitMs: 500 },

@@ -63,7 +63,7 @@ async function blocked(options: HandlerOptions = {}, more: object = {}) {
   return { runtime, subscription: runtime.subscription('s', 'accounts') };
 }
 
-it('a message without a key blocks none: it is given up as deadLetter says', async () => {
+it('with block-key, a failing message without a key is dead-lettered and blocks nothing', async () => {
   const runtime = await start();
   await world.publish('accounts', 'a1');
   await world.clock.advanceBy(seconds(10));
@@ -73,9 +73,9 @@ it('a message without a key blocks none: it is given up as deadLetter says', asy
 });
 
 describe.each(['disabled', 'best-effort'] as const)(
-  'a key whose message was given up, ordered negative acks %s',
+  'a key blocked by block-key (ordered nacks %s)',
   (orderedNegativeAck) => {
-    it('waits, and is listed with its reason; other keys go on', async () => {
+    it('is listed with its reason, while other keys continue', async () => {
       const { runtime, subscription } = await blocked({ orderedNegativeAck });
       expect(runs).toEqual(['a1#1', 'b1#1', 'a1#2']);
       expect(subscription.blockedKeys()).toEqual([
@@ -96,7 +96,7 @@ describe.each(['disabled', 'best-effort'] as const)(
       expect(await world.deadLetters('accounts', 's')).toEqual([]);
     });
 
-    it('runs again with fresh attempts once it is released, and its key after it', async () => {
+    it('retries with fresh attempts when released, followed by its later messages', async () => {
       const { subscription } = await blocked({ orderedNegativeAck });
       runs.length = 0;
       broken = false;
@@ -107,7 +107,7 @@ describe.each(['disabled', 'best-effort'] as const)(
       expect(world.backlog('accounts', 's')).toBe(0);
     });
 
-    it('that is released and fails again is given up after as many deliveries as before', async () => {
+    it('is blocked again after maxDeliveries if the released message keeps failing', async () => {
       const { subscription } = await blocked({ orderedNegativeAck });
       runs.length = 0;
       subscription.release('a');
@@ -116,7 +116,7 @@ describe.each(['disabled', 'best-effort'] as const)(
       expect(subscription.blockedKeys()).toMatchObject([{ key: 'a' }]);
     });
 
-    it('goes on once it is skipped, with the dead letter that it would have had', async () => {
+    it('continues when skipped, and the failed message is dead-lettered', async () => {
       const { subscription } = await blocked({ orderedNegativeAck });
       runs.length = 0;
       expect(subscription.skip('a')).toBe(true);
@@ -132,7 +132,7 @@ describe.each(['disabled', 'best-effort'] as const)(
       expect(world.backlog('accounts', 's')).toBe(0);
     });
 
-    it('that is skipped where nobody wants dead letters is acknowledged', async () => {
+    it('has its failed message acknowledged when skipped, if dead letters are off', async () => {
       const { subscription } = await blocked({ orderedNegativeAck, deadLetter: 'skip' });
       subscription.skip('a');
       await world.clock.advanceBy(seconds(1));
@@ -140,7 +140,7 @@ describe.each(['disabled', 'best-effort'] as const)(
       expect(world.backlog('accounts', 's')).toBe(0);
     });
 
-    it('is given up in the same way where it is poison', async () => {
+    it('also results from poison, and is named by the topic with partition ordering', async () => {
       const runtime = await world.start({
         handlers: [
           defineHandler({
@@ -165,12 +165,12 @@ describe.each(['disabled', 'best-effort'] as const)(
       expect(world.backlog('accounts', 's')).toBe(0);
     });
 
-    it('is known by its bytes too', async () => {
+    it('can be released by its bytes', async () => {
       const { subscription } = await blocked({ orderedNegativeAck });
       expect(subscription.release(Buffer.from('a'))).toBe(true);
     });
 
-    it('of a key that is not blocked nothing is done', async () => {
+    it('is the only kind that release and skip act on', async () => {
       const { subscription } = await blocked({ orderedNegativeAck });
       expect([subscription.release('b'), subscription.skip('nobody'), subscription.skip('b')]).toEqual([
         false,
@@ -181,7 +181,7 @@ describe.each(['disabled', 'best-effort'] as const)(
       expect(subscription.skip('a')).toBe(false);
     });
 
-    it('goes on in its order, whatever came before it was blocked and was not looked at yet', async () => {
+    it('keeps its order after a skip, including messages received before it was blocked', async () => {
       const after = (ms: number): Promise<void> => new Promise((done) => void world.clock.setTimer(ms, done));
       const handle = async ({ payload }: Delivery): Promise<Outcome> => {
         runs.push(String(payload));
@@ -206,7 +206,7 @@ describe.each(['disabled', 'best-effort'] as const)(
       expect(world.backlog('accounts', 's')).toBe(0);
     });
 
-    it('is not known by what is no key', async () => {
+    it('stays blocked when release or skip gets an invalid key', async () => {
       const { subscription } = await blocked({ orderedNegativeAck });
       for (const wrong of [undefined, null, 7, {}] as never[]) {
         expect(() => subscription.release(wrong)).toThrow(/"key" must be a string or a Uint8Array, got /);
@@ -215,7 +215,7 @@ describe.each(['disabled', 'best-effort'] as const)(
       expect(subscription.blockedKeys()).toMatchObject([{ key: 'a' }]);
     });
 
-    it('stays blocked over a lost connection, without another run', async () => {
+    it('stays blocked across a disconnect, without another run', async () => {
       const { subscription } = await blocked({ orderedNegativeAck });
       runs.length = 0;
       world.broker.unload(TOPIC);
@@ -227,7 +227,7 @@ describe.each(['disabled', 'best-effort'] as const)(
       expect(runs).toEqual(['a2#1', 'a3#1']);
     });
 
-    it('with attempts on record begins anew there too', async () => {
+    it('resets its attempt store record when released', async () => {
       const store = memoryAttemptStore();
       const { subscription } = await blocked({ orderedNegativeAck }, { attemptStore: store });
       runs.length = 0;
@@ -240,7 +240,7 @@ describe.each(['disabled', 'best-effort'] as const)(
       expect(await world.deadLetters('accounts', 's')).toHaveLength(1);
     });
 
-    it('comes again after a restart, with its key behind it', async () => {
+    it('is redelivered in order after a restart', async () => {
       const { runtime } = await blocked({ orderedNegativeAck });
       await world.drain(runtime);
       runs.length = 0;
@@ -252,7 +252,7 @@ describe.each(['disabled', 'best-effort'] as const)(
   },
 );
 
-describe('the key with too many messages behind its head', () => {
+describe('a key whose queue reaches maxLaneMessages', () => {
   it('is named in health', async () => {
     const { runtime } = await blocked({ maxLaneMessages: 2, orderedNegativeAck: 'disabled' });
     expect(runtime.health()[0]).toMatchObject({ pausedBy: ['lane-full'], fullKey: 'a' });
@@ -262,8 +262,8 @@ describe('the key with too many messages behind its head', () => {
   });
 });
 
-describe('a key that waits for a person where the broker keeps its order', () => {
-  it('does not fill up, however it was given up and over a lost connection: other keys go on', async () => {
+describe('a blocked key with ordered nacks', () => {
+  it('queues no messages in the worker, even after a disconnect, so other keys continue', async () => {
     const seen: string[] = [];
     const runtime = await world.start({
       handlers: [
@@ -299,7 +299,7 @@ describe('a key that waits for a person where the broker keeps its order', () =>
   });
 });
 
-describe('is refused at start', () => {
+describe('invalid block-key options', () => {
   it.each([
     [{ ordering: 'none' }, /"onDeadLetter: block-key" requires "ordering"/],
     [{ deadLetter: 'block' }, /"deadLetter: block" cannot be used with "ordering"; use "onDeadLetter: block-key"/],
@@ -309,7 +309,7 @@ describe('is refused at start', () => {
       /"orderedNegativeAck" requires type "key-shared"/,
     ],
     [{ orderedNegativeAck: 'always' }, /"orderedNegativeAck" must be one of disabled, best-effort, required/],
-  ])('%j', async (options, reason) => {
+  ])('%j are rejected at start', async (options, reason) => {
     await expect(start(options as HandlerOptions)).rejects.toThrow(reason);
   });
 });

@@ -31,7 +31,7 @@ function taking(ms: number, options: object = {}) {
     });
 }
 
-it('warns once after a minute, stays ready, and reports when runs finish again', async () => {
+it('a handler with all slots busy warns once after a minute, stays ready, and logs when runs finish again', async () => {
   const { world, runtime, logAfter } = await start(taking(hours(1)), 2);
 
   expect(await logAfter(seconds(59))).toEqual([]);
@@ -44,7 +44,7 @@ it('warns once after a minute, stays ready, and reports when runs finish again',
   expect(await logAfter(minutes(1))).toMatchObject([WARNING]);
 });
 
-it('warns when every batch hangs, although the batches are not full', async () => {
+it('the busy slots warning is logged when every batch hangs, even if the batches are not full', async () => {
   const batch = { maxMessages: 10, maxWaitMs: 100 };
   const { world, logAfter } = await start(() => defineHandler({ ...base, batch, handle: never }), 3);
   expect(await logAfter(minutes(5))).toEqual([]);
@@ -57,13 +57,13 @@ it.each([
   ['a slot is free', taking(hours(1)), 1],
   ['runs finish within a minute', taking(seconds(59)), 30],
   ['"timeoutMs" is set', taking(minutes(5), { timeoutMs: hours(1) }), 2],
-])('logs nothing if %s', async (_what, handler, messages) => {
+])('no busy slots warning is logged if %s', async (_what, handler, messages) => {
   const { logAfter } = await start(handler, messages);
 
   expect(await logAfter(minutes(10))).toEqual([]);
 });
 
-it("does not advise a timeout for a workflow's own handlers", async () => {
+it("the busy slots warning does not suggest a timeout for a workflow's internal handlers", async () => {
   const world = new World();
   world.endsEarly = true;
   const job = defineWorkflow({ name: 'job', version: 1, input: z.null(), run: (flow) => flow.sleep('nap', 50) });
@@ -83,7 +83,7 @@ it("does not advise a timeout for a workflow's own handlers", async () => {
 it.each([
   ['after the warning', never, minutes(1)],
   ['once the runs have finished', () => Promise.resolve(success()), seconds(10)],
-])('leaves no timer %s', async (_what, handle, ms) => {
+])('the busy slots check leaves no timer %s', async (_what, handle, ms) => {
   const kit = await testRuntime([defineHandler({ ...base, concurrency: 1, handle })]);
   onTestFinished(() => kit.close());
   await kit.publish('orders', 1);
@@ -92,7 +92,7 @@ it.each([
   expect(kit.clock.pendingTimers).toEqual([]);
 });
 
-it('leaves no timer after closing', async () => {
+it('the busy slots check leaves no timer after the runtime closes', async () => {
   const kit = await testRuntime([defineHandler({ ...base, concurrency: 1, handle: never })]);
   await kit.publish('orders', 1);
   await kit.settled();

@@ -11,7 +11,7 @@ afterEach(() => world.end());
 
 // Which keys move is the broker's to decide: of these some do, and some stay.
 it.each(['a', 'b', 'c', 'd', 'e', 'f', 'g', 'h'])(
-  'a key (%s) that moves while half of a message in chunks is in its old process reaches the new one',
+  'a chunked message is handled once if its key (%s) moves to another process between chunks',
   async (key) => {
     world = new World();
     const runs: string[] = [];

@@ -38,7 +38,7 @@ async function copyNotAcknowledged(fault: FaultPlan['fault']): Promise<readonly 
 }
 
 it.each(['throws', 'rejects-late', 'hangs'] as const)(
-  'a copy whose acknowledgement %s is acknowledged again, and so keeps no key waiting (K-54)',
+  'a duplicate whose ack has the fault %s is acknowledged again and does not block its key (K-54)',
   async (fault) => {
     const calls = await copyNotAcknowledged(fault);
     await world.clock.advanceBy(minutes(1));
@@ -48,7 +48,7 @@ it.each(['throws', 'rejects-late', 'hangs'] as const)(
   },
 );
 
-it('not once the subscription is closed', async () => {
+it("a duplicate's failed ack is not retried after the subscription closes", async () => {
   await copyNotAcknowledged('throws');
   await world.clock.advanceBy(seconds(1) / 2);
   await world.end();

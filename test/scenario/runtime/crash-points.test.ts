@@ -100,14 +100,14 @@ const SHAPES: readonly { readonly title: string; readonly shape: Shape; readonly
 ];
 
 describe.each(SHAPES)('$title', ({ shape, options }) => {
-  it('ends as the script says when nothing goes wrong', async () => {
+  it('settle as scripted without faults', async () => {
     const { handled, dead, backlog, letters, follow } = await run(shape, options, 0, 'throws');
     expect([...handled].sort()).toEqual([...GOOD, 'deferred'].sort());
     expect([...dead].sort()).toEqual([...DEAD].sort());
     expect({ backlog, letters, follow }).toEqual({ backlog: 0, letters: 3, follow: 2 });
   });
 
-  it.each(FAULTS)('loses nothing at any call: %s', async (fault) => {
+  it.each(FAULTS)('are not lost when any one broker call has the fault %s', async (fault) => {
     const { counted } = await run(shape, options, 0, fault);
     expect(counted).toBeGreaterThan(10);
     for (let at = 1; at <= counted; at++) {

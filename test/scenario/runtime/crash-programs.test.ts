@@ -14,7 +14,7 @@ const NO_CUT: Cut = { at: 0, fault: 'throws' };
 const RUNS = 100;
 
 describe('random programs', () => {
-  it.each([0, 1, 2, 3])('lose nothing however they are cut, quarter %i', { timeout: 120_000 }, async (quarter) => {
+  it.each([0, 1, 2, 3])('lose no messages when a random call fails, part %i', { timeout: 120_000 }, async (quarter) => {
     for (let seed = 1 + quarter; seed <= RUNS; seed += 4) {
       const program = crashProgram(seed);
       const whole = await runCrashProgram(program, NO_CUT);
@@ -26,7 +26,7 @@ describe('random programs', () => {
   });
 });
 
-it('a process that ends in the middle of its drain is followed by another', async () => {
+it('recover when the process crashes during a graceful shutdown', async () => {
   // The batch that the drain hurried is acknowledged in it: there the process ends.
   const program = { ...crashProgram(7_006_474), drainAfterMs: 5_094 };
   const { violations } = await runCrashProgram(program, { at: 3, fault: 'process-gone' });
@@ -45,16 +45,23 @@ const EVERYTHING: CrashProgram = {
   drainAfterMs: undefined,
 };
 
-describe.each([false, true])('every kind of message with both stores (a batch handler: %s)', (takesMany) => {
-  const program = { ...EVERYTHING, takesMany };
+describe.each([false, true])(
+  'every kind of outcome with attempt and idempotency stores (batch handler: %s)',
+  (takesMany) => {
+    const program = { ...EVERYTHING, takesMany };
 
-  it.each(FAULTS)('loses nothing at any call to broker or store: %s', { timeout: 120_000 }, async (fault) => {
-    const { calls, violations } = await runCrashProgram(program, NO_CUT);
-    expect(violations).toEqual([]);
-    expect(calls).toBeGreaterThan(40);
-    for (let at = 1; at <= calls; at += 1) {
-      const cut = await runCrashProgram(program, { at, fault });
-      expect(cut.violations, `call ${at}`).toEqual([]);
-    }
-  });
-});
+    it.each(FAULTS)(
+      'loses no messages when any one broker or store call has the fault %s',
+      { timeout: 120_000 },
+      async (fault) => {
+        const { calls, violations } = await runCrashProgram(program, NO_CUT);
+        expect(violations).toEqual([]);
+        expect(calls).toBeGreaterThan(40);
+        for (let at = 1; at <= calls; at += 1) {
+          const cut = await runCrashProgram(program, { at, fault });
+          expect(cut.violations, `call ${at}`).toEqual([]);
+        }
+      },
+    );
+  },
+);

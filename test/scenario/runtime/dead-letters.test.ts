@@ -53,7 +53,7 @@ function refusingTransport(world: World, refusing: string) {
 
 describe('a dead letter', () => {
   // D-19: without an initial subscription a dead letter may be deleted before anyone subscribes.
-  it("D-19: is kept for a subscription named like the handler's, from the first one on", async () => {
+  it("D-19: is retained by a subscription with the handler's subscription name", async () => {
     const world = new World();
     await world.start({ handlers: [handler(() => poison('bad'))] });
     await world.publish('jobs', 'a');
@@ -66,19 +66,22 @@ describe('a dead letter', () => {
   it.each([
     ['keepers', ['keepers']],
     [false, []],
-  ] as const)('with deadLetterSubscription %j is kept for %j', async (deadLetterSubscription, kept) => {
-    const world = new World();
-    await world.start({ handlers: [handler(() => poison('bad'), { deadLetterSubscription })] });
-    await world.publish('jobs', 'a');
-    await world.clock.advanceBy(10);
+  ] as const)(
+    'with deadLetterSubscription %j is retained by the subscriptions %j',
+    async (deadLetterSubscription, kept) => {
+      const world = new World();
+      await world.start({ handlers: [handler(() => poison('bad'), { deadLetterSubscription })] });
+      await world.publish('jobs', 'a');
+      await world.clock.advanceBy(10);
 
-    expect([...world.broker.stats(DLQ).subscriptions.keys()]).toEqual(kept);
-    await world.end();
-  });
+      expect([...world.broker.stats(DLQ).subscriptions.keys()]).toEqual(kept);
+      await world.end();
+    },
+  );
 });
 
-describe('a dead letter that is refused for good', () => {
-  it('keeps its message, tells health why, and goes on with one producer (G-06)', async () => {
+describe('a dead letter that the broker rejects permanently', () => {
+  it('leaves its message unacknowledged, degrades health with the reason, and reuses one producer (G-06)', async () => {
     const world = new World();
     const { transport, opened } = refusingTransport(world, DLQ);
     const runtime = await world.start({
@@ -97,7 +100,7 @@ describe('a dead letter that is refused for good', () => {
     await world.end();
   });
 
-  it('goes to the fallback topic where one is named', async () => {
+  it('goes to the fallback topic if one is set', async () => {
     const world = new World();
     const { transport } = refusingTransport(world, DLQ);
     const onDeadLetterRefused = { fallbackTopic: 'last-resort' };
@@ -110,7 +113,7 @@ describe('a dead letter that is refused for good', () => {
     await world.end();
   });
 
-  it('is shown to a function, which may say that it dealt with it', async () => {
+  it('is passed to onDeadLetterRefused, which can acknowledge the message', async () => {
     const world = new World();
     const { transport } = refusingTransport(world, DLQ);
     const refusals: DeadLetterRefusal[] = [];
@@ -131,9 +134,9 @@ describe('a dead letter that is refused for good', () => {
         throw new Error('broken');
       },
     ],
-    ['never ends', () => new Promise<never>(() => undefined)],
-    ['names a topic that refuses too', () => ({ fallbackTopic: DLQ })],
-  ])('is kept when the function %s', async (_, onDeadLetterRefused) => {
+    ['never resolves', () => new Promise<never>(() => undefined)],
+    ['names a topic that also rejects it', () => ({ fallbackTopic: DLQ })],
+  ])('leaves its message unacknowledged when onDeadLetterRefused %s', async (_, onDeadLetterRefused) => {
     const world = new World();
     const { transport } = refusingTransport(world, DLQ);
     await world.start({ handlers: [handler(() => poison('bad'), { onDeadLetterRefused })], transport });
@@ -147,7 +150,7 @@ describe('a dead letter that is refused for good', () => {
 });
 
 describe('a handler without dead letters', () => {
-  it('that skips acknowledges what is given up, loudly', async () => {
+  it('acknowledges a failed message and logs an error with deadLetter: skip', async () => {
     const world = new World();
     await world.start({ handlers: [handler(() => poison('bad'), { deadLetter: 'skip' })] });
     await world.publish('jobs', 'a');
@@ -161,7 +164,7 @@ describe('a handler without dead letters', () => {
     await world.end();
   });
 
-  it('that blocks keeps it, says so in health, and it comes again after a restart', async () => {
+  it('keeps a failed message until a restart and reports it in health with deadLetter: block', async () => {
     const world = new World();
     const attempts: unknown[] = [];
     const policy = { redelivery: { maxDeliveries: 2 }, deadLetter: 'block' } as const;
@@ -183,7 +186,7 @@ describe('a handler without dead letters', () => {
     await world.end();
   });
 
-  it('that blocks under ordering lets nothing of the key pass, and other keys go on', async () => {
+  it("blocks only the failed message's key with block-key", async () => {
     const world = new World();
     const seen: unknown[] = [];
     const options = { type: 'key-shared', ordering: 'key', onDeadLetter: 'block-key' } as const;
@@ -204,7 +207,7 @@ describe('a handler without dead letters', () => {
     [{ deadLetterSubscription: '' }, /"deadLetterSubscription" must be a non-empty string/],
     [{ onDeadLetterRefused: 'drop' }, /"onDeadLetterRefused" must be "hold", \{ fallbackTopic \} or a function/],
     [{ onDeadLetterRefused: { fallbackTopic: 'a/b' } }, /topic name "a\/b" is not valid/],
-  ])('%j is refused at start', async (options, reason) => {
+  ])('is rejected at start with %j', async (options, reason) => {
     const world = new World();
     const starting = world.start({ handlers: [handler(() => success(), options as Partial<HandlerOptions>)] });
     await expect(starting).rejects.toThrow(reason);

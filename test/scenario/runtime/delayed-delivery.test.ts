@@ -64,7 +64,7 @@ function withoutDelays(world: World): Transport {
 
 describe('client-side delayed delivery', () => {
   it.each(['exclusive', 'failover'] as const)(
-    'on %s keeps a message in place until its time, others pass',
+    'on %s holds a message in memory until it is due, while others overtake it',
     async (type) => {
       const { world, seen, handler, publish } = setUp({ type });
       await world.start({ handlers: [handler] });
@@ -85,7 +85,7 @@ describe('client-side delayed delivery', () => {
 
   // Y-20: only ids wait, and the redelivery that follows when due costs no attempt (Y-22).
   it.each(['shared', 'key-shared'] as const)(
-    'Y-20, Y-22: on %s only its id waits, and the first delivery is attempt 1',
+    'Y-20, Y-22: on %s holds only the message id, and the first run is attempt 1',
     async (type) => {
       const { world, seen, handler } = setUp({ type }, ({ attempt }) => (attempt === 1 ? retryAfter(5) : success()));
       const runtime = await world.start({ handlers: [handler], transport: withoutDelays(world) });
@@ -104,7 +104,7 @@ describe('client-side delayed delivery', () => {
   );
 
   // Y-24: the next consumer reads the time again.
-  it('Y-24: comes back when its process has gone, and waits again', async () => {
+  it('Y-24: still waits until the due time after a restart', async () => {
     const { world, seen, handler } = setUp({});
     const at = String(world.clock.now() + seconds(30));
     const first = await world.start({ handlers: [handler], transport: withoutDelays(world) });
@@ -118,7 +118,7 @@ describe('client-side delayed delivery', () => {
     await world.end();
   });
 
-  it('publishes the time as a property where the transport cannot set it', async () => {
+  it('publishes the due time as a property if the transport cannot set it', async () => {
     const { world, handler } = setUp({});
     const runtime = await world.start({ handlers: [handler], transport: withoutDelays(world) });
     await runtime.publisher(topic('other')).publish('x', { deliverAfterMs: 1_000 });
@@ -129,7 +129,7 @@ describe('client-side delayed delivery', () => {
     await world.end();
   });
 
-  it('is bounded by maxHeld: what comes behind waits too, and nothing is early or lost', async () => {
+  it('is bounded by maxHeld, without running a message early or losing one', async () => {
     const { world, seen, handler } = setUp({ maxHeld: 2, concurrency: 1 });
     const runtime = await world.start({ handlers: [handler], transport: withoutDelays(world) });
     const at = String(world.clock.now() + seconds(30));
@@ -146,8 +146,8 @@ describe('client-side delayed delivery', () => {
   });
 });
 
-describe('the choice "auto"', () => {
-  it('leaves it to the broker where broker and type can', async () => {
+describe('the delayedDelivery option', () => {
+  it('"auto" lets the broker delay messages on Shared', async () => {
     const { world, seen, handler, publish } = setUp({ delayedDelivery: 'auto' });
     const runtime = await world.start({ handlers: [handler] });
     await publish('late', seconds(30));
@@ -158,7 +158,7 @@ describe('the choice "auto"', () => {
     await world.end();
   });
 
-  it('delays here on Exclusive, where brokers do not', async () => {
+  it('"auto" delays messages in the client on Exclusive', async () => {
     const { world, seen, handler, publish } = setUp({ delayedDelivery: 'auto', type: 'exclusive' });
     await world.start({ handlers: [handler] });
     await publish('late', seconds(30));
@@ -167,7 +167,7 @@ describe('the choice "auto"', () => {
     await world.end();
   });
 
-  it('"broker" takes what comes when it comes', async () => {
+  it('"broker" runs a message as soon as the broker delivers it', async () => {
     const { world, seen, handler, publish } = setUp({ delayedDelivery: 'broker', type: 'exclusive' });
     await world.start({ handlers: [handler] });
     await publish('late', seconds(30));

@@ -64,8 +64,8 @@ const pausedBy = (): readonly string[] => runtime.health()[0]?.pausedBy ?? [];
 const after = (ms: number): Promise<void> => new Promise((resolve) => void world.clock.setTimer(ms, resolve));
 const runsAt = (ms: number): number => runs.filter((run) => run === ms).length;
 
-describe('a broad failure (K-53)', () => {
-  it('opens after a full window: nothing more is taken, of all partitions', async () => {
+describe('K-53: the deliveryPause circuit breaker', () => {
+  it('opens after a full window of failures and stops receiving on all partitions', async () => {
     world.broker.createPartitionedTopic('persistent://public/default/jobs', 3);
     await start(() => retry());
     await publish(60);
@@ -75,7 +75,7 @@ describe('a broad failure (K-53)', () => {
     expect([runtime.health()[0]?.state, pausedBy()]).toEqual(['paused', ['broad-failure']]);
   });
 
-  it('after the delay a window of messages comes, and the delay doubles up to 60 s while all of them fail', async () => {
+  it('tries one window after each delay, doubling the delay up to 60 s while all fail', async () => {
     await start(() => retry());
     await publish(10 * WINDOW);
     await world.clock.advanceBy(minutes(5));
@@ -85,7 +85,7 @@ describe('a broad failure (K-53)', () => {
     expect(pause()).toEqual({ state: 'open', opened: 10, delayMs: 60_000 });
   });
 
-  it('closes when what came to try is below the ratio, and the delay begins anew', async () => {
+  it('closes and resets its delay when the trial failures are below the ratio', async () => {
     let up = false;
     await start(() => (up ? success() : retry()));
     await publish(3 * WINDOW);
@@ -102,7 +102,7 @@ describe('a broad failure (K-53)', () => {
     expect(pause()).toEqual({ state: 'open', opened: 3, delayMs: 1_000 });
   });
 
-  it('with a ratio below 1 a window with some successes is broad too', async () => {
+  it('opens despite some successes when failureRatio is below 1', async () => {
     await start(({ payload }) => (Number(payload) % 2 === 0 ? success() : retry()), {
       deliveryPause: { windowSize: WINDOW, failureRatio: 0.5 },
     });
@@ -111,7 +111,7 @@ describe('a broad failure (K-53)', () => {
     expect([runs.length, pause()?.state]).toEqual([WINDOW, 'open']);
   });
 
-  it('half-open no more than a window comes before its results are in, however many slots are free', async () => {
+  it('admits only one window while half-open, even with free slots', async () => {
     let up = false;
     await start(
       async () => {
@@ -132,7 +132,7 @@ describe('a broad failure (K-53)', () => {
     expect(runs.length - before).toBeGreaterThan(WINDOW);
   });
 
-  it('what is here already is handled while it is open', async () => {
+  it('lets running handlers finish while open', async () => {
     await start(
       async ({ payload }) => {
         if (Number(payload) <= 4) await after(500);
@@ -149,7 +149,7 @@ describe('a broad failure (K-53)', () => {
     expect(world.reports.filter(({ outcome }) => outcome === 'success')).toHaveLength(4);
   });
 
-  it('the delays of failed messages run on: kept in place they run while it is open', async () => {
+  it('lets in-memory retries run while open', async () => {
     const seen: string[] = [];
     await start(
       ({ payload, attempt }) => {
@@ -163,7 +163,7 @@ describe('a broad failure (K-53)', () => {
     expect([seen.length, seen.at(-1), pause()?.state]).toEqual([WINDOW + 1, '1#2', 'open']);
   });
 
-  it('what runs again counts like what is new, and half-open it is part of the window', async () => {
+  it('counts retries like new messages, including in the half-open window', async () => {
     await start(() => retryAfter(100), { redelivery: { maxDeliveries: 30 } });
     await publish(1);
     await world.clock.advanceBy(899);
@@ -177,7 +177,7 @@ describe('a broad failure (K-53)', () => {
     expect(pause()).toEqual({ state: 'open', opened: 2, delayMs: 2_000 });
   });
 
-  it('dead letters are failures, of payloads that cannot be read too; what was skipped went well', async () => {
+  it('counts undecodable dead letters as failures and skips as successes', async () => {
     await start(() => skip('not mine'));
     await publish(3 * WINDOW);
     await world.clock.advanceBy(0);
@@ -189,7 +189,7 @@ describe('a broad failure (K-53)', () => {
     expect(await world.deadLetters('jobs', 's')).toHaveLength(WINDOW);
   });
 
-  it('a follow-up that is refused is a failure, though the handler said success', async () => {
+  it('counts a rejected outgoing message as a failure, even if the handler succeeded', async () => {
     await start(() => success(topic('elsewhere').message(1)), { publishes: [topic('receipts')] });
     await publish(2 * WINDOW);
     await world.clock.advanceBy(0);
@@ -203,7 +203,7 @@ describe('a broad failure (K-53)', () => {
   it.each([
     ['defer', () => defer(hours(1))],
     ['dependencyDown', () => dependencyDown('bank', { retryAfterMs: 1 })],
-  ])('%s says nothing: nothing failed', async (_, outcome) => {
+  ])('does not count %s as a failure', async (_, outcome) => {
     await start(outcome, { deliveryPause: { windowSize: 1 } });
     await publish(5);
     await world.clock.advanceBy(100);
@@ -211,7 +211,7 @@ describe('a broad failure (K-53)', () => {
     expect(pause()).toEqual({ state: 'closed', opened: 0, delayMs: 0 });
   });
 
-  it('is a reason beside the pause of an operator, and neither ends the other', async () => {
+  it("is independent of an operator's pause", async () => {
     await start(() => retry());
     await publish(40);
     await world.clock.advanceBy(0);
@@ -229,7 +229,7 @@ describe('a broad failure (K-53)', () => {
     expect([runs.length, pausedBy()]).toEqual([2 * WINDOW, ['broad-failure']]);
   });
 
-  it('survives a reconnect: the new connection brings nothing either before the delay is over', async () => {
+  it('stays open across a reconnect', async () => {
     await start(() => retry());
     await publish(40);
     await world.clock.advanceBy(500);
@@ -240,7 +240,7 @@ describe('a broad failure (K-53)', () => {
     expect(runs.length).toBe(2 * WINDOW);
   });
 
-  it('is off without the option', async () => {
+  it('is off by default', async () => {
     await start(() => retry(), { deliveryPause: undefined });
     await publish(150);
     await world.clock.advanceBy(0);
@@ -248,7 +248,7 @@ describe('a broad failure (K-53)', () => {
   });
 });
 
-describe('half-open, nothing waits for ever (K-53)', () => {
+describe('K-53: a half-open circuit breaker', () => {
   /** Fails until it is half-open, then does as told. */
   async function halfOpen(then: (delivery: Delivery) => Outcome | Promise<Outcome>, options: HandlerOptions = {}) {
     let up = false;
@@ -262,7 +262,7 @@ describe('half-open, nothing waits for ever (K-53)', () => {
     expect(pause()?.state).toBe('half-open');
   }
 
-  it('with fewer messages than the window each is still taken, days later too', async () => {
+  it('keeps receiving for as long as its window is incomplete', async () => {
     await halfOpen(() => success());
     await publish(WINDOW - 1);
     await world.clock.advanceBy(minutes(50));
@@ -272,14 +272,14 @@ describe('half-open, nothing waits for ever (K-53)', () => {
     expect([runs.length, pause()?.state]).toEqual([WINDOW, 'closed']);
   });
 
-  it('messages that are put off for a day make room for others', async () => {
+  it('replaces deferred messages in its window with others', async () => {
     await halfOpen(({ payload }) => (Number(payload) <= WINDOW ? defer(days(1)) : success()));
     await publish(3 * WINDOW);
     await world.clock.advanceBy(0);
     expect([runs.length, pause()?.state]).toEqual([3 * WINDOW, 'closed']);
   });
 
-  it('messages behind a key that waits for a person make room for others', async () => {
+  it('replaces messages behind a blocked key in its window with others', async () => {
     await halfOpen(({ key }) => (key === 'stuck' ? poison('bad') : success()), {
       type: 'key-shared',
       ordering: 'key',
@@ -293,7 +293,7 @@ describe('half-open, nothing waits for ever (K-53)', () => {
     expect([runs.length, pause()?.state]).toEqual([1 + WINDOW, 'closed']);
   });
 
-  it('a run without an end: the other results decide once the longest pause is over', async () => {
+  it('decides from the other results if a run hangs past maxDelayMs', async () => {
     world.endsEarly = true;
     let hanging = 1;
     await halfOpen(() => (hanging-- > 0 ? new Promise<Outcome>(() => undefined) : success()), { concurrency: 4 });
@@ -304,7 +304,7 @@ describe('half-open, nothing waits for ever (K-53)', () => {
     expect([runs.length, pause()?.state]).toEqual([2 * WINDOW, 'closed']);
   });
 
-  it('a lost connection takes what came to try with it, and its copies come to try', async () => {
+  it('uses redelivered messages as trials after a disconnect', async () => {
     await halfOpen(
       async () => {
         await after(seconds(5));
@@ -321,7 +321,7 @@ describe('half-open, nothing waits for ever (K-53)', () => {
   });
 });
 
-it('all problems of the option are told at start, with the others of the handler', async () => {
+it("deliveryPause problems are reported at start with the handler's other problems", async () => {
   const starting = start(() => success(), { concurrency: 0, deliveryPause: { windowSize: 1.5, multiplier: 0 } });
   await expect(starting).rejects.toMatchObject({
     problems: [

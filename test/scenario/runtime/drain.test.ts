@@ -30,8 +30,8 @@ async function startHandler(handle: (order: Order) => Outcome | Promise<Outcome>
   });
 }
 
-describe('drain', () => {
-  it('lets running handlers finish with a live signal and settles them', async () => {
+describe('a graceful shutdown', () => {
+  it('lets running handlers finish without aborting them, and settles their messages', async () => {
     const aborted: boolean[] = [];
     const runtime = await startHandler(async (order) => {
       await wait(seconds(20));
@@ -47,7 +47,7 @@ describe('drain', () => {
     await expect(runtime.closed).resolves.toBeUndefined();
   });
 
-  it('takes no more messages once it began', async () => {
+  it('starts no more messages once it has begun', async () => {
     let runs = 0;
     const runtime = await startHandler(
       async () => {
@@ -66,7 +66,7 @@ describe('drain', () => {
     expect(world.backlog('orders', 's')).toBe(2);
   });
 
-  it('aborts what is late, gives it back uncounted and makes no dead letter of it', async () => {
+  it('aborts runs at the deadline and returns their messages without counting an attempt', async () => {
     const runtime = await startHandler(
       (order) =>
         new Promise((_, reject) => {
@@ -85,7 +85,7 @@ describe('drain', () => {
     expect(attempts).toEqual([1, 0]);
   });
 
-  it('still settles the success of a handler that ended on its signal', async () => {
+  it('still acknowledges a handler that succeeds after its signal aborts', async () => {
     const runtime = await startHandler(
       (order) => new Promise((resolve) => order.signal.addEventListener('abort', () => resolve(success()))),
     );
@@ -95,7 +95,7 @@ describe('drain', () => {
     expect(world.backlog('orders', 's')).toBe(0);
   });
 
-  it('never acknowledges what no handler has had, whatever `onError` says', async () => {
+  it('never acknowledges a message that no handler has seen, whatever `onError` says', async () => {
     const validate = (value: unknown): Promise<{ readonly value: unknown }> => wait(seconds(1)).then(() => ({ value }));
     const slow = topic('orders', { payload: { '~standard': { version: 1, vendor: 'test', validate } } });
     let runs = 0;
@@ -114,7 +114,7 @@ describe('drain', () => {
     expect(world.backlog('orders', 's')).toBe(1);
   });
 
-  it('names handlers that ignore their signal and closes all the same', async () => {
+  it('reports handlers that ignore their signal, and still closes', async () => {
     world.endsEarly = true;
     const runtime = await startHandler(() => new Promise(() => undefined));
     await world.publish('orders', 1);
@@ -126,19 +126,22 @@ describe('drain', () => {
 
   it.each([
     ['held', () => retry(), {}],
-    ['kept in place', () => defer(seconds(600)), {}],
-    ['kept in place on exclusive', () => retry(), { type: 'exclusive' as const }],
-  ])('gives back what is %s, uncounted and without waiting for its time (N-16)', async (_, handle, options) => {
-    const runtime = await startHandler(handle, { redelivery: { backoff: () => seconds(600) }, ...options });
-    await world.publish('orders', 1);
-    await world.clock.advanceBy(0);
-    expect(await world.drain(runtime)).toEqual({ complete: true, stillRunning: [] });
-    expect(world.broker.stats('orders').subscriptions.get('s')).toMatchObject({
-      backlog: 1,
-      unacked: 0,
-      redeliveries: 0,
-    });
-  });
+    ['deferred in memory', () => defer(seconds(600)), {}],
+    ['retried in memory on Exclusive', () => retry(), { type: 'exclusive' as const }],
+  ])(
+    'immediately returns a message that is %s, without raising its redelivery count (N-16)',
+    async (_, handle, options) => {
+      const runtime = await startHandler(handle, { redelivery: { backoff: () => seconds(600) }, ...options });
+      await world.publish('orders', 1);
+      await world.clock.advanceBy(0);
+      expect(await world.drain(runtime)).toEqual({ complete: true, stillRunning: [] });
+      expect(world.broker.stats('orders').subscriptions.get('s')).toMatchObject({
+        backlog: 1,
+        unacked: 0,
+        redeliveries: 0,
+      });
+    },
+  );
 
   it('never unsubscribes', async () => {
     const runtime = await startHandler(() => success());
@@ -146,7 +149,7 @@ describe('drain', () => {
     expect(world.broker.stats('orders').subscriptions.has('s')).toBe(true);
   });
 
-  it('is one drain, however often it is called, and leaves no timer', async () => {
+  it('runs once for repeated calls, and leaves no timer', async () => {
     const runtime = await startHandler(() => retry(), { timeoutMs: 1_000 });
     await world.publish('orders', 1);
     await world.clock.advanceBy(0);
@@ -182,7 +185,7 @@ describe('drain', () => {
     expect(await draining).toEqual({ complete: true, stillRunning: [] });
   });
 
-  it('tells plugins in order, closing in reverse', async () => {
+  it("calls the plugins' onDrain in order and onClose in reverse", async () => {
     const calls: string[] = [];
     const plugin = (name: string, after?: string[]) => ({
       name,
@@ -200,12 +203,12 @@ describe('drain', () => {
   });
 });
 
-describe('close() while a drain is under way', () => {
+describe('close() during a graceful shutdown', () => {
   const untilAborted = ({ signal }: Order): Promise<Outcome> =>
     new Promise((_, reject) => signal.addEventListener('abort', () => reject(signal.reason as Error)));
 
   it.each([seconds(30), Infinity])(
-    'interrupts at once what the drain would have waited for (%s ms)',
+    'interrupts handlers immediately, even with a deadline of %s ms',
     async (deadlineMs) => {
       const runtime = await startHandler(untilAborted);
       await world.publish('orders', 1);
@@ -221,7 +224,7 @@ describe('close() while a drain is under way', () => {
     },
   );
 
-  it('twice leaves handlers their second after the signal', async () => {
+  it('called twice still gives handlers a second after their signal aborts', async () => {
     const runtime = await startHandler(
       ({ signal }) =>
         new Promise((resolve) => signal.addEventListener('abort', () => void wait(900).then(() => resolve(success())))),
@@ -236,7 +239,7 @@ describe('close() while a drain is under way', () => {
     expect(world.backlog('orders', 's')).toBe(0);
   });
 
-  it('by a plugin that hears of the drain is the same drain', async () => {
+  it('and drain() from an onDrain hook share the one shutdown', async () => {
     const seen: unknown[] = [];
     let drain = (): Promise<unknown> => Promise.reject(new Error('not started'));
     const runtime = await world.start({

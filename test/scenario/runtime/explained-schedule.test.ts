@@ -20,7 +20,7 @@ import { World } from '../../support/fixtures/runtime-world.js';
 
 const jobs = { name: 'worker', source: topic('jobs'), subscription: 'workers' };
 
-describe('what explain says of a message that always fails is what happens', () => {
+describe('explain predicts the schedule of a message that always fails', () => {
   it.each([
     ['hold', {}],
     ['local', { type: 'exclusive' }],
@@ -29,7 +29,7 @@ describe('what explain says of a message that always fails is what happens', () 
     ['republish', { retryTopic: true, redelivery: { maxDeliveries: 4, backoff: fixedBackoff(hours(1)) } }],
     ['republish', { retryTopic: true, type: 'key-shared', redelivery: { backoff: fixedBackoff(minutes(2)) } }],
     ['hold', { redelivery: { maxDeliveries: 3, backoff: () => Promise.reject(new Error('no number')) as never } }],
-  ] as const)('%s, %j', async (strategy, options) => {
+  ] as const)('for the strategy %s with %j', async (strategy, options) => {
     const world = new World();
     const startedMs: number[] = [];
     const handle = (): Outcome => (startedMs.push(world.clock.now()), retry('never'));
@@ -50,7 +50,7 @@ describe('what explain says of a message that always fails is what happens', () 
     await world.end();
   });
 
-  it('with time limits too, when every run ends only by being given up', async () => {
+  it('when every run times out and is abandoned', async () => {
     const world = new World();
     const runtime = await world.start({
       handlers: [
@@ -73,7 +73,7 @@ describe('what explain says of a message that always fails is what happens', () 
     await world.end();
   });
 
-  it('with batches too, when each is collected as long as it may', async () => {
+  it('when every batch waits for the full maxWaitMs', async () => {
     const world = new World();
     const redelivery = { maxDeliveries: 3, backoff: fixedBackoff(500) };
     const batch = { maxMessages: 5, maxWaitMs: 200 };
@@ -90,15 +90,15 @@ describe('what explain says of a message that always fails is what happens', () 
   });
 });
 
-describe('what explain says of a process that dies while a message waits after its second failure is what happens', () => {
+describe('explain predicts the attempt number and delay after a crash during a retry wait', () => {
   it.each([
-    ['held, and the last consumer is gone', {}, { attempt: 1, waitsMs: 0 }],
-    ['kept in place', { type: 'exclusive' }, { attempt: 1, waitsMs: 0 }],
-    ['kept in place, ordered', { type: 'key-shared', ordering: 'key' }, { attempt: 1, waitsMs: 0 }],
-    ['in the retry letter topic', { retryTopic: true }, { attempt: 3, waitsMs: minutes(10) }],
-    ['held, with an attempt store', { records: true }, { attempt: 3, waitsMs: minutes(10) }],
+    ['a delayed nack with no other consumer', {}, { attempt: 1, waitsMs: 0 }],
+    ['an in-memory retry', { type: 'exclusive' }, { attempt: 1, waitsMs: 0 }],
+    ['an ordered in-memory retry', { type: 'key-shared', ordering: 'key' }, { attempt: 1, waitsMs: 0 }],
+    ['a retry topic', { retryTopic: true }, { attempt: 3, waitsMs: minutes(10) }],
+    ['a delayed nack with an attempt store', { records: true }, { attempt: 3, waitsMs: minutes(10) }],
   ] as const)(
-    '%s',
+    'for %s',
     async (_, { records = false, ...options }: Partial<HandlerOptions> & { records?: boolean }, next) => {
       const world = new World();
       const runs: { readonly attempt: number; readonly atMs: number }[] = [];

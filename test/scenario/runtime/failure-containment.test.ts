@@ -159,29 +159,32 @@ describe('a hanging handler with an ack timeout', () => {
   });
 });
 
-it.each(['retry topic', 'attempt store'])('keeps delays and attempts across restarts with the %s', async (kind) => {
-  const world = newWorld();
-  const startMs = world.clock.now();
-  const runs: number[][] = [];
-  const fail: Handle = ({ attempt }) => (runs.push([attempt, world.clock.now() - startMs]), retryAfter(minutes(2)));
-  const handlers = [handler(fail, { retryTopic: kind === 'retry topic', redelivery: { maxDeliveries: 3 } })];
-  const memory = new AttemptMemory();
-  await world.publish('t', 'a');
-  for (let i = 0; i < 6; i++) {
-    const runtime = await world.start({
-      handlers,
-      attemptStore: kind === 'attempt store' ? memoryAttemptStore({ memory }) : undefined,
-    });
-    await world.clock.advanceBy(20_000);
-    await world.drain(runtime);
-  }
+it.each(['retry topic', 'attempt store'])(
+  'a failing message keeps its delays and attempts across restarts with the %s',
+  async (kind) => {
+    const world = newWorld();
+    const startMs = world.clock.now();
+    const runs: number[][] = [];
+    const fail: Handle = ({ attempt }) => (runs.push([attempt, world.clock.now() - startMs]), retryAfter(minutes(2)));
+    const handlers = [handler(fail, { retryTopic: kind === 'retry topic', redelivery: { maxDeliveries: 3 } })];
+    const memory = new AttemptMemory();
+    await world.publish('t', 'a');
+    for (let i = 0; i < 6; i++) {
+      const runtime = await world.start({
+        handlers,
+        attemptStore: kind === 'attempt store' ? memoryAttemptStore({ memory }) : undefined,
+      });
+      await world.clock.advanceBy(20_000);
+      await world.drain(runtime);
+    }
 
-  expect(runs).toEqual([
-    [1, 0],
-    [2, minutes(2)],
-    [3, minutes(4)],
-  ]);
-});
+    expect(runs).toEqual([
+      [1, 0],
+      [2, minutes(2)],
+      [3, minutes(4)],
+    ]);
+  },
+);
 
 describe('a timed-out run that ignores its signal', () => {
   it.each([

@@ -72,7 +72,7 @@ const slowly = async (): Promise<Outcome> => {
   return success();
 };
 
-describe('one tenant with 10,000 messages before 9 others with 10 each, 16 slots', () => {
+describe('one tenant with 10,000 messages ahead of 9 tenants with 10 each', () => {
   const others = Array.from({ length: 10 }, (_, i) =>
     Array.from({ length: 9 }, (_unused, tenant) => `t${tenant + 1}/k#${i + 1}`),
   ).flat();
@@ -86,7 +86,7 @@ describe('one tenant with 10,000 messages before 9 others with 10 each, 16 slots
     return others.map((name) => [name, endedAt.get(name)]);
   }
 
-  it('the others end at the same times as without it; it goes on with its share', async () => {
+  it('does not delay the others with fairness, and keeps running within its quota', async () => {
     const fairness = { by: tenantOf, maxConcurrent: 1 };
     const alone = await othersEnd(0, { fairness });
     expect(alone.map(([, ms]) => ms)).toContain(100);
@@ -98,14 +98,14 @@ describe('one tenant with 10,000 messages before 9 others with 10 each, 16 slots
     expect(world.backlog('letters', 's')).toBe(10_000 - 21);
   });
 
-  it('without fairness they have not even begun', async () => {
+  it('starves the others without fairness', async () => {
     const ends = await othersEnd(10_000, {});
     expect(ends.every(([, ms]) => ms === undefined)).toBe(true);
   });
 });
 
-describe('what is beyond a share', () => {
-  it('is taken up to maxLaneMessages of one key; then nothing new comes, visibly, until some have run', async () => {
+describe('messages over a fairness quota', () => {
+  it('queue up to maxLaneMessages, then pause the subscription until some have run', async () => {
     await start(slowly, { concurrency: 4, maxLaneMessages: 10, fairness: { by: tenantOf, maxConcurrent: 1 } });
     await publish(...numbered('noisy/k', 20), 'calm/k#1');
     await world.clock.advanceBy(0);
@@ -117,7 +117,7 @@ describe('what is beyond a share', () => {
     expect(pauses.length).toBeLessThan(10);
   });
 
-  it('counts for maxHeldBytes', async () => {
+  it('count towards maxHeldBytes', async () => {
     const payloadBytes = Buffer.byteLength(JSON.stringify('noisy/k#1'));
     await start(slowly, { maxHeldBytes: 5 * payloadBytes, fairness: { by: tenantOf, maxConcurrent: 1 } });
     await publish(...numbered('noisy/k', 9));
@@ -127,7 +127,7 @@ describe('what is beyond a share', () => {
     expect(world.backlog('letters', 's')).toBe(0);
   });
 
-  it('comes again after a lost connection, each once and none lost', async () => {
+  it('each run once after a disconnect', async () => {
     const runs: string[] = [];
     await start(({ payload }) => (runs.push(String(payload)), slowly()), { fairness: { maxConcurrent: 1 } });
     await publish(...numbered('a/k', 5), ...numbered('b/k', 5));
@@ -138,7 +138,7 @@ describe('what is beyond a share', () => {
     expect([world.backlog('letters', 's'), runtime.health()[0]?.throttled]).toEqual([0, 0]);
   });
 
-  it('a delivery that had its turn and lost its connection before a slot was free gives its share back', async () => {
+  it('do not wait for a quota held by a delivery that lost its connection before it ran', async () => {
     const blocking = async ({ payload, attempt }: Delivery): Promise<Outcome> => {
       if (payload === 'a/k1#1' && attempt === 1) return retryAfter(100);
       await after(payload === 'x/k#1' ? 1_000 : 10);
@@ -153,7 +153,7 @@ describe('what is beyond a share', () => {
     expect(world.backlog('letters', 's')).toBe(0);
   });
 
-  it('goes back in a drain, and no timer stays', async () => {
+  it('return to the broker on shutdown and leave no timer', async () => {
     await start(slowly, { fairness: { ratePerSecond: 1 } });
     await publish(...numbered('a/k', 5));
     await world.clock.advanceBy(100);
@@ -163,8 +163,8 @@ describe('what is beyond a share', () => {
   });
 });
 
-describe('shares', () => {
-  it('are of the order key without "by", and a message without one has no limit', async () => {
+describe('fairness quotas', () => {
+  it('apply per message key by default, and not to messages without a key', async () => {
     await start(slowly, { fairness: { maxConcurrent: 2 } });
     await publish(...numbered('a/k', 4), ...numbered('b/k', 2));
     for (const name of ['free1', 'free2', 'free3']) await world.publish('letters', name);
@@ -172,7 +172,7 @@ describe('shares', () => {
     expect([...startedAt.keys()]).toEqual(['a/k#1', 'a/k#2', 'b/k#1', 'b/k#2', 'free1', 'free2', 'free3']);
   });
 
-  it('with ratePerSecond: one second of them at once, then one after the other by time', async () => {
+  it('with ratePerSecond allow a burst of one second, then space the runs evenly', async () => {
     await start(() => success(), { fairness: { ratePerSecond: 4 } });
     await publish(...numbered('a/k', 8), 'b/k#1');
     await world.clock.advanceBy(seconds(5));
@@ -180,7 +180,7 @@ describe('shares', () => {
     expect(startedAt.get('b/k#1')).toBe(0);
   });
 
-  it('one that failed and waits takes none: the others of its tenant go on', async () => {
+  it('are not used by a message that waits for a retry', async () => {
     const failing = ({ payload, attempt }: Delivery): Outcome | Promise<Outcome> =>
       payload === 'a/k1#1' && attempt === 1 ? retryAfter(minutes(1)) : slowly();
     await start(failing, { ordering: 'key', fairness: { by: tenantOf, maxConcurrent: 1 } });
@@ -191,7 +191,7 @@ describe('shares', () => {
     expect([endedAt.get('a/k1#1'), endedAt.get('a/k1#2')]).toEqual([60_010, 60_020]);
   });
 
-  it('beside ordering: each key in its order, and each tenant no more than its share', async () => {
+  it("combine with key ordering, keeping both key order and the tenant's limit", async () => {
     const running = new Map<string, number>();
     const order = new Map<string, string[]>();
     let most = 0;
@@ -215,7 +215,7 @@ describe('shares', () => {
     expect(world.backlog('letters', 's')).toBe(0);
   });
 
-  it('do not keep the probe of an outage waiting', async () => {
+  it('do not block an outage probe', async () => {
     let backMs = seconds(10);
     const asking = (): Outcome | Promise<Outcome> => (nowMs() < backMs ? dependencyDown('post') : slowly());
     await start(asking, { concurrency: 4, fairness: { by: tenantOf, maxConcurrent: 1, ratePerSecond: 0.01 } });
@@ -228,7 +228,7 @@ describe('shares', () => {
     expect(world.backlog('letters', 's')).toBe(0);
   });
 
-  it('of a batch handler: its deliveries in batches', async () => {
+  it("limit each key's deliveries in a batch handler's batches", async () => {
     const batches: string[][] = [];
     const handler = defineHandler({
       name: 'mail',
@@ -252,7 +252,7 @@ describe('shares', () => {
   });
 });
 
-it('a handler slows one key itself, by defer under ordering: the key keeps its order, the others go on', async () => {
+it('are not needed to slow one ordered key with defer, which keeps its order while others continue', async () => {
   const runs: string[] = [];
   let lastMs = -Infinity;
   const paced = ({ key, payload }: Delivery): Outcome => {
@@ -267,7 +267,7 @@ it('a handler slows one key itself, by defer under ordering: the key keeps its o
   expect(runs).toEqual(['slow/k#1 at 0', 'fast/k#1 at 0', 'fast/k#2 at 0', 'slow/k#2 at 1000', 'slow/k#3 at 2000']);
 });
 
-it('all that is wrong with it is told at start, and a limit that limits nothing too', async () => {
+it('report invalid and ineffective options together at start', async () => {
   const starting = start(() => success(), { ordering: 'key', fairness: { maxConcurrent: 2, ratePerSecond: 0 } });
   await expect(starting).rejects.toMatchObject({
     problems: [

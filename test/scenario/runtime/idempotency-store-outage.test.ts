@@ -15,7 +15,7 @@ import { World } from '../../support/fixtures/runtime-world.js';
 it.each([
   ['rejects', () => Promise.reject(new Error('the database is down'))],
   ['hangs', () => new Promise<never>(() => undefined)],
-])('a store that %s pauses the subscription until it recovers', async (_, fail) => {
+])('an idempotency store that %s pauses the subscription until it recovers', async (_, fail) => {
   const world = new World();
   const orders = topic<number>('orders');
   const inner = memoryIdempotencyStore();

@@ -34,7 +34,7 @@ function setUp(handle: (delivery: Delivery) => Outcome | Promise<Outcome>, more:
 }
 
 describe('an idempotent handler', () => {
-  it('runs once for a message that comes twice, and publishes what follows again under the same id', async () => {
+  it('runs once for a duplicate message, and republishes its outgoing message with the same id', async () => {
     let runs = 0;
     const { world, handler } = setUp(() => (runs++, success(results.message({ run: runs }))));
     await world.start({ handlers: [handler] });
@@ -52,7 +52,7 @@ describe('an idempotent handler', () => {
     await world.end();
   });
 
-  it('waits while another process has claimed the key, and then takes over its outcome', async () => {
+  it('waits while another process has claimed the key, then reuses its outcome', async () => {
     let runs = 0;
     const { world, handler } = setUp(async () => {
       runs++;
@@ -71,7 +71,7 @@ describe('an idempotent handler', () => {
     await world.end();
   });
 
-  it('that failed runs again: only what ended is remembered', async () => {
+  it('runs again after a failed attempt', async () => {
     const attempts: number[] = [];
     const { world, handler } = setUp(
       ({ attempt }) => (attempts.push(attempt), attempt === 1 ? retryAfter(10) : success()),
@@ -84,7 +84,7 @@ describe('an idempotent handler', () => {
     await world.end();
   });
 
-  it('remembers a dead letter that an error rule made', async () => {
+  it('remembers a poison outcome from an error rule', async () => {
     let runs = 0;
     const { world, handler } = setUp(
       () => {
@@ -104,7 +104,7 @@ describe('an idempotent handler', () => {
     await world.end();
   });
 
-  it('takes only what idempotent() made', async () => {
+  it('rejects an option value that idempotent() did not create', async () => {
     const { world, handler } = setUp(() => success(), { idempotent: {} as never });
     await expect(world.start({ handlers: [handler] })).rejects.toThrow(
       /"idempotent" must be created with idempotent\(\)/,

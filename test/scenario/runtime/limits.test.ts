@@ -40,7 +40,7 @@ async function startHandler(handle: (delivery: Delivery) => Outcome | Promise<Ou
 }
 
 describe('concurrency', () => {
-  it.each([1, 4, 16])('never more than %i runs at a time, and as many where there is work', async (concurrency) => {
+  it.each([1, 4, 16])('runs up to %i handlers at once, and no more', async (concurrency) => {
     let running = 0;
     let most = 0;
     await startHandler(
@@ -58,7 +58,7 @@ describe('concurrency', () => {
     expect(world.backlog('orders', 's')).toBe(0);
   });
 
-  it('is 1 on exclusive unless asked for, so messages run in order', async () => {
+  it('is 1 by default on Exclusive', async () => {
     let running = 0;
     await startHandler(
       async () => {
@@ -94,7 +94,7 @@ describe('timeoutMs', () => {
     expect(runs).toEqual(['a#1@0', 'a#2@1.6']);
   });
 
-  it('gives up a run that does not end, frees its slot, and retries', async () => {
+  it('abandons a hanging run, frees its slot, and retries', async () => {
     const { runs } = await startHandler(
       ({ attempt, payload }) => (attempt === 1 && payload === 'a' ? never : success()),
       {
@@ -116,7 +116,7 @@ describe('timeoutMs', () => {
     expect(world.backlog('orders', 's')).toBe(0);
   });
 
-  it('pauses a subscription with more given-up runs than concurrency, and goes on when they end', async () => {
+  it('pauses a subscription with more abandoned runs than its concurrency, until they end', async () => {
     const endings: (() => void)[] = [];
     const { runtime } = await startHandler(
       ({ attempt }) => (attempt < 3 ? new Promise((resolve) => endings.push(() => resolve(success()))) : success()),
@@ -136,7 +136,7 @@ describe('timeoutMs', () => {
     expect(world.backlog('orders', 's')).toBe(0);
   });
 
-  it('a late success does not count', async () => {
+  it('ignores a success that comes after the timeout', async () => {
     const { runs } = await startHandler(
       async () => {
         await new Promise<void>((resolve) => world.clock.setTimer(200, resolve));
@@ -151,7 +151,7 @@ describe('timeoutMs', () => {
     expect(letter!.properties['pulsework-reason']).toBe('handler "h" timed out after 100 ms');
   });
 
-  it('costs nothing that is left when every run ends in time', async () => {
+  it('logs no errors when every run ends in time', async () => {
     await startHandler(async () => success(), { timeoutMs: 1_000 });
     for (let i = 0; i < 50; i++) await world.publish('orders', i);
     await world.clock.advanceBy(0);
@@ -162,7 +162,7 @@ describe('timeoutMs', () => {
 });
 
 describe('maxHeld', () => {
-  it('stops taking messages at the limit, visibly, and goes on below it', async () => {
+  it('pauses the subscription at the limit and resumes below it', async () => {
     const { runtime, runs } = await startHandler(({ attempt }) => (attempt === 1 ? retry() : success()), {
       maxHeld: 10,
       concurrency: 1,
@@ -177,7 +177,7 @@ describe('maxHeld', () => {
     expect(runs).toHaveLength(60);
   });
 
-  it('one timer serves all that is held', async () => {
+  it('uses one timer for all waiting messages', async () => {
     await startHandler(({ attempt }) => (attempt === 1 ? retry() : success()), {
       maxHeld: 500,
       redelivery: { backoff: (_, random) => seconds(60) + random() * 1_000 },
@@ -191,7 +191,7 @@ describe('maxHeld', () => {
 });
 
 describe('pause and resume', () => {
-  it('start nothing while paused and go on afterwards', async () => {
+  it('stop new runs while paused and continue afterwards', async () => {
     const { runtime, runs } = await startHandler(() => success(), {});
     const handle = runtime.subscription('s', 'orders');
     handle.pause();

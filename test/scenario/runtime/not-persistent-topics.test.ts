@@ -40,8 +40,8 @@ async function publish(kit: TestRuntime, ...payloads: string[]): Promise<void> {
   await kit.settled();
 }
 
-describe('a handler of a topic that is not persistent', () => {
-  it('gets every message, and its follow-ups have ids of their own', async () => {
+describe('a handler of a non-persistent topic', () => {
+  it('gets every message, and its outgoing messages have distinct ids', async () => {
     const seen: string[] = [];
     const all = handler((payload) => {
       seen.push(payload);
@@ -55,7 +55,7 @@ describe('a handler of a topic that is not persistent', () => {
     expect(new Set(ids).size).toBe(3);
   });
 
-  it.each(['shared', 'key-shared', 'failover'] as const)('%s: waits here for what it retries', async (type) => {
+  it.each(['shared', 'key-shared', 'failover'] as const)('retries in memory on %s', async (type) => {
     const twice = handler((payload, attempt) => (payload === 'bad' && attempt < 3 ? retry('later') : success()), {
       type,
     });
@@ -71,7 +71,7 @@ describe('a handler of a topic that is not persistent', () => {
     ]);
   });
 
-  it('waits for retry letters, which come at once there, and dead letters say why', async () => {
+  it('retries through a retry topic, and dead-letters with the reason', async () => {
     const never = handler(() => retry('no'), { retryTopic: true, deadLetterTopic: 'graveyard' });
     await using kit = await testRuntime([never]);
     await publish(kit, 'a', 'b');
@@ -87,7 +87,7 @@ describe('a handler of a topic that is not persistent', () => {
     ]);
   });
 
-  it('drains, with one that runs and one that waits', async () => {
+  it('shuts down cleanly with one message running and one waiting for a retry', async () => {
     const kit = await testRuntime([
       handler((payload) => (payload === 'slow' ? new Promise<never>(() => undefined) : retry('later'))),
     ]);
@@ -98,7 +98,7 @@ describe('a handler of a topic that is not persistent', () => {
   });
 });
 
-it('the kit tells what was published to topics that are not persistent, also where nobody takes it', async () => {
+it('the test kit records publishes to non-persistent topics, even without a consumer', async () => {
   await using kit = await testRuntime([
     handler(() => poison('no'), { deadLetterTopic: 'non-persistent://public/default/x' }),
   ]);

@@ -27,7 +27,7 @@ const common = { name: 'billing', source: orders, subscription: 's' };
 
 const told = (): string[] => world.telemetry.runs.map(({ start, end }) => `#${start.attempt} ${end}`);
 
-describe('a run whose settlement was not made', () => {
+describe('a run whose settlement is unfinished', () => {
   const confirming = defineHandler({ ...common, handle: () => success(receipts.message(1)) });
 
   async function unsettled() {
@@ -40,14 +40,14 @@ describe('a run whose settlement was not made', () => {
     return { cut, runtime };
   }
 
-  it('is dropped when a drain ends before it is', async () => {
+  it('is reported to telemetry as dropped when a shutdown ends first', async () => {
     const { runtime } = await unsettled();
     await world.drain(runtime, 0);
     expect(told()).toEqual(['#1 dropped']);
     expect(world.backlog('orders', 's')).toBe(1);
   });
 
-  it('is dropped with its connection; who settles it later is not told of it again', async () => {
+  it('is reported as dropped once on a disconnect, and not again when it settles', async () => {
     const { cut, runtime } = await unsettled();
     await cut.links[0]?.cut();
     expect(told()).toEqual(['#1 dropped']);
@@ -62,8 +62,8 @@ describe('a run whose settlement was not made', () => {
   });
 });
 
-describe('a delivery that has its outcome before its batch', () => {
-  it('is told like any other run, whoever gave the outcome', async () => {
+describe('a delivery that gets its outcome before its batch runs', () => {
+  it('is reported to telemetry like any other run', async () => {
     const gate = {
       name: 'gate',
       aroundHandler: (delivery: Delivery, next: () => Outcome | Promise<Outcome>) =>
@@ -80,7 +80,7 @@ describe('a delivery that has its outcome before its batch', () => {
     expect(world.telemetry.batches).toEqual([1]);
   });
 
-  it('is not told twice where its telemetry wanted to know nothing of it', async () => {
+  it('is not reported as a single run if telemetry declined its batch', async () => {
     const single: string[] = [];
     const handler = defineHandler({ ...common, batch: { maxWaitMs: 10 }, handle: () => success() });
     const telemetry = {
@@ -96,7 +96,7 @@ describe('a delivery that has its outcome before its batch', () => {
   });
 });
 
-describe('the age of the oldest failure', () => {
+describe('oldestFailureMs', () => {
   const twoProcesses = async () => {
     const failing = new Set<string>();
     const runs: string[] = [];
@@ -115,7 +115,7 @@ describe('the age of the oldest failure', () => {
     return { failing, runs, of: { first, second } };
   };
 
-  it('ends with the wait: what another process has settled since fails nowhere', async () => {
+  it('clears once another process has settled the message', async () => {
     const { failing, runs, of } = await twoProcesses();
     failing.add('first').add('second');
     await world.publish('orders', 'a');
@@ -133,7 +133,7 @@ describe('the age of the oldest failure', () => {
     for (const runtime of Object.values(of)) await world.drain(runtime);
   });
 
-  it('counts a message that failed for good while its dead letter cannot be published', async () => {
+  it('includes a message whose dead letter cannot be published', async () => {
     const cut = new CutTransport(embedded({ broker: world.broker }));
     const runtime = await world.start({
       transport: cut.transport,
@@ -147,8 +147,8 @@ describe('the age of the oldest failure', () => {
   });
 });
 
-describe('the age of the oldest run', () => {
-  it('begins with the wait for its attempt to be written down', async () => {
+describe('oldestRunMs', () => {
+  it('includes the wait for the attempt store', async () => {
     const inner = memoryAttemptStore();
     const slow: AttemptStore = {
       name: 'slow',
@@ -175,7 +175,7 @@ describe('the age of the oldest run', () => {
     await world.drain(runtime);
   });
 
-  it('begins again where a settlement goes on after its connection was lost', async () => {
+  it('restarts when a settlement resumes after a reconnect', async () => {
     const cut = new CutTransport(embedded({ broker: world.broker }));
     const handler = defineHandler({ ...common, handle: () => success(receipts.message(1)) });
     const runtime = await world.start({ transport: cut.transport, handlers: [handler] });

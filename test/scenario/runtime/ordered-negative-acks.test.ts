@@ -124,8 +124,8 @@ function slowly(handle: (delivery: Delivery) => Outcome): (delivery: Delivery) =
   };
 }
 
-describe('a message that fails', () => {
-  it('goes back with what waits behind it on its key, and everything comes in its place (K-55)', async () => {
+describe('with ordered nacks, a failed message', () => {
+  it('returns to the broker with the later messages of its key, and all are redelivered in order (K-55)', async () => {
     const { runs } = await start(failsOnce('A1'));
     await publish('A1', 'B1', 'A2', 'B2', 'A3', 'B3');
     await world.clock.advanceBy(0);
@@ -138,7 +138,7 @@ describe('a message that fails', () => {
     expect(world.backlog('accounts', 's')).toBe(0);
   });
 
-  it('the broker is told at once, and asked for it when its delay is over (K-41)', async () => {
+  it('is nacked immediately, and its redelivery is requested after the delay (K-41)', async () => {
     await start(failsOnce('A1'));
     await publish('A1', 'A2');
     await world.clock.advanceBy(0);
@@ -147,14 +147,14 @@ describe('a message that fails', () => {
     expect(asked.slice(2)).toEqual(['redeliver A1', 'acknowledge A1', 'acknowledge A2']);
   });
 
-  it('what was acknowledged before reaches the broker first (K-42)', async () => {
+  it('is nacked after earlier acknowledgements are sent (K-42)', async () => {
     await start(failsOnce('A2'));
     await publish('A1', 'A2');
     await world.clock.advanceBy(0);
     expect(asked).toEqual(['acknowledge A1', 'nack A2 return ']);
   });
 
-  it('without a key takes the way of all others (K-43)', async () => {
+  it('without a key uses an ordinary redelivery request (K-43)', async () => {
     const { runs } = await start(failsOnce('-1'));
     await publish('-1', '-2');
     await world.clock.advanceBy(DELAY_MS);
@@ -162,7 +162,7 @@ describe('a message that fails', () => {
     expect(runs).toEqual(['-1#1', '-2#1', '-1#2']);
   });
 
-  it('what goes back is no attempt, and counts nowhere (K-45)', async () => {
+  it('does not cost the returned messages of its key an attempt, a report or a warning (K-45)', async () => {
     const { runs } = await start(failsOnce('A1'));
     await publish('A1', 'A2');
     await world.clock.advanceBy(DELAY_MS);
@@ -175,7 +175,7 @@ describe('a message that fails', () => {
     expect(world.log.filter(({ level }) => level === 'warn' || level === 'error')).toEqual([]);
   });
 
-  it('again and again keeps its key waiting until it is a dead letter', async () => {
+  it('blocks its key through repeated failures until it is dead-lettered', async () => {
     const { runs } = await start(({ payload }) => (payload === 'A1' ? retryAfter(DELAY_MS) : success()), {
       redelivery: { maxDeliveries: 3 },
     });
@@ -185,14 +185,14 @@ describe('a message that fails', () => {
     expect(await world.deadLetters('accounts', 's')).toHaveLength(1);
   });
 
-  it('holds no payload while it waits, and none of its key', async () => {
+  it("keeps neither its payload nor its key's messages in memory while it waits", async () => {
     const { runtime } = await start(failsOnce('A1'));
     await publish('A1', 'A2', 'A3');
     await world.clock.advanceBy(0);
     expect(runtime.health()[0]).toMatchObject({ held: 1, kept: 0, waitingKeys: 0, state: 'running' });
   });
 
-  it('one that was deferred has not failed: it waits in place, and its key behind it', async () => {
+  it('differs from a deferred one, which waits in memory with its key and is not nacked', async () => {
     let first = true;
     const { runs, runtime } = await start(({ payload }) => {
       if (payload !== 'A1' || !first) return success();
@@ -207,7 +207,7 @@ describe('a message that fails', () => {
     expect(asked.some((call) => call.startsWith('nack'))).toBe(false);
   });
 
-  it('in a batch waits in place: its entry would come again with all it holds', async () => {
+  it('from a producer batch is retried in memory, because its whole entry would be redelivered', async () => {
     const { runs, runtime } = await start(failsOnce('A1'));
     const batch = ['A1', 'A2'].map((payload) => ({ payload: Buffer.from(`"${payload}"`), properties: {}, key: 'A' }));
     await world.broker.publishBatch('accounts', batch);
@@ -219,7 +219,7 @@ describe('a message that fails', () => {
   });
 });
 
-it('a message that fails when its subscription is closed already is left to the broker', async () => {
+it('is left to the broker if its subscription has already closed', async () => {
   const transport = watched();
   const { runtime } = await start(
     slowly(() => retryAfter(DELAY_MS)),
@@ -233,7 +233,7 @@ it('a message that fails when its subscription is closed already is left to the 
   expect(world.backlog('accounts', 's')).toBe(2);
 });
 
-it('what waits behind it from another topic stays here: order is kept within a topic, and another may send nothing again', async () => {
+it('does not return or block a message of the same key from another topic', async () => {
   const rates = 'non-persistent://public/default/rates';
   const { runs } = await start(slowly(failsOnce('A1')), { topics: ['accounts', rates] });
   await publish('A1', 'A2');
@@ -243,18 +243,18 @@ it('what waits behind it from another topic stays here: order is kept within a t
   expect(runs).toEqual(['A1#1', 'rate#1', 'A1#2', 'A2#1']);
 });
 
-describe('who is asked', () => {
+describe('ordered nacks', () => {
   it.each([
     ['they are disabled', { orderedNegativeAck: 'disabled' }],
-    ['without ordering', { ordering: 'none' }],
-  ] as const)('nobody where it is %s (K-40)', async (_, options) => {
+    ['ordering is off', { ordering: 'none' }],
+  ] as const)('are not sent when %s (K-40)', async (_, options) => {
     await start(failsOnce('A1'), options);
     await publish('A1', 'A2');
     await world.clock.advanceBy(DELAY_MS);
     expect(asked.some((call) => call.startsWith('nack'))).toBe(false);
   });
 
-  it('nobody where the broker does not keep the order (K-40): the message waits in place', async () => {
+  it('are replaced by in-memory retries on a broker without support (K-40)', async () => {
     const broker = new EmbeddedBroker({ clock: world.clock, keySharedNegativeAckOrdering: false });
     const { runtime, runs } = await start(failsOnce('A1'), { broker });
     for (const payload of ['A1', 'A2'])
@@ -266,14 +266,14 @@ describe('who is asked', () => {
     expect(asked.some((call) => call.startsWith('nack'))).toBe(false);
   });
 
-  it('required fails at start where the broker does not (K-50)', async () => {
+  it('set to required fail at start on a broker without support (K-50)', async () => {
     const broker = new EmbeddedBroker({ clock: world.clock, keySharedNegativeAckOrdering: false });
     await expect(start(() => success(), { broker, orderedNegativeAck: 'required' })).rejects.toThrow(
       /"orderedNegativeAck: required" is not supported by the \w+ transport/,
     );
   });
 
-  it('required runs where it does', async () => {
+  it('set to required work on a broker with support', async () => {
     const { runs } = await start(failsOnce('A1'), { orderedNegativeAck: 'required' });
     await publish('A1', 'A2');
     await world.clock.advanceBy(DELAY_MS);
@@ -281,8 +281,8 @@ describe('who is asked', () => {
   });
 });
 
-describe('over a lost connection (K-46)', () => {
-  it('what waited is told to the new connection before anything later of its key runs, for the rest of its delay', async () => {
+describe('K-46: ordered nacks across a disconnect', () => {
+  it('are repeated on the new connection before later messages of the key run, keeping the remaining delay', async () => {
     const { runs } = await start(failsOnce('A1'));
     await publish('A1', 'A2', 'B1');
     await world.clock.advanceBy(seconds(2));
@@ -296,7 +296,7 @@ describe('over a lost connection (K-46)', () => {
     expect(world.backlog('accounts', 's')).toBe(0);
   });
 
-  it('to a broker that cannot keep the order, it waits in place', async () => {
+  it('fall back to in-memory retries if the new broker lacks support', async () => {
     let keeps = true;
     const inner = watched();
     const transport = transportWith(inner, {
@@ -321,7 +321,7 @@ describe('over a lost connection (K-46)', () => {
     expect(runs).toEqual(['A1#1', 'A1#2', 'A2#1']);
   });
 
-  it('a process that leaves hands its keys on in order', async () => {
+  it('keep key order when a process shuts down and another takes over', async () => {
     const { runs, runtime } = await start(failsOnce('A1'));
     await publish('A1', 'A2', 'A3');
     await world.clock.advanceBy(seconds(1));
@@ -333,7 +333,7 @@ describe('over a lost connection (K-46)', () => {
   });
 });
 
-it('what went back in vain, after its key had moved away and come back, comes before what is later', async () => {
+it('keep key order when a key moves to another consumer and back', async () => {
   const letters = 'ABCDEFGHIJKLMNOPQRSTUVWXYZ'.split('');
   const succeeds = slowly(() => success());
   const handle = (delivery: Delivery): Outcome | Promise<Outcome> => {

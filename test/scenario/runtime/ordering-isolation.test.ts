@@ -93,11 +93,11 @@ const shown = (runs: readonly Run[]): readonly string[] =>
   runs.map(({ payload, startMs, endMs }) => `${payload} from ${startMs} to ${endMs}`);
 
 describe.each([
-  ['messages that come one after the other', ARRIVING],
-  ['a backlog that fills all slots', ALL_AT_ONCE],
+  ['messages arrive one by one', ARRIVING],
+  ['a backlog fills all slots', ALL_AT_ONCE],
 ] as const)('one key of 1,000 fails for 60 s: %s', (_, load) => {
   it.each(['disabled', 'best-effort'] as const)(
-    'the others start and end when they do without it, ordered negative acks %s',
+    'the other keys run at the same times as without the failure (ordered nacks %s)',
     async (mode) => {
       const calm = await runsOf(load, mode, 0);
       const failing = await runsOf(load, mode, FAILS_FOR_MS);

@@ -13,9 +13,9 @@ async function violationsOf(program: Program): Promise<readonly string[]> {
   return explained(program, (await runModel(program)).violations);
 }
 
-describe.each(MODES)('in the mode %s', (mode) => {
+describe.each(MODES)('random key ordering programs in mode %s', (mode) => {
   it.each(SEEDS)(
-    'the order of each key is kept, nothing is lost and nothing is stuck, from seed %i on',
+    'keep each key in order and neither lose nor strand messages, for ten seeds from %i',
     async (first) => {
       for (let seed = first; seed < first + 10; seed++)
         expect(await violationsOf(programOf(seed, mode)), `seed ${seed}`).toEqual([]);
@@ -23,7 +23,7 @@ describe.each(MODES)('in the mode %s', (mode) => {
   );
 });
 
-describe('what was wrong once', () => {
+describe('key ordering regression programs', () => {
   it.each(REGRESSIONS)('$title', async ({ program }) => {
     expect(await violationsOf(program)).toEqual([]);
   });

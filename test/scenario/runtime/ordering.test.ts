@@ -47,11 +47,11 @@ async function publishKeyed(...payloads: readonly string[]): Promise<void> {
 }
 
 /** Where a failed message waits: in place, or at a broker that keeps the order of its key (PIP-493). */
-describe.each(['disabled', 'best-effort'] as const)('ordering: key, ordered negative acks %s', (orderedNegativeAck) => {
+describe.each(['disabled', 'best-effort'] as const)('key ordering (ordered nacks %s)', (orderedNegativeAck) => {
   const start = (handle: Parameters<typeof startOrdered>[0], options: HandlerOptions = {}) =>
     startOrdered(handle, { orderedNegativeAck, ...options });
 
-  it('goes by the ordering key where a message has one, as the broker does (K-01)', async () => {
+  it("uses a message's ordering key when it has one, as the broker does (K-01)", async () => {
     let failed = false;
     const { runs } = await start(({ payload }) => {
       if (payload !== 'a1' || failed) return success();
@@ -69,12 +69,12 @@ describe.each(['disabled', 'best-effort'] as const)('ordering: key, ordered nega
     ['retryAfter', () => retryAfter(seconds(1))],
     ['defer', () => defer(seconds(1))],
     [
-      'a throw',
+      'an exception',
       () => {
         throw new Error('boom');
       },
     ],
-  ])('a head that ends with %s holds its key, and only its key', async (_, failing) => {
+  ])('blocks only its own key when a message ends with %s', async (_, failing) => {
     let failed = false;
     const { runs } = await start(({ payload }) => {
       if (payload !== 'a1' || failed) return success();
@@ -89,7 +89,7 @@ describe.each(['disabled', 'best-effort'] as const)('ordering: key, ordered nega
     expect(world.backlog('accounts', 's')).toBe(0);
   });
 
-  it('runs one message per key at a time and different keys side by side', async () => {
+  it('runs one message per key at a time, and different keys concurrently', async () => {
     let running = 0;
     let most = 0;
     const perKey = new Map<string, number>();
@@ -111,14 +111,14 @@ describe.each(['disabled', 'best-effort'] as const)('ordering: key, ordered nega
     expect(world.backlog('accounts', 's')).toBe(0);
   });
 
-  it('goes on with the key after its head became a dead letter', async () => {
+  it('continues a key after its first message is dead-lettered', async () => {
     const { runs } = await start(({ payload }) => (payload === 'a1' ? poison('bad') : success()));
     await publishKeyed('a1', 'a2');
     await world.clock.advanceBy(0);
     expect(runs).toEqual(['a1#1', 'a2#1']);
   });
 
-  it('a message without a key has no order to keep', async () => {
+  it('does not apply to messages without a key', async () => {
     const { runs } = await start(({ payload, attempt }) => (payload === 'x' && attempt === 1 ? retry() : success()));
     await world.publish('accounts', 'x');
     await world.publish('accounts', 'y');
@@ -126,7 +126,7 @@ describe.each(['disabled', 'best-effort'] as const)('ordering: key, ordered nega
     expect(runs).toEqual(['x#1', 'y#1', 'x#2']);
   });
 
-  it('keeps order when the dependency of one head is down', async () => {
+  it('keeps order during a dependency outage', async () => {
     let down = true;
     const { runs } = await start(() => (down ? dependencyDown('db', { retryAfterMs: seconds(1) }) : success()));
     await publishKeyed('a1', 'a2', 'b1');
@@ -138,11 +138,11 @@ describe.each(['disabled', 'best-effort'] as const)('ordering: key, ordered nega
   });
 });
 
-describe('a message that waits in place', () => {
+describe('an ordered in-memory retry', () => {
   const startInPlace = (handle: Parameters<typeof startOrdered>[0], options: HandlerOptions = {}) =>
     startOrdered(handle, { orderedNegativeAck: 'disabled', ...options });
 
-  it('asks the broker for nothing back: its count would let later messages of the key pass', async () => {
+  it('requests no redelivery, which would let later messages of the key overtake', async () => {
     const { runs } = await startInPlace(({ attempt }) => (attempt < 3 ? retry() : success()));
     await publishKeyed('a1', 'a2');
     await world.clock.advanceBy(seconds(10));
@@ -150,7 +150,7 @@ describe('a message that waits in place', () => {
     expect(world.broker.stats('accounts').subscriptions.get('s')?.consumers[0]?.delivered).toBe(2);
   });
 
-  it('stops taking messages when a lane is full, and goes on when its head is done', async () => {
+  it("pauses the subscription when the key's queue is full, and resumes when the retry succeeds", async () => {
     const { runs, runtime } = await startInPlace(
       ({ attempt }) => (attempt === 1 ? retryAfter(seconds(60)) : success()),
       {
@@ -193,7 +193,7 @@ describe('a producer batch that mixes keys', () => {
     ]);
   });
 
-  it('is none where all of it has one key, or no order is asked for', async () => {
+  it('is not reported when each batch has one key', async () => {
     await startOrdered(() => success());
     await world.broker.publishBatch('accounts', batch('a1', 'a2'));
     await world.broker.publishBatch('accounts', batch('b1', 'b2'));
@@ -202,8 +202,8 @@ describe('a producer batch that mixes keys', () => {
   });
 });
 
-describe('ordering: partition', () => {
-  it('keeps the order of a topic while its head fails', async () => {
+describe('partition ordering', () => {
+  it('keeps a topic in order while its first message fails', async () => {
     const { runs } = await startOrdered(
       ({ payload, attempt }) => (payload === 'a1' && attempt < 3 ? retry() : success()),
       {
@@ -217,7 +217,7 @@ describe('ordering: partition', () => {
     expect(runs).toEqual(['a1#1', 'a1#2', 'a1#3', 'b1#1', 'c1#1']);
   });
 
-  it('different partitions go on', async () => {
+  it('lets other partitions continue while one is blocked', async () => {
     world.broker.createPartitionedTopic('accounts', 2);
     const { runs } = await startOrdered(
       ({ payload, attempt }) => (payload === 'a1' && attempt < 2 ? retry() : success()),

@@ -49,8 +49,8 @@ class Bank {
   };
 }
 
-describe('a dependency that is down', () => {
-  it('gets one probe and one trial after 10 s, then doubling up to a minute; nothing is spent or dead-lettered', async () => {
+describe('a dependency outage', () => {
+  it('is tested with two messages after 10 s, backing off up to a minute, and uses no attempts', async () => {
     const bank = new Bank();
     bank.backMs = minutes(5);
     await bank.world.start({ handlers: [handler('pay', bank.ask, { concurrency: 1 })] });
@@ -65,7 +65,7 @@ describe('a dependency that is down', () => {
     await bank.world.end();
   });
 
-  it('pauses every subscription of the runtime that names it, and no other', async () => {
+  it('pauses every subscription that declares the dependency, and no others', async () => {
     const bank = new Bank();
     const others: unknown[] = [];
     const free = handler('free', ({ payload }) => (others.push(payload), success()), { outage: [] });
@@ -86,7 +86,7 @@ describe('a dependency that is down', () => {
     await bank.world.end();
   });
 
-  it('pauses a subscription whose rule names no errors too: what it throws is never an outage', async () => {
+  it('pauses a subscription whose rule lists no errors, and its own errors stay ordinary failures', async () => {
     const bank = new Bank();
     const along: number[] = [];
     const startMs = bank.world.clock.now();
@@ -111,7 +111,7 @@ describe('a dependency that is down', () => {
     await bank.world.end();
   });
 
-  it('that is back is asked by one, then two, four, eight at a time', async () => {
+  it('ends with concurrency ramping up from one to the limit', async () => {
     const world = new World();
     let down = true;
     let running = 0;
@@ -136,7 +136,7 @@ describe('a dependency that is down', () => {
     await world.end();
   });
 
-  it('is one of two: the subscription goes on when both are back', async () => {
+  it('of two dependencies ends only when both have recovered', async () => {
     const world = new World();
     const down = new Set(['bank', 'mail']);
     const handle = ({ payload }: Delivery): Outcome => {
@@ -158,7 +158,7 @@ describe('a dependency that is down', () => {
     await world.end();
   });
 
-  it('for one key only keeps that key waiting, the others go on', async () => {
+  it('scoped to one key blocks only that key', async () => {
     const world = new World();
     let down = true;
     const done: unknown[] = [];
@@ -180,7 +180,7 @@ describe('a dependency that is down', () => {
     await world.end();
   });
 
-  it('"scope: key" without ordering is a failed run that says why', async () => {
+  it('with "scope: key" but no ordering fails the run with an explanation', async () => {
     const world = new World();
     await world.start({ handlers: [handler('pay', () => dependencyDown('x', { scope: 'key' }))] });
     await world.publish('pay-jobs', 1);
@@ -191,7 +191,7 @@ describe('a dependency that is down', () => {
     await world.end();
   });
 
-  it('is not what an error means that "onError" names', async () => {
+  it('is not declared for an error that an "onError" rule matches', async () => {
     const world = new World();
     const rules = { onError: [on(BankDown, poison)] };
     await world.start({
@@ -218,7 +218,7 @@ describe('a dependency that is down', () => {
     [[{ dependency: 'x', errors: [BankDown], after: 1 }], /unknown option "outage\[0\].after"/],
     [[{ errors: [BankDown] }], /"outage\[0\].dependency" is missing; it must be the name of the dependency/],
     ['bank', /"outage" must be an array/],
-  ])('with the rule %j is refused at start', async (outage, reason) => {
+  ])('rule %j is rejected at start', async (outage, reason) => {
     const world = new World();
     const options = { outage } as unknown as Partial<HandlerOptions>;
     await expect(world.start({ handlers: [handler('pay', () => success(), options)] })).rejects.toThrow(reason);

@@ -57,7 +57,7 @@ describe('success', () => {
     expect(world.backlog('orders', 'billing')).toBe(0);
   });
 
-  it('publishes what follows before it acknowledges', async () => {
+  it('publishes its outgoing messages and acknowledges', async () => {
     await startHandler((order) => success(receipts.message({ order: order.payload.id }, { key: 'k' })));
     await world.publish('orders', { id: 'a' });
     await world.clock.advanceBy(0);
@@ -67,7 +67,7 @@ describe('success', () => {
     expect(world.backlog('orders', 'billing')).toBe(0);
   });
 
-  it('marks what follows with an id, a cause and a correlation', async () => {
+  it('gives outgoing messages a message id, a causation id and a correlation id', async () => {
     await startHandler((order) =>
       success(receipts.message({ order: order.payload.id }), receipts.message({ order: 'x' })),
     );
@@ -84,7 +84,7 @@ describe('success', () => {
 });
 
 describe('skip', () => {
-  it('acknowledges and says so apart', async () => {
+  it('acknowledges the message and reports the outcome as skip', async () => {
     await startHandler(() => skip('not ours'));
     await world.publish('orders', { id: 'a' });
     await world.clock.advanceBy(0);
@@ -96,7 +96,7 @@ describe('skip', () => {
 });
 
 describe('retry', () => {
-  it('comes back after exactly the delays of the policy, then is dead-lettered at once', async () => {
+  it('reruns the message after exactly the backoff delays, then dead-letters it', async () => {
     const { runs } = await startHandler(() => retry('busy'), { redelivery: { maxDeliveries: 4 } });
     await world.publish('orders', { id: 'a' });
     await world.clock.advanceBy(seconds(60));
@@ -110,13 +110,16 @@ describe('retry', () => {
     expect(world.backlog('orders', 'billing')).toBe(0);
   });
 
-  it.each(['exclusive', 'failover', 'shared', 'key-shared'] as const)('counts attempts truly on %s', async (type) => {
-    const { runs } = await startHandler((order) => (order.attempt < 3 ? retry() : success()), { type });
-    await world.publish('orders', { id: 'a' });
-    await world.clock.advanceBy(seconds(60));
-    expect(runs.map((run) => run.slice(0, 3))).toEqual(['a#1', 'a#2', 'a#3']);
-    expect(world.backlog('orders', 'billing')).toBe(0);
-  });
+  it.each(['exclusive', 'failover', 'shared', 'key-shared'] as const)(
+    'counts attempts correctly on %s',
+    async (type) => {
+      const { runs } = await startHandler((order) => (order.attempt < 3 ? retry() : success()), { type });
+      await world.publish('orders', { id: 'a' });
+      await world.clock.advanceBy(seconds(60));
+      expect(runs.map((run) => run.slice(0, 3))).toEqual(['a#1', 'a#2', 'a#3']);
+      expect(world.backlog('orders', 'billing')).toBe(0);
+    },
+  );
 
   it('does not hold up other messages meanwhile', async () => {
     const { runs } = await startHandler(
@@ -129,7 +132,7 @@ describe('retry', () => {
     expect(runs).toEqual(['a#1@0', 'b#1@0', 'a#2@1']);
   });
 
-  it('sees the original properties on every attempt', async () => {
+  it('passes the original properties to every attempt', async () => {
     const seen: unknown[] = [];
     await startHandler((order) => {
       seen.push({ ...order.properties });
@@ -145,7 +148,7 @@ describe('retry', () => {
       ]);
   });
 
-  it('is what a thrown error becomes', async () => {
+  it('is the outcome of a thrown error', async () => {
     const { runs } = await startHandler((order) => {
       if (order.attempt === 1) throw new Error('boom');
       return success();
@@ -158,7 +161,7 @@ describe('retry', () => {
 });
 
 describe('retryAfter', () => {
-  it('waits exactly as long as it says, not a millisecond less', async () => {
+  it('waits exactly the given delay', async () => {
     const { runs } = await startHandler((order) => (order.attempt === 1 ? retryAfter(12_345) : success()));
     await world.publish('orders', { id: 'a' });
     await world.clock.advanceBy(12_344);
@@ -169,7 +172,7 @@ describe('retryAfter', () => {
 });
 
 describe('defer', () => {
-  it('runs again in place without spending an attempt', async () => {
+  it('reruns the message without counting an attempt', async () => {
     let left = 5;
     const { runs } = await startHandler(() => (left-- > 0 ? defer(seconds(1)) : success()), {
       redelivery: { maxDeliveries: 2 },
@@ -180,7 +183,7 @@ describe('defer', () => {
     expect(world.backlog('orders', 'billing')).toBe(0);
   });
 
-  it('takes a point in time', async () => {
+  it('accepts a Date', async () => {
     const due = new Date(world.clock.now() + seconds(3));
     const { runs } = await startHandler(() => (world.clock.now() < due.getTime() ? defer(due) : success()));
     await world.publish('orders', { id: 'a' });
@@ -190,7 +193,7 @@ describe('defer', () => {
 });
 
 describe('poison', () => {
-  it('is a dead letter now, with the reason and the original message', async () => {
+  it('dead-letters the original message immediately, with the reason', async () => {
     await startHandler(() => poison(new RangeError('amount is negative')));
     await world.publish('orders', { id: 'a' }, { key: 'k', eventTimeMs: 5, properties: { tenant: 'x' } });
     await world.clock.advanceBy(0);
@@ -249,7 +252,7 @@ describe('fatal', () => {
   });
 });
 
-describe('what is no outcome', () => {
+describe('an invalid outcome', () => {
   it.each([undefined, null, true, { kind: 'success', messages: [] }])(
     '%o counts as a failed run and is logged as an error',
     async (value) => {
@@ -270,7 +273,7 @@ describe('what is no outcome', () => {
     defer(Infinity),
     defer(new Date(NaN)),
     dependencyDown('x', { retryAfterMs: -5 }),
-  ])('an outcome with an unusable number is a failed run, %o', async (outcome) => {
+  ])('with an invalid number counts as a failed run: %o', async (outcome) => {
     await startHandler((order) => (order.attempt === 1 ? outcome : success()));
     await world.publish('orders', { id: 'a' });
     await world.clock.advanceBy(seconds(2));
@@ -284,7 +287,7 @@ describe('onError', () => {
     readonly retryAfterMs = 5_000;
   }
 
-  it('gives each error class its outcome, the first match wins', async () => {
+  it('maps each error class to its outcome, and the first matching rule wins', async () => {
     const { runs } = await startHandler(
       (order) => {
         if (order.attempt > 1) return success();
@@ -305,7 +308,7 @@ describe('onError', () => {
     expect(await world.deadLetters('orders', 'billing')).toHaveLength(1);
   });
 
-  it('a rule that throws is a failed run under the default outcome', async () => {
+  it('retries and logs POLICY_FAILED if a rule throws', async () => {
     const rule = on(Error, () => {
       throw new Error('rule broken');
     });
@@ -331,7 +334,7 @@ describe('a backoff that fails', () => {
     () => {
       throw new Error('no');
     },
-  ])('is replaced by the default one and logged (%#)', async (backoff) => {
+  ])('is replaced by the default and logged (case %#)', async (backoff) => {
     const { runs } = await startHandler((order) => (order.attempt === 1 ? retry() : success()), {
       redelivery: { backoff },
     });

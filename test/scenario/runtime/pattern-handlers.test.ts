@@ -7,7 +7,7 @@ let world: World;
 beforeEach(() => void (world = new World()));
 afterEach(() => world.end());
 
-it('gets what comes on its topics, new ones too; each has its own dead letters, which the pattern does not mean (S-42)', async () => {
+it('a pattern handler consumes existing and new topics, but not their dead letter topics (S-42)', async () => {
   const runs: string[] = [];
   await world.publish('orders-eu', 'first');
   const runtime = await world.start({

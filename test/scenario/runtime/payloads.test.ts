@@ -38,8 +38,8 @@ async function startHandler(handle: (order: Delivery<{ id: string }>) => Outcome
   return { runs };
 }
 
-describe('payloads that cannot be read', () => {
-  it('become dead letters with the issues by path, and the handler never sees them', async () => {
+describe('undecodable payloads', () => {
+  it('are dead-lettered with the paths of their issues, and never reach the handler', async () => {
     const { runs } = await startHandler(() => success());
     await world.publish('orders', { id: 5 });
     await world.broker.publish('orders', { payload: Buffer.from('{not json'), properties: {} });
@@ -56,7 +56,7 @@ describe('payloads that cannot be read', () => {
     expect(world.backlog('orders', 'billing')).toBe(0);
   });
 
-  it('a schema that throws is a fault of the program, not of the message', async () => {
+  it('do not include a schema that throws, whose message is retried', async () => {
     let broken = true;
     const schema = z.object({ id: z.string() }).refine(() => {
       if (broken) throw new TypeError('validator broken');
@@ -81,8 +81,8 @@ describe('payloads that cannot be read', () => {
   });
 });
 
-describe('follow-ups that can never be sent', () => {
-  it('are a failed run with the cause publish-refused', async () => {
+describe('an invalid outgoing message', () => {
+  it('fails the run with the cause publish-refused', async () => {
     const { runs } = await startHandler(() => success(receipts.message({ order: 7 } as never)), {
       redelivery: { maxDeliveries: 2, backoff: fixedBackoff(10) },
     });
@@ -95,11 +95,11 @@ describe('follow-ups that can never be sent', () => {
   });
 
   it.each([
-    ['a topic that is not declared', { publishes: [] }, receipts.message({ order: 'a' })],
-    ['a message that is too large', {}, receipts.message({ order: 'x'.repeat(6 * 1024 * 1024) })],
+    ['an undeclared topic', { publishes: [] }, receipts.message({ order: 'a' })],
+    ['an oversized payload', {}, receipts.message({ order: 'x'.repeat(6 * 1024 * 1024) })],
     ['an unknown option', {}, receipts.message({ order: 'a' }, { keey: 'k' } as never)],
-    ['a property that is no text', {}, receipts.message({ order: 'a' }, { properties: { n: 5 as never } })],
-  ] as const)('%s', async (_, options, message) => {
+    ['a non-string property', {}, receipts.message({ order: 'a' }, { properties: { n: 5 as never } })],
+  ] as const)('is rejected for %s', async (_, options, message) => {
     await startHandler(() => success(message), { ...options, redelivery: { maxDeliveries: 1 } });
     await world.publish('orders', { id: 'a' });
     await world.clock.advanceBy(0);

@@ -50,7 +50,7 @@ describe('drainOnSignals', () => {
     on: (_, run) => (listeners.push(run), () => void listeners.splice(listeners.indexOf(run), 1)),
   };
 
-  it('drains at the first signal: what runs ends, and the runtime closes', async () => {
+  it('shuts down gracefully on the first signal', async () => {
     const runtime = await start(() => after(seconds(5)), [drainOnSignals({ processSignals })]);
     await publish(1);
     listeners[0]?.();
@@ -59,7 +59,7 @@ describe('drainOnSignals', () => {
     expect([runtime.state, world.backlog('orders', 's'), listeners]).toEqual(['closed', 0, []]);
   });
 
-  it('closes at the second: what runs goes back to the broker', async () => {
+  it('closes on the second signal, returning running messages to the broker', async () => {
     world.endsEarly = true;
     const runtime = await start(() => after(seconds(20)), [drainOnSignals({ processSignals })]);
     await publish(1);
@@ -72,7 +72,7 @@ describe('drainOnSignals', () => {
 });
 
 describe('a plugin that hangs', () => {
-  it('in its onDrain keeps no probe from being told', async () => {
+  it('in onDrain does not keep the readiness probe from reporting the shutdown', async () => {
     const health = healthEndpoint({ port: 0 });
     const runtime = await start(
       () => after(seconds(5)),
@@ -87,7 +87,7 @@ describe('a plugin that hangs', () => {
     expect(await draining).toMatchObject({ complete: true });
   });
 
-  it('in its onClose costs no record, no port and no listener', async () => {
+  it('in onClose does not keep other plugins from flushing records and releasing ports and listeners', async () => {
     const written: AuditRecord[] = [];
     const audit = auditLog({ write: (record) => after(10).then(() => void written.push(record)) });
     const health = healthEndpoint({ port: 0 });
@@ -119,7 +119,7 @@ describe('rateLimit', () => {
     expect(world.backlog('orders', 's')).toBe(0);
   });
 
-  it('gives back what still waits when a drain is past its deadline, without an attempt', async () => {
+  it('returns waiting messages at the shutdown deadline without counting an attempt', async () => {
     const runtime = await start(() => success(), [rateLimit({ perSecond: 0.01 })], {
       redelivery: { maxDeliveries: 1 },
     });
@@ -130,7 +130,7 @@ describe('rateLimit', () => {
     expect(world.clock.pendingTimers).toEqual([]);
   });
 
-  it('counts the wait as part of the run, by timeoutMs', async () => {
+  it('counts its wait towards timeoutMs', async () => {
     await start(() => success(), [rateLimit({ perSecond: 0.1 })], { timeoutMs: seconds(2) });
     await publish(2);
     await world.clock.advanceBy(seconds(3));
@@ -148,7 +148,7 @@ describe('rateLimit', () => {
   });
 });
 
-it('slowHandlerWarning names the handler that hangs while it hangs', async () => {
+it('slowHandlerWarning names a slow handler while it is still running', async () => {
   await start(() => after(seconds(60)), [slowHandlerWarning({ afterMs: seconds(10) })]);
   await publish(1);
   await world.clock.advanceBy(seconds(10));
@@ -157,7 +157,7 @@ it('slowHandlerWarning names the handler that hangs while it hangs', async () =>
   ]);
 });
 
-it('auditLog has a record of each settlement, also of those that a slow writer gets at the end', async () => {
+it('auditLog records each settlement, and flushes a slow writer at shutdown', async () => {
   const records: AuditRecord[] = [];
   const write = (record: AuditRecord): Promise<void> =>
     new Promise((resolve) =>
@@ -177,7 +177,7 @@ it('auditLog has a record of each settlement, also of those that a slow writer g
   ]);
 });
 
-it('healthEndpoint follows the runtime from ready to draining to gone', async () => {
+it('healthEndpoint reports ready, then shutting down, and then closes its port', async () => {
   const endpoint = healthEndpoint({ port: 0 });
   const runtime = await start(() => after(seconds(5)), [endpoint]);
   await publish(1);
@@ -194,7 +194,7 @@ it('healthEndpoint follows the runtime from ready to draining to gone', async ()
   await expect(fetch(url)).rejects.toThrow();
 });
 
-it('all of them work together, in any order, and again for the next runtime', async () => {
+it('the built-in plugins work together and can be reused by the next runtime', async () => {
   const records: AuditRecord[] = [];
   const endpoint = healthEndpoint({ port: 0 });
   const plugins = [

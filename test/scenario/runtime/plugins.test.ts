@@ -84,8 +84,8 @@ const failing = (what: string) => (): never => {
   throw new Error(what);
 };
 
-describe('a start', () => {
-  it('that fails midway closes those that had started, in reverse, and asks no others', async () => {
+describe('starting with plugins', () => {
+  it('closes the started plugins in reverse order if one fails, and starts no more', async () => {
     const plugins = [
       traced('a'),
       traced('b'),
@@ -96,7 +96,7 @@ describe('a start', () => {
     expect(trace).toEqual(['a start', 'b start', 'c start', 'b close', 'a close']);
   });
 
-  it('waits for each plugin before it asks the next, and for all before the first delivery', async () => {
+  it('awaits each onStart in turn, and all of them before the first delivery', async () => {
     const slow = traced('a', {
       onStart: async () => {
         await new Promise<void>((resolve) => world.clock.setTimer(1_000, resolve));
@@ -112,7 +112,7 @@ describe('a start', () => {
     expect(trace.slice(0, 5)).toEqual(['a start', 'b start', 'a run begins', 'b run begins', 'handler']);
   });
 
-  it('that waits for a plugin says for which one', async () => {
+  it('logs which plugin it is waiting for after 10 s', async () => {
     let go: () => void = () => undefined;
     const waiting = traced('b', { onStart: () => new Promise((resolve) => (go = resolve)) });
     const starting = start(() => success(), [traced('a'), waiting]);
@@ -124,7 +124,7 @@ describe('a start', () => {
     expect((await starting).state).toBe('running');
   });
 
-  it('gives each plugin the runtime: its clock, its health, and its end', async () => {
+  it("gives each plugin the runtime's clock, transport and health", async () => {
     const seen: unknown[] = [];
     const plugin: Plugin = {
       name: 'p',
@@ -140,8 +140,8 @@ describe('a start', () => {
   });
 });
 
-describe('a run', () => {
-  it('goes through the plugins from the outermost in, and back', async () => {
+describe('a run with plugins', () => {
+  it('enters the plugins from the outermost inwards, and leaves in reverse', async () => {
     expect(
       await traceOf(() => (trace.push('handler'), success(receipts.message(1))), [traced('a'), traced('b')]),
     ).toEqual([
@@ -159,7 +159,7 @@ describe('a run', () => {
     ]);
   });
 
-  it('stands by `after`, whatever the list says', async () => {
+  it('orders plugins by `after`, not by their position in the list', async () => {
     expect(await traceOf(() => success(), [traced('b', { after: ['a'] }), traced('a')])).toEqual([
       'a run begins',
       'b run begins',
@@ -170,7 +170,7 @@ describe('a run', () => {
     ]);
   });
 
-  it('whose handler throws fails through every plugin, and tells observers what became of it', async () => {
+  it("passes a handler's error through every plugin, and reports the settlement to observers", async () => {
     expect(await traceOf(failing('busy'), [traced('a'), traced('b')], seconds(1))).toEqual([
       'a run begins',
       'b run begins',
@@ -189,7 +189,7 @@ describe('a run', () => {
     ]);
   });
 
-  it('that a plugin stops before the handler fails for those around it, and not for those inside', async () => {
+  it('skips the inner plugins and the handler if a plugin throws first', async () => {
     const plugins = [traced('a'), traced('b', { aroundHandler: failing('not today') }), traced('c')];
     expect(await traceOf(() => (trace.push('handler'), success()), plugins)).toEqual([
       'a run begins',
@@ -200,7 +200,7 @@ describe('a run', () => {
     ]);
   });
 
-  it('whose plugin throws after the handler fails although the handler succeeded, and publishes nothing', async () => {
+  it('fails and publishes nothing if a plugin throws after the handler succeeded', async () => {
     const own: Partial<Plugin> = { aroundHandler: async (_, next) => (await next(), failing('too late')()) };
     expect(await traceOf(() => success(receipts.message(1)), [traced('a'), traced('b', own)])).toEqual([
       'a run begins',
@@ -211,7 +211,7 @@ describe('a run', () => {
     expect(await world.read('receipts')).toEqual([]);
   });
 
-  it('whose publish a plugin refuses is a failed run, and its message stays', async () => {
+  it('fails and leaves its message unacknowledged if a plugin rejects its publish', async () => {
     const plugins = [traced('a'), traced('b', { aroundPublish: failing('no publishing') })];
     expect(await traceOf(() => success(receipts.message(1)), plugins)).toEqual([
       'a run begins',
@@ -227,8 +227,8 @@ describe('a run', () => {
   });
 });
 
-describe('observers', () => {
-  it('that throw or reject stop nobody after them, change nothing, and are named in the log', async () => {
+describe('observer hooks', () => {
+  it('that throw or reject are logged by name and do not affect later plugins', async () => {
     const bad = traced('bad', {
       onSettled: failing('x'),
       onDeadLettered: () => Promise.reject(new Error('y')) as never,
@@ -250,8 +250,8 @@ describe('observers', () => {
   });
 });
 
-describe('the end', () => {
-  it('asks every plugin in order, waits for its runs, and closes in reverse, also when hooks fail', async () => {
+describe('a shutdown with plugins', () => {
+  it('calls onDrain in order, waits for runs, and calls onClose in reverse, even when hooks fail', async () => {
     const bad = traced('b', {
       onDrain: () => (trace.push('b drain'), Promise.reject(new Error('x'))),
       onClose: () => (trace.push('b close'), failing('y')()),
@@ -279,7 +279,7 @@ describe('the end', () => {
     ]);
   });
 
-  it('past its deadline tells the run to end through every plugin, settles nothing, and closes all', async () => {
+  it('aborts a run through every plugin at the deadline, settles nothing, and closes all plugins', async () => {
     const untilTold = ({ signal }: Delivery): Promise<Outcome> =>
       new Promise((_, reject) => signal.addEventListener('abort', () => reject(new Error('told to end'))));
     const hanging = traced('a', { onDrain: () => (trace.push('a drain'), new Promise(() => undefined)) });
@@ -299,14 +299,14 @@ describe('the end', () => {
     expect(world.backlog('orders', 's')).toBe(1);
   });
 
-  it('names the plugin whose onDrain had not ended when the deadline had passed, and no other', async () => {
+  it('logs only the plugin whose onDrain missed the deadline', async () => {
     const hanging = traced('a', { onDrain: () => new Promise(() => undefined) });
     const runtime = await start(() => success(), [hanging, traced('b')]);
     expect(await world.drain(runtime, seconds(2))).toEqual({ complete: false, stillRunning: [] });
     expect(unended()).toEqual([{ plugin: 'a', hook: 'onDrain' }]);
   });
 
-  it('comes to every plugin in reverse, also where one hangs as it closes, within the time for all', async () => {
+  it('closes every plugin within the overall timeout, even if one hangs in onClose', async () => {
     const hanging = traced('b', { onClose: () => (trace.push('b close'), new Promise(() => undefined)) });
     const slow = traced('a', {
       onClose: async () => {
@@ -330,7 +330,7 @@ describe('the end', () => {
     expect(world.clock.pendingTimers).toEqual([]);
   });
 
-  it('waits for a plugin to close before it asks the next', async () => {
+  it('waits for each plugin to close before closing the next', async () => {
     const slow = traced('b', {
       onClose: async () => {
         await new Promise<void>((resolve) => world.clock.setTimer(seconds(5), resolve));
@@ -352,7 +352,7 @@ describe('the end', () => {
     expect(await world.read('receipts')).toEqual([]);
   });
 
-  it('tells hooks that still close when nobody waits any longer', async () => {
+  it('aborts the signal of an onClose hook when it stops waiting', async () => {
     const untilTold = traced('a', {
       onClose: (signal) =>
         new Promise((resolve) => {
@@ -368,7 +368,7 @@ describe('the end', () => {
     expect(trace).toEqual(['a drain', 'a told']);
   });
 
-  it('that a plugin hurries on during a drain comes at once', async () => {
+  it('ends immediately if a plugin calls close()', async () => {
     world.endsEarly = true;
     let hurry: () => void = () => undefined;
     const impatient = traced('a', { onStart: (runtime) => void (hurry = () => void runtime.close()) });
@@ -384,7 +384,7 @@ describe('the end', () => {
     expect(trace).toEqual(['a close']);
   });
 
-  it('by fatal drains and closes the plugins like any other', async () => {
+  it('caused by a fatal outcome also calls onDrain and onClose', async () => {
     const runtime = await start(() => fatal('no licence'), [traced('a')]);
     trace.length = 0;
     await world.publish('orders', 1);
@@ -393,7 +393,7 @@ describe('the end', () => {
     expect(trace).toEqual(['a run begins', 'a run ends', 'a settled fatal', 'a drain', 'a close']);
   });
 
-  it('asks none of a runtime whose deliveries wait for another try', async () => {
+  it('calls no delivery hooks for messages that wait for a retry', async () => {
     const runtime = await start(() => retry(), [traced('a')]);
     await world.publish('orders', 1);
     await world.clock.advanceBy(0);

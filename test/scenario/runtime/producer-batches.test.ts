@@ -73,7 +73,7 @@ it.each([false, true])(
 
 describe('a graceful shutdown', () => {
   it.each<HandlerOptions>([{}, { retryTopic: true }, { type: 'failover' }, { type: 'key-shared', ordering: 'key' }])(
-    'finishes the started batch and does not start the next one: %j',
+    'finishes the current producer batch and does not start the next one: %j',
     async (options) => {
       const worker = await start(options);
       // A Failover consumer becomes active after a delay.
@@ -103,7 +103,7 @@ describe('a graceful shutdown', () => {
     expect([sorted(runs), backlog(), warnings()]).toEqual([sorted([...range(50), 4]), 0, []]);
   });
 
-  it('leaves a batch with a long retry at once, and warns', async () => {
+  it('abandons a producer batch with a long retry immediately, and warns', async () => {
     const worker = await start({}, failsOnce(retryAfter(minutes(1))));
     await publish(range(10));
     await world.clock.advanceBy(150);
@@ -147,7 +147,7 @@ describe('a graceful shutdown', () => {
   });
 });
 
-it('repeats an interrupted batch in order, including the message that was running', async () => {
+it('a producer batch interrupted by an unload is repeated in order, including the running message', async () => {
   await start({ type: 'key-shared', ordering: 'key' });
   await publish(range(4), 'a');
   await world.clock.advanceBy(210);
@@ -156,15 +156,19 @@ it('repeats an interrupted batch in order, including the message that was runnin
   expect([runs, backlog()]).toEqual([[0, 1, 2, 0, 1, 2, 3], 0]);
 });
 
-it('warns when waiting messages keep 40,000 batched messages unacknowledged', { timeout: 180_000 }, async () => {
-  const handle = ({ payload }: Delivery): Outcome => (payload === 0 ? retryAfter(minutes(10)) : success());
-  const handler = defineHandler({ name: 'jobs', source: topic('jobs'), subscription: 's', handle });
-  await world.start({ transport: embedded({ broker }), handlers: [handler] });
-  const warned: number[] = [];
-  for (const batches of [39, 1]) {
-    for (let batch = 0; batch < batches; batch++) await publish(range(1_000));
-    await world.clock.advanceBy(1_000);
-    warned.push(world.log.filter(({ message }) => message.includes('maxUnackedMessagesPerConsumer')).length);
-  }
-  expect(warned).toEqual([0, 1]);
-});
+it(
+  'the runtime warns when waiting messages keep 40,000 batched messages unacknowledged',
+  { timeout: 180_000 },
+  async () => {
+    const handle = ({ payload }: Delivery): Outcome => (payload === 0 ? retryAfter(minutes(10)) : success());
+    const handler = defineHandler({ name: 'jobs', source: topic('jobs'), subscription: 's', handle });
+    await world.start({ transport: embedded({ broker }), handlers: [handler] });
+    const warned: number[] = [];
+    for (const batches of [39, 1]) {
+      for (let batch = 0; batch < batches; batch++) await publish(range(1_000));
+      await world.clock.advanceBy(1_000);
+      warned.push(world.log.filter(({ message }) => message.includes('maxUnackedMessagesPerConsumer')).length);
+    }
+    expect(warned).toEqual([0, 1]);
+  },
+);

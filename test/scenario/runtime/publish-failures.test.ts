@@ -129,7 +129,7 @@ class Service {
   }
 }
 
-describe('a retry behind a later message', () => {
+describe('a publish retried after a later one on a deduplicating broker', () => {
   it.each([
     ['receipts', forward],
     ['orders-s-DLQ', () => poison('invalid')],
@@ -272,7 +272,7 @@ describe('a failure caused by the message', () => {
     expect(await service.stored('orders-s-DLQ')).toEqual([1]);
   });
 
-  it('uses an attempt if its reply address does not exist', async () => {
+  it("uses an attempt if the message's reply topic does not exist", async () => {
     const service = new Service();
     await service.start((value) => success({ ...receipts.message(value), replyTo: full('unknown') }), once);
     service.reject('unknown', 'TOPIC_NOT_FOUND');
@@ -292,7 +292,7 @@ describe('a failure caused by the message', () => {
   });
 });
 
-it('warns at start about non-persistent dead letter and retry topics', async () => {
+it('the runtime warns at start about non-persistent dead letter and retry topics', async () => {
   const service = new Service();
   const [deadLetterTopic, retryTopic] = [
     'non-persistent://public/default/dead',
@@ -304,7 +304,7 @@ it('warns at start about non-persistent dead letter and retry topics', async () 
   expect(warnings.map(({ fields }) => fields['topic'])).toEqual([deadLetterTopic, retryTopic]);
 });
 
-it('warns once if a transactional handler receives producer batches', async () => {
+it('the runtime warns once if a transactional handler receives producer batches', async () => {
   const service = new Service();
   await service.start(forward, { transactional: true });
   await service.broker.publishBatch(
@@ -316,7 +316,7 @@ it('warns once if a transactional handler receives producer batches', async () =
   expect(service.world.log.filter(({ message }) => message.includes('producer batch'))).toHaveLength(1);
 });
 
-it('starts although the check for missing topics hangs', async () => {
+it('the runtime starts even if the check for missing topics hangs', async () => {
   const service = new Service();
   const transport = transportWith(embedded({ broker: service.broker }), {
     isTopicMissing: () => new Promise(() => undefined),
@@ -362,7 +362,7 @@ describe('messages that choose a missing output topic', () => {
   it.each([
     [2, 10],
     [1, 0],
-  ])('with concurrency %i, run %i trials in 10 s if none succeeds', async (concurrency, trials) => {
+  ])('with concurrency %i, are tried %i times in 10 s if none succeeds', async (concurrency, trials) => {
     const service = new Service();
     await service.start(forward, { concurrency });
     service.reject('receipts', 'TOPIC_NOT_FOUND');
@@ -377,7 +377,7 @@ describe('messages that choose a missing output topic', () => {
 it.each([
   ['orders-s-DLQ', poison('invalid')],
   ['orders-s-RETRY', retryAfter(hours(1))],
-])('runs healthy messages while the producer of %s opens', async (name, failure) => {
+])('healthy messages run while the producer of %s is still opening', async (name, failure) => {
   const service = new Service();
   await service.start((value) => (value < 100 ? failure : forward(value)), { retryTopic: true });
   service.hanging.add(full(name));

@@ -47,14 +47,14 @@ describe('runtime.publisher', () => {
   });
 
   it.each<readonly [string, { id: string }, MessageOptions, RegExp]>([
-    ['a payload that does not match', { id: 5 as never }, {}, /payload does not match its schema: id/],
+    ['a payload that does not match the schema', { id: 5 as never }, {}, /payload does not match its schema: id/],
     ['an unknown option', { id: 'a' }, { kee: 'x' } as MessageOptions, /unknown option "kee", did you mean "key"\?/],
-    ['a key that is no text', { id: 'a' }, { key: null as never }, /"key" must be a string or a Uint8Array, got null/],
+    ['a null key', { id: 'a' }, { key: null as never }, /"key" must be a string or a Uint8Array, got null/],
     ['an invalid date', { id: 'a' }, { eventTime: new Date(NaN) }, /"eventTime" must be a valid Date/],
     ['two delivery times', { id: 'a' }, { deliverAt: new Date(5), deliverAfterMs: 5 }, /not both/],
     ['a negative delay', { id: 'a' }, { deliverAfterMs: -1 }, /"deliverAfterMs" must be a duration/],
     ['a payload that is too large', { id: 'x'.repeat(6 * 1024 * 1024) }, {}, /was rejected/],
-  ])('refuses %s', async (_, payload, options, message) => {
+  ])('rejects %s', async (_, payload, options, message) => {
     const runtime = await world.start({ handlers: [idle()] });
     await expect(runtime.publisher(orders).publish(payload, options)).rejects.toMatchObject({
       code: 'PUBLISH_REFUSED',
@@ -63,7 +63,7 @@ describe('runtime.publisher', () => {
     expect(await world.read('orders')).toEqual([]);
   });
 
-  it('delays on shared subscriptions: deliverAfterMs counts from the publish', async () => {
+  it('delays a message on Shared by deliverAfterMs from the publish', async () => {
     const runs: number[] = [];
     const startMs = world.clock.now();
     const runtime = await world.start({
@@ -85,8 +85,8 @@ describe('runtime.publisher', () => {
   });
 });
 
-describe('repeats', () => {
-  it('carry the same message id, so that receivers can recognise them', async () => {
+describe('outgoing messages of a retried run', () => {
+  it('keep the same message id, so that consumers can deduplicate them', async () => {
     let crashes = 2;
     const plugin: Plugin = {
       name: 'crash-after-publish',
@@ -185,7 +185,7 @@ describe('plugins', () => {
     );
   });
 
-  it('see and may change what is published, dead letters excepted', async () => {
+  it('can see and change published messages, except dead letters', async () => {
     const seen: string[] = [];
     const plugin: Plugin = {
       name: 'p',
@@ -217,7 +217,7 @@ describe('plugins', () => {
     expect(await world.deadLetters('orders', 's')).toHaveLength(1);
   });
 
-  it('observers that throw are contained and named', async () => {
+  it('whose observer hooks throw are logged by hook name and do not affect the message', async () => {
     const failing = (): never => {
       throw new Error('observer');
     };
@@ -243,8 +243,8 @@ describe('plugins', () => {
   });
 });
 
-describe('log lines', () => {
-  it('one per settlement, with level by outcome and the facts to find the message', async () => {
+describe('logging', () => {
+  it('writes one line per settlement, with a level by outcome and fields that identify the message', async () => {
     await world.start({
       handlers: [
         defineHandler({
@@ -284,7 +284,7 @@ describe('log lines', () => {
     expect(JSON.stringify(world.log)).not.toContain('not for logs');
   });
 
-  it('at error from the first time on where a follow-up is refused, which no repeat mends', async () => {
+  it('reports a rejected outgoing message at error level from the first attempt', async () => {
     await world.start({
       handlers: [
         defineHandler({
@@ -307,7 +307,7 @@ describe('log lines', () => {
     expect(lines[0]?.fields['reason']).toContain('payload does not match its schema: id');
   });
 
-  it('a logger that throws changes nothing', async () => {
+  it('with a logger that throws does not affect the message', async () => {
     const failing = (): never => {
       throw new Error('disk full');
     };

@@ -186,21 +186,24 @@ class Program {
 const RUNS = 60;
 const SEED = 20_261_129;
 
-describe.each(['exclusive', 'failover', 'shared', 'key-shared'] as const)('on %s', (type) => {
-  it('every message is handled or dead-lettered and none settled twice', async () => {
-    await fc.assert(
-      fc.asyncProperty(fc.array(step, { minLength: 1, maxLength: 25 }), async (steps) => {
-        const program = new Program(type, false, true);
-        await program.run(steps);
-        await program.check();
-      }),
-      { numRuns: RUNS, seed: SEED },
-    );
-  });
-});
+describe.each(['exclusive', 'failover', 'shared', 'key-shared'] as const)(
+  'random crash and restart programs on %s',
+  (type) => {
+    it('handle or dead-letter every message and settle none twice', async () => {
+      await fc.assert(
+        fc.asyncProperty(fc.array(step, { minLength: 1, maxLength: 25 }), async (steps) => {
+          const program = new Program(type, false, true);
+          await program.run(steps);
+          await program.check();
+        }),
+        { numRuns: RUNS, seed: SEED },
+      );
+    });
+  },
+);
 
-describe('on key-shared with ordering', () => {
-  it('every message is handled or dead-lettered and none settled twice', async () => {
+describe('random crash and restart programs with key ordering', () => {
+  it('handle or dead-letter every message and settle none twice', async () => {
     await fc.assert(
       fc.asyncProperty(fc.array(step, { minLength: 1, maxLength: 25 }), async (steps) => {
         const program = new Program('key-shared', true, true);
@@ -211,7 +214,7 @@ describe('on key-shared with ordering', () => {
     );
   });
 
-  it('keeps the order of each key when nothing fails, over crashes, joins and drains', async () => {
+  it('keep each key in order across crashes, joins and shutdowns when no handler fails', async () => {
     await fc.assert(
       fc.asyncProperty(fc.array(step, { minLength: 1, maxLength: 25 }), async (steps) => {
         const program = new Program('key-shared', true, false);
@@ -224,13 +227,13 @@ describe('on key-shared with ordering', () => {
   });
 });
 
-describe('of batch handlers', () => {
+describe('random crash and restart programs with batch handlers', () => {
   it.each([
     ['shared', false],
     ['exclusive', false],
     ['key-shared', true],
   ] as const)(
-    'on %s (ordered: %s) every message is handled or dead-lettered and none settled twice',
+    'on %s (ordered: %s) handle or dead-letter every message and settle none twice',
     async (type, ordered) => {
       await fc.assert(
         fc.asyncProperty(fc.array(step, { minLength: 1, maxLength: 25 }), async (steps) => {
@@ -243,7 +246,7 @@ describe('of batch handlers', () => {
     },
   );
 
-  it('keep the order of each key when nothing fails, over crashes, joins and drains', async () => {
+  it('keep each key in order across crashes, joins and shutdowns when no handler fails', async () => {
     await fc.assert(
       fc.asyncProperty(fc.array(step, { minLength: 1, maxLength: 25 }), async (steps) => {
         const program = new Program('key-shared', true, false, true);

@@ -70,8 +70,8 @@ async function start(retryTopic: boolean) {
 
 const warnings = (): number => world.log.filter(({ message }) => message === 'receiving failed').length;
 
-describe('a subscription that fails to receive', () => {
-  it('is asked again each second, with a warning, and goes on when it can', async () => {
+describe('a failing receive call', () => {
+  it('is retried every second with a warning until it succeeds', async () => {
     fails = () => true;
     const { runs } = await start(false);
     await world.publish('orders', 'a');
@@ -84,7 +84,7 @@ describe('a subscription that fails to receive', () => {
     expect(runs).toEqual(['a#1']);
   });
 
-  it('is not waited for by a drain, and leaves no timer', async () => {
+  it('does not delay a shutdown and leaves no timer', async () => {
     fails = () => true;
     const { runtime } = await start(false);
     await world.clock.advanceBy(500);
@@ -95,8 +95,8 @@ describe('a subscription that fails to receive', () => {
   });
 });
 
-describe('with retry letters', () => {
-  it('one side that fails does not slow the other', async () => {
+describe('a handler with a retry topic', () => {
+  it('is not slowed when receiving from the retry topic fails', async () => {
     fails = (name) => name.endsWith('-RETRY');
     const { runs } = await start(true);
     for (let i = 0; i < 200; i++) await world.publish('orders', i);
@@ -105,7 +105,7 @@ describe('with retry letters', () => {
     expect(warnings()).toBe(3);
   });
 
-  it('letters come while the own topic fails', async () => {
+  it('still gets retries while receiving from its source topic fails', async () => {
     const { runs } = await start(true);
     await world.publish('orders', 'late');
     await world.clock.advanceBy(seconds(1));
@@ -117,7 +117,7 @@ describe('with retry letters', () => {
     expect(warnings()).toBeGreaterThan(1_000);
   });
 
-  it('a retry letter subscription that ends by itself is told by name, and nothing more is received', async () => {
+  it('logs an error with the topic and degrades health if the retry subscription ends unexpectedly', async () => {
     ends = (name) => name.endsWith('-RETRY');
     const { runtime } = await start(true);
     await world.clock.advanceBy(0);

@@ -69,7 +69,7 @@ class Deaths {
 }
 
 describe('with an AttemptStore', () => {
-  it('a message that kills its process is a dead letter after maxDeliveries + 1 deaths, its neighbours are handled', async () => {
+  it('a message that crashes its process is dead-lettered after maxDeliveries + 1 crashes, and other messages are handled', async () => {
     const deaths = new Deaths();
     deaths.world.endsEarly = true;
     deaths.does = ({ payload }) => (payload === 'killer' ? 'dies' : success());
@@ -106,7 +106,7 @@ describe('with an AttemptStore', () => {
     await deaths.world.end();
   });
 
-  it('a wait goes on in the next process where the first left it', async () => {
+  it('a retry delay continues in the next process', async () => {
     const deaths = new Deaths();
     const startMs = deaths.world.clock.now();
     const at: number[] = [];
@@ -127,7 +127,7 @@ describe('with an AttemptStore', () => {
     await deaths.world.end();
   });
 
-  it('defer spends none, fatal spends one', async () => {
+  it('defer does not count as an attempt, but fatal does', async () => {
     const deaths = new Deaths();
     const says = [defer(10), fatal('stop'), success()];
     deaths.does = () => says[deaths.log.length - 1] ?? success();
@@ -141,7 +141,7 @@ describe('with an AttemptStore', () => {
     await deaths.world.end();
   });
 
-  it('nothing is left of what was acknowledged or dead-lettered', async () => {
+  it('no record remains for acknowledged or dead-lettered messages', async () => {
     const deaths = new Deaths();
     deaths.does = ({ payload, attempt }) => (payload === 'bad' || attempt === 1 ? retry() : success());
     for (const value of ['a', 'bad', 'b']) await deaths.world.publish('jobs', value);
@@ -154,7 +154,7 @@ describe('with an AttemptStore', () => {
     await store.close();
   });
 
-  it('a drain gives back what waits for its turn beside a suspect, and starts nothing more', async () => {
+  it('a shutdown returns messages that wait behind a crash suspect, and starts no more runs', async () => {
     const deaths = new Deaths();
     for (const value of ['killer', 'a']) await deaths.world.publish('jobs', value);
     deaths.does = ({ payload }) => (payload === 'killer' ? 'dies' : 'hangs');
@@ -171,7 +171,7 @@ describe('with an AttemptStore', () => {
     expect(deaths.world.backlog('jobs', 'workers')).toBe(2);
   });
 
-  it('that fails, no handler runs before it works again', async () => {
+  it('no handler runs while the store is failing', async () => {
     const world = new World();
     const store = memoryAttemptStore();
     let broken = true;
@@ -197,7 +197,7 @@ describe('with an AttemptStore', () => {
 });
 
 describe('an AttemptStore that outlives its embedded broker', () => {
-  it('does not blame a message of the next broker for the deaths of another', async () => {
+  it("does not blame a new broker's message for crashes caused by the old broker's message", async () => {
     const memory = new AttemptMemory();
     const handled: string[] = [];
     const clock = new FakeClock();

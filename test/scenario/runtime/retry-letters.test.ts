@@ -37,8 +37,8 @@ function handler(handle: (delivery: Delivery) => Outcome, more: Partial<HandlerO
   });
 }
 
-describe('a wait of an hour with a retry letter topic', () => {
-  it('ends the copy at hand and comes back when due, with the attempt, the origin and the original properties', async () => {
+describe('a one-hour retry through the retry topic', () => {
+  it('acknowledges the original and runs when due, with its attempt number, origin and properties', async () => {
     const world = new World();
     const seen: Pick<Delivery, 'attempt' | 'properties' | 'topic' | 'originId' | 'redeliveryCount'>[] = [];
     const at: number[] = [];
@@ -64,7 +64,7 @@ describe('a wait of an hour with a retry letter topic', () => {
     await world.end();
   });
 
-  it('that fails to the end is one dead letter that names the origin', async () => {
+  it('ends in one dead letter that names the origin when every attempt fails', async () => {
     const world = new World();
     await world.start({ handlers: [handler(() => retry('never'))] });
     await world.publish('jobs', 'a', { properties: { tenant: 'acme' } });
@@ -84,7 +84,7 @@ describe('a wait of an hour with a retry letter topic', () => {
     await world.end();
   });
 
-  it('survives the process: another one goes on with the attempt', async () => {
+  it('keeps its attempt count across a restart', async () => {
     const world = new World();
     const attempts: number[] = [];
     const handlers = [handler(({ attempt }) => (attempts.push(attempt), retry()))];
@@ -99,7 +99,7 @@ describe('a wait of an hour with a retry letter topic', () => {
     await world.end();
   });
 
-  it('is not longer for a copy that the broker delivers early: it is kept in place', async () => {
+  it('waits in memory until it is due if the broker delivers it early', async () => {
     const world = new World();
     const at: number[] = [];
     const handlers = [handler(({ attempt }) => (at.push(world.clock.now()), attempt === 1 ? retry() : success()))];
@@ -119,8 +119,8 @@ describe('a wait of an hour with a retry letter topic', () => {
   });
 });
 
-describe('with a retry letter topic', () => {
-  it('a short retry is published, and so is a long deferral, which uses no attempt', async () => {
+describe('with a retry topic', () => {
+  it('a short retry is republished, and so is a long deferral, which uses no attempt', async () => {
     const world = new World();
     const attempts: number[] = [];
     await world.start({
@@ -139,7 +139,7 @@ describe('with a retry letter topic', () => {
     await world.end();
   });
 
-  it('delays beyond maxHeld are published instead of stopping the subscription', async () => {
+  it('retries beyond maxHeld are republished instead of pausing the subscription', async () => {
     const world = new World();
     const runtime = await world.start({
       handlers: [handler(({ attempt }) => (attempt === 1 ? retryAfter(5_000) : success()), { maxHeld: 2 })],
@@ -154,7 +154,7 @@ describe('with a retry letter topic', () => {
     await world.end();
   });
 
-  it('a letter that is refused for good leaves the message held, and it comes again', async () => {
+  it('a permanently rejected retry publish falls back to a delayed nack', async () => {
     const world = new World();
     const inner = embedded({ broker: world.broker });
     const refused = new TransportError('MESSAGE_TOO_LARGE', 'too large', { retriable: false });
@@ -182,7 +182,7 @@ describe('with a retry letter topic', () => {
     await world.end();
   });
 
-  it('a drain publishes every deferred message', async () => {
+  it('a graceful shutdown republishes every deferred message', async () => {
     const world = new World();
     const handle = ({ payload }: Delivery): Outcome => defer(payload === 'long' ? 30_000 : 9_000);
     const runtime = await world.start({ handlers: [handler(handle)] });
@@ -204,7 +204,7 @@ describe('with a retry letter topic', () => {
       /its retry letter topic persistent:\/\/public\/default\/jobs is also a source topic; change "retryTopic"/,
     ],
     [{ retryTopic: 'x', deadLetterTopic: 'x' }, /is also its retry topic/],
-  ] as const)('%j is refused at start', async (options, reason) => {
+  ] as const)('%j is rejected at start', async (options, reason) => {
     const world = new World();
     const starting = world.start({ handlers: [handler(() => success(), options)] });
     await expect(starting).rejects.toThrow(reason);

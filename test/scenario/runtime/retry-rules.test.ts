@@ -3,6 +3,9 @@ import { expect, it } from 'vitest';
 import { SHAPES } from '../../campaign/retry-rules/retry-program.js';
 import { retryRulesCampaign } from '../../campaign/retry-rules/retry-rules-campaign.js';
 
-it.each(Array.from({ length: SHAPES }, (_, seed) => seed))('keeps the retry rules with seed %i', async (seed) => {
-  expect(await retryRulesCampaign.run(seed, 0, {})).toEqual([]);
-});
+it.each(Array.from({ length: SHAPES }, (_, seed) => seed))(
+  'the retry rules campaign finds no violations with seed %i',
+  async (seed) => {
+    expect(await retryRulesCampaign.run(seed, 0, {})).toEqual([]);
+  },
+);

@@ -47,7 +47,7 @@ const embeddedWithoutTransactions = ({ broker }: World): Transport =>
 const unknown = { code: 'TRANSACTION_OUTCOME_UNKNOWN' };
 
 describe('runtime.transaction', () => {
-  it('commits what was published once the function has resolved, and gives what it gave', async () => {
+  it("commits its publishes when the callback resolves, and returns the callback's result", async () => {
     const runtime = await start();
     expect(await settled(runtime.transaction(two))).toBe('done');
     expect(scripted.asked).toEqual(['t0 begin', 't0 publish out', 't0 publish out', 't0 commit']);
@@ -56,7 +56,7 @@ describe('runtime.transaction', () => {
     await world.drain(runtime);
   });
 
-  it('aborts when the function throws, and throws the same', async () => {
+  it('aborts and rethrows when the callback throws', async () => {
     const runtime = await start();
     const error = new Error('changed my mind');
     const failing = runtime.transaction(async (transaction) => {
@@ -69,7 +69,7 @@ describe('runtime.transaction', () => {
     await world.drain(runtime);
   });
 
-  it('aborts where a publish failed, also one that nobody waited for', async () => {
+  it('aborts if a publish fails, even one that was not awaited', async () => {
     const runtime = await start();
     scripted.script.publish = [fails()];
     const careless = runtime.transaction(
@@ -87,14 +87,14 @@ describe('runtime.transaction', () => {
     await world.drain(runtime);
   });
 
-  it('waits for what the function did not wait for', async () => {
+  it('waits for publishes that the callback did not await', async () => {
     const runtime = await start();
     await settled(runtime.transaction((transaction) => void transaction.publisher(out).publish('a')));
     expect(await outputs()).toEqual(['a']);
     await world.drain(runtime);
   });
 
-  it('is over when its time is: the signal aborts, nothing of it counts', async () => {
+  it('aborts the transaction and its signal on timeout', async () => {
     const runtime = await start();
     let signal: AbortSignal | undefined;
     const hanging = runtime.transaction(
@@ -114,7 +114,7 @@ describe('runtime.transaction', () => {
     await world.drain(runtime);
   });
 
-  it('takes nothing more once it has ended', async () => {
+  it('rejects publishes after it has ended', async () => {
     const runtime = await start();
     let kept: RuntimeTransaction | undefined;
     await settled(runtime.transaction((transaction) => void (kept = transaction)));
@@ -124,8 +124,8 @@ describe('runtime.transaction', () => {
 
   it.each([
     ['fails', fails()],
-    ['gives no answer', hangs],
-  ])('repeats a commit that %s', async (_, play) => {
+    ['gets no response', hangs],
+  ])('retries a commit that %s', async (_, play) => {
     const runtime = await start();
     scripted.script.commit = [play];
     const committing = settled(runtime.transaction(two, { timeoutMs: seconds(60) }));
@@ -134,7 +134,7 @@ describe('runtime.transaction', () => {
     await world.drain(runtime);
   });
 
-  it('does not know after a lost answer: TRANSACTION_OUTCOME_UNKNOWN, and no abort is sent that means nothing', async () => {
+  it("fails with TRANSACTION_OUTCOME_UNKNOWN if the commit's response is lost", async () => {
     const runtime = await start();
     scripted.script.commit = [answerLost()];
     await expect(settled(runtime.transaction(two))).rejects.toMatchObject(unknown);
@@ -142,14 +142,14 @@ describe('runtime.transaction', () => {
     await world.drain(runtime);
   });
 
-  it('gives up a commit that never gets an answer when its time is over', async () => {
+  it('fails with an unknown outcome if the commit keeps failing until the timeout', async () => {
     const runtime = await start();
     scripted.script.commit = Array.from({ length: 100 }, () => fails());
     await expect(settled(runtime.transaction(two))).rejects.toMatchObject(unknown);
     await world.drain(runtime);
   });
 
-  it('a drain waits for it', async () => {
+  it('delays a graceful shutdown until it commits', async () => {
     const runtime = await start();
     let finish: () => void = () => undefined;
     const committing = runtime.transaction(async (transaction) => {
@@ -167,7 +167,7 @@ describe('runtime.transaction', () => {
     expect(await outputs()).toEqual(['a', 'b']);
   });
 
-  it('a drain whose deadline passes aborts it', async () => {
+  it('is aborted when the shutdown deadline passes', async () => {
     const runtime = await start();
     const hanging = runtime.transaction((transaction) => two(transaction).then(() => new Promise(() => undefined)));
     hanging.catch(() => undefined);
@@ -177,7 +177,7 @@ describe('runtime.transaction', () => {
     expect([scripted.asked.slice(-1), await outputs()]).toEqual([['t0 abort'], []]);
   });
 
-  it('needs a runtime that runs, a transport that can, and options that are right', async () => {
+  it('requires valid options, a running runtime and a transport with transactions', async () => {
     const runtime = await start();
     await expect(runtime.transaction(two, { timeoutMs: 0 })).rejects.toThrow(
       '"timeoutMs" must be a duration of at least 1 ms',

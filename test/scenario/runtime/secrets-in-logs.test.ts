@@ -28,7 +28,7 @@ it.each(
   expect(mistake).not.toThrow(SECRET);
 });
 
-it('redacts a fatal error in the log and in runtime.closed', async () => {
+it('a fatal error is redacted in the log and in runtime.closed', async () => {
   const world = new World();
   onTestFinished(() => world.end());
   const handle = () => fatal(new Error(`login ${SECRET} rejected`, { cause: new Error(SECRET) }));
@@ -47,7 +47,7 @@ it('redacts a fatal error in the log and in runtime.closed', async () => {
   expect(shown).not.toContain(SECRET);
 });
 
-it('truncates the reason in every log line', () => {
+it('the logger truncates a very long reason', () => {
   const { logger, log } = new World();
   safeLogger(logger).warn('workflow step failed', { reason: 'x'.repeat(1_000_000) });
   expect(log[0]?.fields['reason']).toMatch(/^x{100}.{0,5000}$/);

@@ -8,7 +8,7 @@ import { World, payloadOf } from '../../support/fixtures/runtime-world.js';
 const SEGMENT = 'segment://public/default/orders/0000-ffff-0';
 const source = topic<number>(SEGMENT);
 
-it('commits a transactional handler through the metadata pending-ack store', async () => {
+it('a transactional handler on a segment topic commits through the metadata pending ack store', async () => {
   const append = vi.spyOn(MetadataPendingAckStore.prototype, 'appendIndividual');
   onTestFinished(() => append.mockRestore());
   const invoices = topic<number>('invoices');
@@ -36,7 +36,7 @@ it('commits a transactional handler through the metadata pending-ack store', asy
   await kit.close();
 });
 
-it('uses persistent retry and dead letter topics for a segment', async () => {
+it('a handler on a segment topic uses persistent retry and dead letter topics', async () => {
   const world = new World();
   const topics: string[] = [];
   const options = { name: 'h', source, subscription: 's', retryTopic: true, redelivery: { maxDeliveries: 2 } };

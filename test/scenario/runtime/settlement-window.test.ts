@@ -161,7 +161,7 @@ describe('the settlement window', () => {
     expect(worker.runs).toEqual(range(6));
   });
 
-  it('does not fill the lane of a single ordered partition', async () => {
+  it('does not fill the queue of a single ordered partition', async () => {
     const worker = await new Worker().send(30);
     await worker.start(done, { type: 'exclusive', ordering: 'partition', maxLaneMessages: 5 });
     await worker.clock.advanceBy(seconds(1));
@@ -226,7 +226,7 @@ describe('grouped acknowledgements', () => {
     expect([runtimes.map(({ state }) => state), world.backlog('orders', 's')]).toEqual([['closed', 'closed'], 0]);
   });
 
-  it('fail per topic, and every member is retried without running its handler again', async () => {
+  it('fail per topic, and are retried without rerunning the handlers', async () => {
     const worker = await new Worker().send(10);
     await worker.send(10, 10, 'refunds');
     worker.failsAck = (ids) => ids.some((id) => id.topic.endsWith('orders'));
@@ -252,7 +252,7 @@ describe('grouped acknowledgements', () => {
   });
 });
 
-describe('outgoing messages in the window', () => {
+describe('outgoing messages in the settlement window', () => {
   it('are bounded, and are stored before their input is acknowledged', async () => {
     const worker = await new Worker().send(800);
     await worker.start(forward);
@@ -266,7 +266,7 @@ describe('outgoing messages in the window', () => {
   });
 
   it.each<[string, HandlerOptions]>([
-    ['retry letters', { retryTopic: true }],
+    ['retry topic messages', { retryTopic: true }],
     ['dead letters', { redelivery: { maxDeliveries: 1 } }],
   ])('include %s, so that failures do not occupy the slots', async (_, options) => {
     const worker = await new Worker().send(200);
@@ -305,7 +305,7 @@ describe('outgoing messages in the window', () => {
     expect([worker.runs, worker.backlog()]).toEqual([range(300), 0]);
   });
 
-  it('are named as the cause of that pause', async () => {
+  it('are logged as the cause when their destination pauses the subscription', async () => {
     const worker = await new Worker().send(100);
     worker.failsPublish = () => true;
     await worker.start(forward);

@@ -87,37 +87,40 @@ class Program {
   }
 }
 
-it.each(Array.from({ length: 20 }, (_, i) => i + 1))('seed %d', async (seed) => {
-  const program = new Program(seed);
-  const { world } = program;
-  const options = program.options();
-  const { handle } = program;
-  const handler = defineHandler({ name: 'h', source: 'letters', subscription: 's', ...options, handle });
-  const runtime = await world.start({ handlers: [handler] });
-  const subscription = runtime.subscription('s', 'letters');
-  for (let number = 1; number <= MESSAGES; number++) {
-    const tenant = `t${program.below(TENANTS)}`;
-    const key = `${tenant}/${program.below(KEYS_PER_TENANT)}`;
-    await world.publish('letters', number, { key, properties: { tenant } });
-    const step = program.below(12);
-    if (step === 0) world.broker.unload('letters');
-    if (step === 1) subscription.pause();
-    if (step === 2) subscription.resume();
-    if (step > 6) await world.clock.advanceBy(program.below(1_000));
-  }
-  subscription.resume();
-  await world.clock.advanceBy(hours(2));
-
-  expect([world.backlog('letters', 's'), program.over]).toEqual([0, 0]);
-  expect(runtime.health()[0]).toMatchObject({ running: 0, kept: 0, held: 0, throttled: 0, waitingKeys: 0 });
-  const dead = await world.deadLetters('letters', 's');
-  const ended = new Set([...program.ended.values()].flat());
-  expect(ended.size + dead.length).toBeGreaterThanOrEqual(MESSAGES);
-  if (options.ordering === 'key')
-    for (const numbers of program.ended.values()) {
-      const first = [...new Set(numbers)];
-      expect(first).toEqual(first.toSorted((a, b) => a - b));
+it.each(Array.from({ length: 20 }, (_, i) => i + 1))(
+  'fairness, ordering and the circuit breaker work together in the random program with seed %d',
+  async (seed) => {
+    const program = new Program(seed);
+    const { world } = program;
+    const options = program.options();
+    const { handle } = program;
+    const handler = defineHandler({ name: 'h', source: 'letters', subscription: 's', ...options, handle });
+    const runtime = await world.start({ handlers: [handler] });
+    const subscription = runtime.subscription('s', 'letters');
+    for (let number = 1; number <= MESSAGES; number++) {
+      const tenant = `t${program.below(TENANTS)}`;
+      const key = `${tenant}/${program.below(KEYS_PER_TENANT)}`;
+      await world.publish('letters', number, { key, properties: { tenant } });
+      const step = program.below(12);
+      if (step === 0) world.broker.unload('letters');
+      if (step === 1) subscription.pause();
+      if (step === 2) subscription.resume();
+      if (step > 6) await world.clock.advanceBy(program.below(1_000));
     }
-  await world.clock.advanceBy(minutes(1));
-  await world.end();
-});
+    subscription.resume();
+    await world.clock.advanceBy(hours(2));
+
+    expect([world.backlog('letters', 's'), program.over]).toEqual([0, 0]);
+    expect(runtime.health()[0]).toMatchObject({ running: 0, kept: 0, held: 0, throttled: 0, waitingKeys: 0 });
+    const dead = await world.deadLetters('letters', 's');
+    const ended = new Set([...program.ended.values()].flat());
+    expect(ended.size + dead.length).toBeGreaterThanOrEqual(MESSAGES);
+    if (options.ordering === 'key')
+      for (const numbers of program.ended.values()) {
+        const first = [...new Set(numbers)];
+        expect(first).toEqual(first.toSorted((a, b) => a - b));
+      }
+    await world.clock.advanceBy(minutes(1));
+    await world.end();
+  },
+);

@@ -37,17 +37,20 @@ async function busyWorker(silent: readonly (typeof PARTS)[number][]) {
   return { clock: world.clock, runtime, onClose, destroy };
 }
 
-it.each([...PARTS.map((part) => [[part]]), [[...PARTS]]])('drain returns in time when %j is silent', async (silent) => {
-  const { clock, runtime, onClose } = await busyWorker(silent);
-  void runtime.drain({ deadlineMs: 2_000 });
-  await clock.advanceBy(4_000);
+it.each([...PARTS.map((part) => [[part]]), [[...PARTS]]])(
+  'drain returns in time when %j does not respond',
+  async (silent) => {
+    const { clock, runtime, onClose } = await busyWorker(silent);
+    void runtime.drain({ deadlineMs: 2_000 });
+    await clock.advanceBy(4_000);
 
-  expect(runtime.state).toBe('closed');
-  expect(onClose).toHaveBeenCalledOnce();
-  expect(clock.pendingTimers).toEqual([]);
-});
+    expect(runtime.state).toBe('closed');
+    expect(onClose).toHaveBeenCalledOnce();
+    expect(clock.pendingTimers).toEqual([]);
+  },
+);
 
-it('close ends a drain without a deadline and destroys a silent transport', async () => {
+it('close ends a drain without a deadline and destroys an unresponsive transport', async () => {
   const { clock, runtime, destroy } = await busyWorker(PARTS);
   void runtime.drain({ deadlineMs: Infinity });
   await clock.advanceBy(10_000);
@@ -59,7 +62,7 @@ it('close ends a drain without a deadline and destroys a silent transport', asyn
   expect(destroy).toHaveBeenCalledOnce();
 });
 
-it('a healthy worker closes at once and without force', async () => {
+it('a healthy worker closes immediately without destroying its transport', async () => {
   const { clock, runtime, destroy } = await busyWorker([]);
   void runtime.drain();
   await clock.advanceBy(0);

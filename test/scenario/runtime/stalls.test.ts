@@ -80,7 +80,7 @@ function fillDisk<S extends object>(store: S, method: keyof S): () => void {
   return () => void Object.assign(store, { [method]: original });
 }
 
-describe('a custom transport', () => {
+describe('a worker on a custom transport', () => {
   async function withStates() {
     const world = new World();
     let report: (state: SubscriptionState) => void;
@@ -90,7 +90,7 @@ describe('a custom transport', () => {
     return { world, setState, worker: await start(world, { transport }) };
   }
 
-  it('stalls when one partition loses its connection', async () => {
+  it('reports a stall when one partition loses its connection', async () => {
     const { worker, setState } = await withStates();
     setState('lost');
     await worker.expectStall('connection', 'orders-partition-1 is disconnected');
@@ -98,7 +98,7 @@ describe('a custom transport', () => {
     await worker.expectRecovery();
   });
 
-  it('does not stall on short interruptions or as a standby', async () => {
+  it('reports no stall for short disconnects or as a standby', async () => {
     const { world, worker, setState } = await withStates();
     for (const state of ['lost', 'connected', 'lost', 'standby', 'standby'] as const) {
       setState(state);
@@ -108,7 +108,7 @@ describe('a custom transport', () => {
     expect(world.clock.pendingTimers).toEqual([]);
   });
 
-  it('stalls when acknowledgements hang', async () => {
+  it('reports a stall when acknowledgements hang', async () => {
     const world = new World();
     let hangs = true;
     const transport = customTransport(world, (inner) => ({
@@ -122,7 +122,7 @@ describe('a custom transport', () => {
     expect(world.backlog('orders', 's')).toBe(0);
   });
 
-  it('stalls when receiving fails, and recovers without a message', async () => {
+  it('reports a stall when receiving fails, and recovers without a message', async () => {
     const world = new World();
     let fails = true;
     const transport = customTransport(world, (inner) => ({

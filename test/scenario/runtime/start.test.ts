@@ -36,15 +36,15 @@ async function problemsOf(options: Partial<RuntimeOptions>): Promise<readonly st
   return (error as ConfigurationError).problems;
 }
 
-describe('what is wrong with the options', () => {
-  it('is also what the transport cannot do', async () => {
+describe('option validation at start', () => {
+  it('reports features that the transport lacks', async () => {
     const transport = transportWith(embedded({ broker: world.broker }), { capabilities: new Set() });
     expect(await problemsOf({ transport, handlers: [handler('h', { source: { pattern: /x/ } })] })).toEqual([
       'handler "h": the embedded transport cannot subscribe by pattern; list the topics',
     ]);
   });
 
-  it('is all said at once, each with option, value and remedy', async () => {
+  it('reports all problems together, each with option, value and remedy', async () => {
     const problems = await problemsOf({
       namespace: 'acme',
       drainDeadlineMs: -1,
@@ -91,7 +91,7 @@ describe('what is wrong with the options', () => {
     ]);
   });
 
-  it('two handlers on one topic and subscription are named', async () => {
+  it('names two handlers that share a topic and subscription', async () => {
     const problems = await problemsOf({
       handlers: [handler('a', { subscription: 's' }), handler('b', { subscription: 's' })],
     });
@@ -100,12 +100,12 @@ describe('what is wrong with the options', () => {
     ]);
   });
 
-  it('a dead letter topic that is a topic of its own handler is refused', async () => {
+  it('rejects a dead letter topic that its own handler consumes', async () => {
     const problems = await problemsOf({ handlers: [handler('a', { deadLetterTopic: 'orders' })] });
     expect(problems[0]).toContain('failed messages would loop forever');
   });
 
-  it('no transport, unknown option', async () => {
+  it('reports a missing transport and an unknown option', async () => {
     const problems = await problemsOf({ transport: undefined as never, handelrs: [], handlers: [] } as never);
     expect(problems).toEqual([
       'runtime: "transport" is missing; it must be a transport such as embedded()',
@@ -113,7 +113,7 @@ describe('what is wrong with the options', () => {
     ]);
   });
 
-  it('a handler without what it must have: nothing of it is found out by messages', async () => {
+  it("reports a handler's missing required fields", async () => {
     const problems = await problemsOf({
       handlers: [
         defineHandler({ name: 'a', source: orders, subscription: 'a' } as never),
@@ -142,7 +142,7 @@ describe('what is wrong with the options', () => {
     ]);
   });
 
-  it('with the remedy where a pattern is no RegExp, and where an option stands one level too high', async () => {
+  it('suggests the fix for a pattern that is not a RegExp and for a misplaced redelivery option', async () => {
     const handlers = [
       handler('a', { source: { pattern: 'orders-.*' } }),
       handler('b', { source: /orders-.+/ }),
@@ -156,7 +156,7 @@ describe('what is wrong with the options', () => {
     ]);
   });
 
-  it('every name that may stand beside a misspelt one, required ones too', async () => {
+  it('lists all known options, including required ones, for an unknown option', async () => {
     class Colourful {
       @Subscribe(orders, { colour: 'red' } as never)
       handle() {
@@ -171,7 +171,7 @@ describe('what is wrong with the options', () => {
     expect(ofMethod).toMatch(/"colour", known options are subscription, batch, payload, codec, type, /);
   });
 
-  it('required options of a runtime that are null, and options that are none', async () => {
+  it('rejects null required options and a missing options object', async () => {
     expect(await problemsOf({ transport: null as never, handlers: {} as never })).toEqual([
       'runtime: "transport" must have the methods subscribe, publisher, close (e.g. embedded()), got null',
       'runtime: "handlers" must be an array of handler classes and results of defineHandler(), got an object',
@@ -183,7 +183,7 @@ describe('what is wrong with the options', () => {
     );
   });
 
-  it('what most likely was meant is said', async () => {
+  it('suggests the intended form of a mistyped option', async () => {
     const problems = await problemsOf({
       handlers: [
         handler('a', { batch: true, redelivery: 5 }),
@@ -203,7 +203,7 @@ describe('what is wrong with the options', () => {
     ]);
   });
 
-  it('an idempotent() made for another topic than the handler takes', async () => {
+  it('rejects an idempotent() created for a different topic than the handler consumes', async () => {
     const store = memoryIdempotencyStore();
     const guard = idempotent(orders, { key: ({ payload }) => payload.id, store, ttlMs: 1_000 });
     const problems = await problemsOf({
@@ -217,7 +217,7 @@ describe('what is wrong with the options', () => {
     ]);
   });
 
-  it('classes without their decorators are named with the remedy', async () => {
+  it('names classes with missing decorators and gives the remedy', async () => {
     class Bare {}
     class Half {
       @Subscribe(orders)
@@ -236,7 +236,7 @@ describe('what is wrong with the options', () => {
     ]);
   });
 
-  it('a class that cannot be made by new, and an instance in place of a class', async () => {
+  it('rejects a class with constructor arguments but no resolver, and an instance in place of a class', async () => {
     @Handler({ subscription: 's' })
     class NeedsGateway {
       constructor(readonly gateway: object) {}
@@ -252,14 +252,14 @@ describe('what is wrong with the options', () => {
     ]);
   });
 
-  it('a clock that is not the clock of the transport', async () => {
+  it("rejects a clock that differs from the transport's", async () => {
     const problems = await problemsOf({ handlers: [handler('h')], clock: new FakeClock() });
     expect(problems).toEqual([
       'runtime: "clock" differs from the transport\'s clock, so delays would never end; remove the option',
     ]);
   });
 
-  it('ports that are not what they should be', async () => {
+  it('rejects an invalid logger, telemetry, resolver and plugins', async () => {
     const problems = await problemsOf({
       handlers: [handler('h')],
       logger: {} as never,
@@ -276,7 +276,7 @@ describe('what is wrong with the options', () => {
     ]);
   });
 
-  it('plugins: duplicate, missing and circular names', async () => {
+  it('rejects duplicate plugin names and missing or circular dependencies', async () => {
     const plugins: Plugin[] = [
       { name: 'a', after: ['b'] },
       { name: 'b', after: ['a'] },
@@ -292,8 +292,8 @@ describe('what is wrong with the options', () => {
   });
 });
 
-describe('start', () => {
-  it('is all or nothing: a subscription that is taken names its handler, and what was open is closed', async () => {
+describe('Runtime.start', () => {
+  it('names the handler whose subscription is busy, and closes the subscriptions already opened', async () => {
     await world.start({
       handlers: [handler('owner', { source: topic('taken'), subscription: 's', type: 'exclusive' })],
     });
@@ -307,7 +307,7 @@ describe('start', () => {
     expect(world.broker.stats('orders').subscriptions.get('first')?.consumers).toEqual([]);
   });
 
-  it('fails with a plugin whose onStart throws', async () => {
+  it("fails if a plugin's onStart throws", async () => {
     const starting = world.start({
       handlers: [handler('first')],
       plugins: [{ name: 'p', onStart: () => Promise.reject(new Error('no licence')) }],
@@ -316,7 +316,7 @@ describe('start', () => {
     expect(world.broker.stats('orders').subscriptions.get('first')?.consumers).toEqual([]);
   });
 
-  it('names the class that cannot be made', async () => {
+  it('names the class whose constructor throws', async () => {
     @Handler({ subscription: 's' })
     class Broken {
       constructor() {
@@ -333,7 +333,7 @@ describe('start', () => {
     });
   });
 
-  it('maps topic names by environment, then puts short ones into the namespace', async () => {
+  it('applies the topic name mapping first and then the namespace', async () => {
     const runtime = await world.start({
       handlers: [
         handler('h', { source: topic('orders'), publishes: [topic('receipts'), topic('persistent://a/b/full')] }),
@@ -354,7 +354,7 @@ describe('start', () => {
     ]);
   });
 
-  it('begins at the earliest message by default: what was sent before the first start is handled', async () => {
+  it('subscribes at the earliest message by default', async () => {
     await world.publish('orders', { id: 'before' });
     const seen: string[] = [];
     await world.start({
@@ -365,8 +365,8 @@ describe('start', () => {
   });
 });
 
-describe('illegal calls', () => {
-  it('name the current state', async () => {
+describe('invalid runtime calls', () => {
+  it('a publish on a closed runtime fails with the current state', async () => {
     const runtime = await world.start({ handlers: [handler('h')] });
     await world.drain(runtime);
     await expect(runtime.publisher(orders).publish({ id: 'x' })).rejects.toThrow(
@@ -374,7 +374,7 @@ describe('illegal calls', () => {
     );
   });
 
-  it('an unknown subscription is an error that names it', async () => {
+  it('looking up an unknown subscription throws', async () => {
     const runtime = await world.start({ handlers: [handler('h')] });
     expect(() => runtime.subscription('nobody', 'orders')).toThrow(PulseworkError);
   });

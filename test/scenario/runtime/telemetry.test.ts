@@ -50,8 +50,8 @@ const told = (): string[] =>
     [`#${start.attempt}`, end, report?.outcome, report?.settlement].filter((word) => word !== undefined).join(' '),
   );
 
-describe('a run', () => {
-  it('is told with where it came from, and how it was settled', async () => {
+describe('telemetry for a run', () => {
+  it("reports the message's origin and its settlement", async () => {
     await world.start({ handlers: [handler(() => success())] });
     await world.publish('orders', 'a', { key: 'k' });
     await world.clock.advanceBy(0);
@@ -67,7 +67,7 @@ describe('a run', () => {
     });
   });
 
-  it('is one attempt: a message that fails and is given up has one for each, and its dead letter follows from the last', async () => {
+  it('covers one attempt each, and attributes the dead letter to the last', async () => {
     await world.start({ handlers: [handler(() => retry('no'))] });
     await world.publish('orders', 'a');
     await world.clock.advanceBy(seconds(5));
@@ -79,7 +79,7 @@ describe('a run', () => {
     ]);
   });
 
-  it('is there for a payload that cannot be read, also of a batch handler', async () => {
+  it('is reported for an undecodable payload, including in a batch handler', async () => {
     await world.start({ handlers: [handler(() => success())] });
     const batch = { name: 'batch', source: topic('readings', { payload: z.string() }), subscription: 's' };
     await world.start({ handlers: [defineHandler({ ...batch, batch: { maxWaitMs: 10 }, handle: () => success() })] });
@@ -91,7 +91,7 @@ describe('a run', () => {
     expect(world.telemetry.reports.map(({ cause }) => cause)).toEqual(['undecodable', 'undecodable']);
   });
 
-  it('is followed by the messages of its outcome and by retry letters; a publisher is outside', async () => {
+  it('includes its outgoing and retry messages, but not publishes outside it', async () => {
     const handle = ({ attempt }: Delivery): Outcome =>
       attempt === 1 ? retryAfter(minutes(20)) : success(receipts.message(1));
     const runtime = await world.start({ handlers: [handler(handle, { retryTopic: true })] });
@@ -105,7 +105,7 @@ describe('a run', () => {
     ]);
   });
 
-  it('is dropped when a drain cuts it short', async () => {
+  it('ends as dropped when a shutdown interrupts it', async () => {
     const runtime = await world.start({
       handlers: [
         handler(({ signal }) => new Promise((_, reject) => (signal.onabort = () => reject(new Error('cut'))))),
@@ -118,7 +118,7 @@ describe('a run', () => {
     expect(told()).toEqual(['#1 dropped']);
   });
 
-  it('hears of calls that failed, and is settled when they succeed', async () => {
+  it('records failed publishes, and settles once they succeed', async () => {
     const cut = new CutTransport(embedded({ broker: world.broker }));
     await world.start({ transport: cut.transport, handlers: [handler(() => success(receipts.message(1)))] });
     cut.publishFails = true;
@@ -134,8 +134,8 @@ describe('a run', () => {
   });
 });
 
-describe('a batch', () => {
-  it('is told once, with a run for each delivery', async () => {
+describe('telemetry for a batch', () => {
+  it('is reported once, with a run for each delivery', async () => {
     const batch = { name: 'batch', source: topic('orders', { payload: z.string() }), subscription: 's' };
     const handle = (all: readonly Delivery[]): Outcome[] =>
       all.map(({ payload }) => (payload === 'b' ? poison('bad') : success()));
@@ -151,7 +151,7 @@ describe('a batch', () => {
     ]);
   });
 
-  it('is not told of deliveries that do not start after all', async () => {
+  it('omits deliveries that never start', async () => {
     const batch = { name: 'batch', source: topic('orders', { payload: z.string() }), subscription: 's' };
     const runtime = await world.start({
       handlers: [defineHandler({ ...batch, batch: { maxWaitMs: 500 }, handle: () => success() })],
@@ -165,7 +165,7 @@ describe('a batch', () => {
 });
 
 describe('telemetry', () => {
-  it('may put its context on every message that leaves', async () => {
+  it('can add its context to every published message', async () => {
     const telemetry = new RecordingTelemetry({ marksMessages: true });
     const handle = ({ payload }: Delivery): Outcome =>
       payload === 'bad' ? poison('bad') : success(receipts.message(1, { properties: { mine: '1' } }));
@@ -179,7 +179,7 @@ describe('telemetry', () => {
     expect((await world.deadLetters('orders', 's'))[0]?.properties).toMatchObject({ 'recorded-run': '1:1:-1#1' });
   });
 
-  it('that throws everywhere changes nothing, and is logged', async () => {
+  it('that throws in every hook is logged and does not affect messages', async () => {
     const observer = {
       within: fail,
       startAcknowledge: fail,
@@ -228,7 +228,7 @@ describe('telemetry', () => {
     }
   });
 
-  it('whose wrapper throws after the run, gives something else, or calls it twice or not at all changes nothing', async () => {
+  it('whose wrapper throws, changes the result, or calls the run twice or never does not affect messages', async () => {
     const wrappers: readonly RunObserver['within'][] = [
       (run) => {
         run();
@@ -260,7 +260,7 @@ describe('telemetry', () => {
     }
   });
 
-  it('whose values cannot be read, or are none, changes nothing, and is logged', async () => {
+  it('that returns unreadable or invalid values is logged and does not affect messages', async () => {
     const hostile = <T extends object>(target: T, name: keyof T): T =>
       Object.defineProperty(target, name, { get: fail });
     const observer = { within: <T>(run: () => T) => run(), settled: noop, settlementFailed: noop, dropped: noop };
@@ -294,7 +294,7 @@ describe('telemetry', () => {
     }
   });
 
-  it('wraps a run without hiding what it throws', async () => {
+  it('wraps a run without hiding its error', async () => {
     const within: Telemetry = {
       startRun: () => ({
         within: (run) => run(),
@@ -312,7 +312,7 @@ describe('telemetry', () => {
     expect((await world.deadLetters('orders', 's'))[0]?.properties['pulsework-error-message']).toBe('mine');
   });
 
-  it('is told of start, drain and close once, and sees the health of subscriptions', async () => {
+  it('is notified once each of start, drain and close, and can read subscription health', async () => {
     const calls: string[] = [];
     let held: number | undefined;
     const telemetry: Telemetry = {
@@ -333,7 +333,7 @@ describe('telemetry', () => {
 });
 
 describe('currentDelivery()', () => {
-  it('is the delivery of the handler that runs, after awaits too, and of none elsewhere', async () => {
+  it("returns the running handler's delivery across awaits, and undefined elsewhere", async () => {
     const seen: (string | undefined)[] = [];
     const look = (): void => void seen.push(currentDelivery()?.payload as string | undefined);
     const handle = async (): Promise<Outcome> => {
@@ -360,7 +360,7 @@ describe('currentDelivery()', () => {
     expect(seen).toEqual([undefined, undefined]);
   });
 
-  it('is nothing unless it was asked for', async () => {
+  it('returns undefined unless it is enabled', async () => {
     let seen: unknown = 'nothing yet';
     const handle = (): Outcome => {
       seen = currentDelivery();

@@ -6,7 +6,7 @@ import { World } from '../../support/fixtures/runtime-world.js';
 const ENDED = 'all of its topics were terminated, and everything on them is acknowledged';
 
 it.each([false, true])(
-  'G-13: a subscription says that its topics have ended after the last acknowledgement, with retry topic: %s',
+  'G-13: health reports terminated topics after the last acknowledgement (retry topic: %s)',
   async (retryTopic) => {
     const world = new World();
     const handler = defineHandler({

@@ -82,13 +82,13 @@ const SHAPES: readonly { readonly title: string; readonly shape: Shape; readonly
   { title: 'a producer batch on Failover', shape: 'batch', options: { type: 'failover', ordering: 'partition' } },
 ];
 
-describe.each(SHAPES)('$title', ({ shape, options }) => {
-  it('each result is there once when nothing goes wrong', async () => {
+describe.each(SHAPES)('a transactional handler with $title', ({ shape, options }) => {
+  it('publishes each result once without faults', async () => {
     const { end } = await run(shape, options, { at: 0, fault: 'throws' });
     expect(sorted(end)).toEqual(sorted(WHOLE));
   });
 
-  it.each<Fault>(FAULTS)('all or nothing at any call: %s', async (fault) => {
+  it.each<Fault>(FAULTS)('publishes each result once when any one call has the fault %s', async (fault) => {
     const { counted } = await run(shape, options, { at: 0, fault });
     expect(counted).toBeGreaterThan(20);
     // The first two are the question at start whether there are transactions: that fails the start, as it must.

@@ -55,34 +55,34 @@ const WHOLE = (t: string) => [
   ...[`${t} acknowledge 1:0:-1`, `${t} commit`],
 ];
 
-describe('a success with messages', () => {
-  it('is one transaction of 10 seconds: begin, publish, acknowledge this delivery, commit', async () => {
+describe('a transactional success with outgoing messages', () => {
+  it('begins a 10 s transaction, publishes, acknowledges and commits', async () => {
     expect(await run([answers])).toEqual({ ...DONE, attempts: [1] });
     expect(scripted.asked).toEqual(WHOLE('t1'));
     expect(scripted.timeoutMs).toBe(10_000);
     expect(world.reports).toMatchObject([{ outcome: 'success', settlement: 'acknowledge' }]);
   });
 
-  it('takes the time that `timeoutMs` gives', async () => {
+  it('uses the configured transaction timeout', async () => {
     await run([answers], { transactional: { timeoutMs: 3_000 } });
     expect(scripted.timeoutMs).toBe(3_000);
   });
 });
 
-describe('other outcomes open no transaction', () => {
+describe('a transactional handler opens no transaction', () => {
   it.each<readonly [string, () => Outcome, readonly string[]]>([
     ['a success without messages', () => success(), ['acknowledge 1:0:-1']],
     ['skip', () => skip('no'), ['acknowledge 1:0:-1']],
     ['a dead letter', () => poison('bad'), ['publish jobs-s-DLQ', 'acknowledge 1:0:-1']],
-  ])('%s', async (_, outcome, asked) => {
+  ])('for %s', async (_, outcome, asked) => {
     await run([outcome]);
     expect(scripted.asked).toEqual(asked);
   });
 });
 
-describe('a call that fails before the acknowledgement was sent', () => {
+describe('a transactional call that fails before the ack is sent', () => {
   it.each(['begin', 'publish'] as const)(
-    '%s: the transaction is aborted and the same outcome goes into another one, without a run',
+    'at %s retries the same outcome in a new transaction, without rerunning the handler',
     async (step) => {
       scripted.script[step] = [fails()];
       expect(await run([answers])).toEqual({ ...DONE, attempts: [1] });
@@ -92,7 +92,7 @@ describe('a call that fails before the acknowledgement was sent', () => {
     },
   );
 
-  it('a transaction whose time is over while it publishes is one of them: another one is begun', async () => {
+  it('because the transaction timed out is retried in a new transaction', async () => {
     scripted.script.publish = [fails('TRANSACTION_ENDED', false)];
     scripted.script.abort = [fails('TRANSACTION_ENDED', false)];
     expect(await run([answers])).toMatchObject({ attempts: [1], published: 2, backlog: 0 });
@@ -100,7 +100,7 @@ describe('a call that fails before the acknowledgement was sent', () => {
     expect(await world.deadLetters('jobs', 's')).toEqual([]);
   });
 
-  it('a message that is refused for good is a failed run: aborted, then what the policy says', async () => {
+  it('because a message is rejected permanently aborts and counts as a failed run', async () => {
     scripted.script.publish = [fails('MESSAGE_TOO_LARGE', false), undefined, fails('MESSAGE_TOO_LARGE', false)];
     expect(await run([answers])).toEqual({ attempts: [1, 2], published: 0, backlog: 0, open: [] });
     expect(scripted.asked.filter((asked) => asked.endsWith('abort'))).toEqual(['t1 abort', 't2 abort']);
@@ -109,7 +109,7 @@ describe('a call that fails before the acknowledgement was sent', () => {
     expect(letter?.properties['pulsework-cause']).toBe('publish-refused');
   });
 
-  it('one that begins after its time limit is aborted: nobody would, and readers wait for it', async () => {
+  it('because begin timed out aborts the transaction that opens late', async () => {
     scripted.script.begin = [(begin) => new Promise((resolve) => world.clock.setTimer(40_000, () => resolve(begin())))];
     expect(await run([answers])).toEqual({ ...DONE, attempts: [1] });
     expect(scripted.asked.filter((asked) => asked.startsWith('t1'))).toEqual(['t1 begin', 't1 abort']);
@@ -119,22 +119,22 @@ describe('a call that fails before the acknowledgement was sent', () => {
 const SINGLE = ['exclusive', 'failover'] as const;
 const MANY = ['shared', 'key-shared'] as const;
 
-describe('an acknowledgement that failed, or may have', () => {
-  it.each(MANY)('on %s: aborted, and the delivery comes again by that, as the same attempt', async (type) => {
+describe('a transactional ack that failed or may have failed', () => {
+  it.each(MANY)('on %s aborts the transaction, which redelivers the message as the same attempt', async (type) => {
     scripted.script.acknowledge = [answerLost()];
     expect(await run([answers], { type })).toEqual({ ...DONE, attempts: [1, 1] });
     const first = ['t1 begin', 't1 publish out', 't1 publish out', 't1 acknowledge 1:0:-1', 't1 abort'];
     expect(scripted.asked).toEqual([...first, ...WHOLE('t2')]);
   });
 
-  it.each(SINGLE)('on %s the broker is asked for it once (T-17)', async (type) => {
+  it.each(SINGLE)('on %s is followed by one redelivery request after the abort (T-17)', async (type) => {
     scripted.script.acknowledge = [answerLost()];
     expect(await run([answers], { type })).toEqual({ ...DONE, attempts: [1, 1] });
     expect(scripted.asked.slice(3)).toEqual(['t1 acknowledge 1:0:-1', 't1 abort', 'redeliver 1:0:-1', ...WHOLE('t2')]);
   });
 
   it.each([...SINGLE, ...MANY])(
-    'on %s one that was refused before it was sent costs another transaction with the same outcome, and no run',
+    'on %s is retried in a new transaction without a rerun if it was never sent',
     async (type) => {
       scripted.script.acknowledge = [notSent(), notSent('TRANSACTION_ENDED', false)];
       expect(await run([answers], { type }, seconds(5))).toEqual({ ...DONE, attempts: [1] });
@@ -144,7 +144,7 @@ describe('an acknowledgement that failed, or may have', () => {
     },
   );
 
-  it('one that was refused before it was sent, and cannot be aborted, costs the same: nobody asks to commit that', async () => {
+  it('is retried in a new transaction if it was never sent, even when the abort fails', async () => {
     scripted.script.acknowledge = [notSent()];
     scripted.script.abort = [fails()];
     expect(await run([answers], {}, seconds(5))).toMatchObject({
@@ -156,19 +156,19 @@ describe('an acknowledgement that failed, or may have', () => {
     expect(scripted.asked).toEqual([...WHOLE('t1').slice(0, 4), 't1 abort', ...WHOLE('t2')]);
   });
 
-  it.each(MANY)('on %s, one that never reached the broker is redelivered at once', async (type) => {
+  it.each(MANY)('on %s causes an immediate redelivery if it never reached the broker', async (type) => {
     scripted.script.acknowledge = [fails()];
     expect(await run([answers], { type }, seconds(1))).toEqual({ ...DONE, attempts: [1, 1] });
     expect(scripted.asked.slice(3)).toEqual(['t1 acknowledge 1:0:-1', 't1 abort', 'redeliver 1:0:-1', ...WHOLE('t2')]);
   });
 
-  it('a conflict aborts it, and nothing is dead-lettered or published twice', async () => {
+  it('with a conflict aborts without a dead letter or duplicate output', async () => {
     scripted.script.acknowledge = [fails('TRANSACTION_CONFLICT', false)];
     expect(await run([answers])).toEqual({ ...DONE, attempts: [1, 1] });
     expect(await world.deadLetters('jobs', 's')).toEqual([]);
   });
 
-  it('an abort that fails is repeated until it is known', async () => {
+  it('is followed by aborts until one succeeds', async () => {
     scripted.script.acknowledge = [answerLost()];
     scripted.script.abort = [fails(), hangs];
     expect(await run([answers])).toEqual({ ...DONE, attempts: [1, 1] });
@@ -176,17 +176,17 @@ describe('an acknowledgement that failed, or may have', () => {
   });
 });
 
-describe('a commit', () => {
+describe("a transactional handler's commit", () => {
   it.each([
     ['fails', fails()],
-    ['gives no answer', hangs],
-  ])('that %s is repeated, and nothing else is', async (_, play) => {
+    ['gets no response', hangs],
+  ])('that %s is retried without repeating anything else', async (_, play) => {
     scripted.script.commit = [play, play];
     expect(await run([answers])).toEqual({ ...DONE, attempts: [1] });
     expect(scripted.asked).toEqual([...WHOLE('t1'), 't1 commit', 't1 commit']);
   });
 
-  it('whose answer is lost: the coordinator knows it no more, so its end is unknown; only `redeliver` is sent', async () => {
+  it('whose response is lost is followed only by redelivery requests', async () => {
     scripted.script.commit = [answerLost()];
     expect(await run([answers])).toEqual({ ...DONE, attempts: [1] });
     const [first, ...then] = scripted.asked.slice(5);
@@ -195,7 +195,7 @@ describe('a commit', () => {
   });
 
   it.each([...SINGLE, ...MANY])(
-    'with TRANSACTION_OUTCOME_UNKNOWN on %s: what was committed does not come again',
+    'with TRANSACTION_OUTCOME_UNKNOWN on %s does not rerun the message if it committed',
     async (type) => {
       scripted.script.commit = [answerLost('TRANSACTION_OUTCOME_UNKNOWN', false)];
       expect(await run([answers], { type })).toEqual({ ...DONE, attempts: [1] });
@@ -205,7 +205,7 @@ describe('a commit', () => {
   );
 
   it.each([...SINGLE, ...MANY])(
-    'with TRANSACTION_OUTCOME_UNKNOWN on %s: what was aborted comes again',
+    'with TRANSACTION_OUTCOME_UNKNOWN on %s reruns the message if it aborted',
     async (type) => {
       scripted.script.commit = [
         async () => {
@@ -222,7 +222,7 @@ describe('a commit', () => {
   );
 
   it.each(['TRANSACTION_ENDED', 'TRANSACTION_ABORTED'] as const)(
-    'that is %s at once: nothing of it counts, and it comes again as the same attempt',
+    'that fails with %s reruns the message as the same attempt',
     async (code) => {
       scripted.script.commit = [
         async (commit) => {
@@ -235,7 +235,7 @@ describe('a commit', () => {
     },
   );
 
-  it('that was aborted again and again spends no attempt', async () => {
+  it('that is aborted repeatedly uses no attempts', async () => {
     const aborted = fails('TRANSACTION_ABORTED', false);
     scripted.script.commit = Array.from({ length: 4 }, () => async (commit) => {
       scripted.abortByBroker();

@@ -17,7 +17,7 @@ it.each([
   ['key-shared', []],
   ['exclusive', ['REDELIVER_UNACKNOWLEDGED_MESSAGES']],
   ['failover', ['REDELIVER_UNACKNOWLEDGED_MESSAGES']],
-] as const)('on %s a transaction that was aborted is followed by %j', async (type, asked) => {
+] as const)('on %s the wire client follows an aborted transaction with the commands %j', async (type, asked) => {
   let commits = 0;
   let isBack = (): void => undefined;
   const server = closedAfterTest(

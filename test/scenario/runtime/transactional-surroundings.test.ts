@@ -68,12 +68,12 @@ const state = async (): Promise<unknown> => ({
   open: scripted.open,
 });
 
-describe('under order', () => {
+describe('a transactional handler with ordering', () => {
   it.each<readonly [string, HandlerOptions]>([
     ['key', { type: 'key-shared', ordering: 'key' }],
-    ['key, where the broker keeps it not', { type: 'key-shared', ordering: 'key', orderedNegativeAck: 'disabled' }],
+    ['key without ordered nacks', { type: 'key-shared', ordering: 'key', orderedNegativeAck: 'disabled' }],
     ['partition', { type: 'failover', ordering: 'partition' }],
-  ])('of %s nothing later passes what was in a transaction that was aborted', async (_, options) => {
+  ])('by %s lets no later message overtake one whose transaction aborted', async (_, options) => {
     scripted.script.commit = [undefined, abortedByBroker];
     scripted.script.acknowledge = [undefined, undefined, answerLost()];
     const { runtime, runs } = await start(echo, options);
@@ -85,7 +85,7 @@ describe('under order', () => {
     await world.drain(runtime);
   });
 
-  it('a commit whose end stays unknown stops its key for a while only', async () => {
+  it('blocks a key only temporarily after a commit with an unknown outcome', async () => {
     scripted.script.commit = [answerLost('TRANSACTION_OUTCOME_UNKNOWN', false)];
     const { runtime, runs } = await start(echo, { type: 'key-shared', ordering: 'key' });
     for (const value of [1, 2]) await world.publish('jobs', value, { key: 'k' });
@@ -98,7 +98,7 @@ describe('under order', () => {
     await world.drain(runtime);
   });
 
-  it('a connection that is lost while the commit is asked for lets nothing later of the key pass', async () => {
+  it('keeps key order when the connection is lost during a commit', async () => {
     scripted.script.commit = [
       async (commit) => {
         await cut.links[0]?.cut();
@@ -117,7 +117,7 @@ describe('under order', () => {
     await world.drain(runtime);
   });
 
-  it('an acknowledgement that its lost connection refuses waits for the copy, without a run, and keeps its key', async () => {
+  it('keeps key order and does not rerun a message whose ack failed on a lost connection', async () => {
     scripted.script.acknowledge = [
       async (acknowledge) => {
         await cut.links[0]?.cut();
@@ -136,7 +136,7 @@ describe('under order', () => {
     await world.drain(runtime);
   });
 
-  it('what waits for the end of its commit keeps its key, also over a lost connection', async () => {
+  it('keeps a key blocked across a disconnect while its commit is pending', async () => {
     const broker = new EmbeddedBroker({ clock: world.clock, transactions: { store: memoryMetadataStore() } });
     // The first two calls are the question at start; then begin, open a publisher, publish, acknowledge, commit.
     const plan = { at: 7, fault: 'hangs', clock: world.clock } as const;
@@ -156,9 +156,9 @@ describe('under order', () => {
   });
 });
 
-describe('producer batches', () => {
+describe('transactional handlers and batches', () => {
   it.each(['shared', 'exclusive'] as const)(
-    'on %s each message has its transaction; an abort brings back its own only',
+    'on %s each message of a producer batch has its own transaction, and an abort redelivers only that message',
     async (type) => {
       scripted.script.commit = [undefined, abortedByBroker];
       const { runtime, runs } = await start(echo, { type, concurrency: 1 });
@@ -190,8 +190,8 @@ describe('producer batches', () => {
   });
 });
 
-describe('retry letters', () => {
-  it('are plain, and their copy is acknowledged in its transaction', async () => {
+describe('retry topic messages of a transactional handler', () => {
+  it("are published outside a transaction, and acknowledged in the retry's transaction", async () => {
     let first = true;
     const { runtime } = await start(
       (delivery) => {
@@ -214,8 +214,8 @@ describe('retry letters', () => {
   });
 });
 
-describe('a drain', () => {
-  it('waits for a commit that is being repeated', async () => {
+describe('a graceful shutdown with a transactional handler', () => {
+  it('waits for a commit that is being retried', async () => {
     scripted.script.commit = [fails()];
     const { runtime } = await start(echo);
     await world.publish('jobs', 1);
@@ -225,7 +225,7 @@ describe('a drain', () => {
   });
 
   it.each(['begin', 'publish', 'acknowledge', 'commit'] as const)(
-    'whose deadline passes while the answer to %s is missing closes; nothing is done twice, nothing is lost',
+    'closes at its deadline while %s is unanswered, without loss or duplicates',
     async (step) => {
       world.endsEarly = true;
       const { runtime } = await start(echo);
@@ -246,7 +246,7 @@ describe('a drain', () => {
     },
   );
 
-  it('gives back what is awaited', async () => {
+  it('returns a message that awaits redelivery after an abort', async () => {
     scripted.script.acknowledge = [fails('TRANSACTION_CONFLICT', false)];
     const { runtime } = await start(echo);
     await world.publish('jobs', 1);
@@ -256,8 +256,8 @@ describe('a drain', () => {
   });
 });
 
-describe('idempotency', () => {
-  it('a run whose outcome is recorded does not run again after an abort: what is recorded goes into the next transaction', async () => {
+describe('an idempotent transactional handler', () => {
+  it('commits its recorded outcome after an abort, without running again', async () => {
     scripted.script.commit = [undefined, abortedByBroker];
     const store = memoryIdempotencyStore();
     const guard = idempotent(jobs, { key: ({ payload }) => String(payload), store, ttlMs: seconds(1_000) });
@@ -276,7 +276,7 @@ describe('idempotency', () => {
 });
 
 describe('plugins', () => {
-  it('stand around publishes in a transaction as around all others; one that throws aborts it', async () => {
+  it('wrap publishes in a transaction, and a plugin error aborts it', async () => {
     let throws = true;
     const plugin = {
       name: 'p',
@@ -299,7 +299,7 @@ describe('plugins', () => {
   });
 });
 
-it('two handlers of one runtime have transactions of their own', async () => {
+it('two handlers in one runtime use separate transactions', async () => {
   const handlers = ['one', 'two'].map((subscription) =>
     defineHandler({
       ...{ name: subscription, source: jobs, subscription, publishes: [out], transactional: true },
@@ -317,7 +317,7 @@ it('two handlers of one runtime have transactions of their own', async () => {
 });
 
 describe('telemetry', () => {
-  it('sees each call to the coordinator, and a run ends once', async () => {
+  it('records each coordinator call, and ends the run once', async () => {
     scripted.script.commit = [fails()];
     const { runtime } = await start(echo);
     await world.publish('jobs', 1);
@@ -329,15 +329,15 @@ describe('telemetry', () => {
   });
 });
 
-describe('at start', () => {
-  it('a transport without transactions is refused by name, with the remedy', async () => {
+describe('starting a transactional handler', () => {
+  it('fails with the remedy on a transport without transactions', async () => {
     const starting = start(echo, {}, { transport: new CutTransport(embedded({ broker: world.broker })).transport });
     await expect(starting).rejects.toThrow(
       'handler "h": "transactional" is not supported by the cut transport; use embedded() or wire(), or remove the option',
     );
   });
 
-  it('a broker that has none is asked once, before anything is opened', async () => {
+  it('fails before subscribing on a broker without transactions', async () => {
     scripted = new ScriptedTransactions(cut.transport, { scriptsStart: true });
     scripted.script.begin = [fails('TRANSACTIONS_UNAVAILABLE', false)];
     await expect(start(echo)).rejects.toMatchObject({
@@ -350,7 +350,7 @@ describe('at start', () => {
     expect([scripted.asked, cut.links]).toEqual([['t0 begin'], []]);
   });
 
-  it('a folder that another process has is named as what is wrong, and nothing else is advised', async () => {
+  it('reports a data folder locked by another process, without suggesting to enable transactions', async () => {
     const dir = mkdtempSync(join(tmpdir(), 'pulsework-locked-'));
     const first = embedded({ store: sqliteStore({ dir }), clock: world.clock });
     await first.broker.open();
@@ -364,7 +364,7 @@ describe('at start', () => {
     rmSync(dir, { recursive: true });
   });
 
-  it('nothing is asked where no handler has transactions', async () => {
+  it('makes no coordinator call when transactional is false', async () => {
     scripted = new ScriptedTransactions(cut.transport, { scriptsStart: true });
     const { runtime } = await start(echo, { transactional: false });
     expect(scripted.asked).toEqual([]);
@@ -372,23 +372,31 @@ describe('at start', () => {
   });
 
   it.each<readonly [string, HandlerOptions & { readonly source?: never }, RegExp]>([
-    ['a text', { transactional: 'yes' as never }, /"transactional" must be true, false or \{ timeoutMs \}, got "yes"/],
+    [
+      'a string as the option',
+      { transactional: 'yes' as never },
+      /"transactional" must be true, false or \{ timeoutMs \}, got "yes"/,
+    ],
     [
       'an unknown field',
       { transactional: { timeout: 1 } as never },
       /unknown option "transactional.timeout", did you mean "timeoutMs"/,
     ],
-    ['no time', { transactional: { timeoutMs: 0 } }, /"transactional.timeoutMs" must be a duration of at least 1 ms/],
     [
-      'a topic that is not persistent',
+      'a timeout below 1 ms',
+      { transactional: { timeoutMs: 0 } },
+      /"transactional.timeoutMs" must be a duration of at least 1 ms/,
+    ],
+    [
+      'a non-persistent output topic',
       { publishes: [topic('non-persistent://a/b/c')] },
       /requires persistent topics, got non-persistent:\/\/a\/b\/c/,
     ],
-  ])('%s is refused', async (_, options, sentence) => {
+  ])('with %s is rejected', async (_, options, sentence) => {
     await expect(start(echo, options)).rejects.toThrow(sentence);
   });
 
-  it('a source that is not persistent is refused', () => {
+  it('with a non-persistent source is rejected', () => {
     const source = { pattern: /non-persistent:\/\/a\/b\/.*/ };
     const handler = defineHandler({
       name: 'h',

@@ -42,7 +42,7 @@ async function start(transport: Transport, options: HandlerOptions) {
   return { runtime: await world.start({ handlers: [handler], transport }), runs };
 }
 
-describe('a copy that is here before the redelivery was asked for', () => {
+describe('after a commit with an unknown outcome, a duplicate that is already queued', () => {
   /** While the first commit is asked for, the connection is lost and brings the message once more. */
   async function run(
     type: SubscriptionType,
@@ -70,13 +70,13 @@ describe('a copy that is here before the redelivery was asked for', () => {
     return { runs, results, backlog, published, asked, open: scripted.open };
   }
 
-  it.each(TYPES)('on %s is not run: the transaction may have been committed', async (type) => {
+  it.each(TYPES)('on %s does not run, because the transaction may have committed', async (type) => {
     const { asked, ...end } = await run(type, (_, commit) => commit());
     expect(end).toEqual({ runs: [1], results: [1], backlog: 0, published: 1, open: [] });
     expect(asked[0]).toBe('redeliver 1:0:-1');
   });
 
-  it.each(TYPES)('on %s is asked for, and the answer runs where it was aborted', async (type) => {
+  it.each(TYPES)('on %s is nacked, and its redelivery runs if the transaction aborted', async (type) => {
     const end = await run(type, (scripted) => scripted.abortByBroker());
     expect(end).toEqual({
       ...{ runs: [1, 1], results: [1], backlog: 0, published: 2, open: [] },
@@ -84,7 +84,7 @@ describe('a copy that is here before the redelivery was asked for', () => {
     });
   });
 
-  it('of a batch is not run while the entry cannot be asked back yet', async () => {
+  it('from a producer batch does not run while the batch cannot be nacked yet', async () => {
     const cut = new CutTransport(embedded({ broker: world.broker }));
     const scripted = new ScriptedTransactions(cut.transport);
     let finish = (): void => undefined;
@@ -118,8 +118,8 @@ describe('a copy that is here before the redelivery was asked for', () => {
   });
 });
 
-describe('a connection that was lost between the acknowledgement and the end', () => {
-  it.each(TYPES)('on %s: what is aborted afterwards comes over the next one', async (type) => {
+describe('a disconnect between a transactional ack and the commit', () => {
+  it.each(TYPES)('on %s redelivers the message on the new connection after the abort', async (type) => {
     const broker = new EmbeddedBroker({ clock: world.clock, transactions: { store: memoryMetadataStore() } });
     const inner = embedded({ broker });
     let isFirst = true;
