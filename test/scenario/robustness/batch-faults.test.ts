@@ -67,31 +67,31 @@ describe('a plugin around each delivery of a batch', () => {
         throw new Error('x');
       },
     ],
-    ['gives something that is no outcome', CALLS, async (_, next) => (await next(), 'x' as never)],
+    ['returns an invalid outcome', CALLS, async (_, next) => (await next(), 'x' as never)],
     [
-      'takes its time before next()',
+      'awaits before calling next()',
       CALLS,
       (_, next) =>
         Promise.resolve()
           .then(() => Promise.resolve())
           .then(next),
     ],
-  ])('that %s costs each its attempts, and nothing else', async (_, batches, aroundHandler) => {
+  ])("that %s only uses up each message's attempts", async (_, batches, aroundHandler) => {
     const { world, ...left } = await through(aroundHandler);
     expect(left).toEqual({ deadLetters: ['a', 'b', 'c', 'd'], drainedMs: 0, unhandled: [], backlog: 0 });
     expect(world.batches).toHaveLength(batches);
     expect(world.clock.pendingTimers).toEqual([]);
   });
 
-  it('that never returns ends as given-up runs, and a drain ends', async () => {
+  it('that never returns has its runs abandoned, and shutdown still completes', async () => {
     const { world, ...left } = await through(never);
     expect(left).toEqual({ deadLetters: [], drainedMs: 0, unhandled: [], backlog: 4 });
     expect(world.clock.pendingTimers).toEqual([]);
   });
 });
 
-describe('a batch with a message that kills its process', () => {
-  it('is broken up at the next start: each runs alone, only the killer is given up, after maxDeliveries + 1 deaths', async () => {
+describe('a batch with a message that crashes the process', () => {
+  it('is split after a restart, and only that message is dead-lettered, after maxDeliveries + 1 crashes', async () => {
     const world = new BatchWorld();
     const memory = new AttemptMemory();
     const sizes: number[] = [];
@@ -130,8 +130,8 @@ describe('a batch with a message that kills its process', () => {
   });
 });
 
-describe('a batch under ordering with a message that blocks its key', () => {
-  it('keeps that key blocked over an unload and a lost connection, and the other keys go on', async () => {
+describe('an ordered batch with a message that blocks its key', () => {
+  it('keeps that key blocked across an unload and a disconnect, while other keys continue', async () => {
     const world = new BatchWorld();
     const cut = new CutTransport(embedded({ broker: world.broker }));
     const runtime = await world.startBatches(
@@ -157,7 +157,7 @@ describe('a batch under ordering with a message that blocks its key', () => {
 });
 
 describe('a batch under load', () => {
-  it('with retries, a full hold and a retry letter topic makes a bounded number of calls', async () => {
+  it('runs a bounded number of times with retries, a full maxHeld and a retry topic', async () => {
     const world = new BatchWorld();
     const messages = 1_000;
     let runs = 0;

@@ -46,8 +46,8 @@ async function start(handle: (d: Delivery) => Outcome | Promise<Outcome>, option
   return { runtime, runs, link: cut.links[0] as CutSubscription };
 }
 
-describe('a connection lost', () => {
-  it('while a dependency is down does not pause the subscription for ever', async () => {
+describe('a lost connection', () => {
+  it('during a dependency outage does not pause the subscription permanently', async () => {
     // Section 3: the probe runs again, then it resumes. Its copy must be let in, or another delivery become the probe.
     let down = true;
     const { runs, link } = await start(() => (down ? dependencyDown('db') : success()));
@@ -63,7 +63,7 @@ describe('a connection lost', () => {
     expect(world.backlog('orders', 's')).toBe(0);
   });
 
-  it('while as many are kept as may does not pause the subscription for ever', async () => {
+  it('at the maxHeld limit does not pause the subscription permanently', async () => {
     // Sleepers are not waiting for a due time here: they must not count against maxHeld until their copies have come.
     let fail = true;
     const { link } = await start(() => (fail ? defer(seconds(10)) : success()), { maxHeld: 2, concurrency: 1 });
@@ -76,7 +76,7 @@ describe('a connection lost', () => {
     expect(world.backlog('orders', 's')).toBe(0);
   });
 
-  it('with the answer to an acknowledgement leaves nothing behind for ever', async () => {
+  it('that loses an ack receipt leaves no message in memory', async () => {
     // The broker has it, so no copy ever comes: the record must not stay, nor count as held.
     const { runtime, link } = await start(() => success());
     link.loseNextAnswer = true;
@@ -88,7 +88,7 @@ describe('a connection lost', () => {
     expect(runtime.health()[0]?.kept).toBe(0);
   });
 
-  it('with the answer to an acknowledgement does not block the lane of the key for ever', async () => {
+  it("that loses an ack receipt does not block the message's key", async () => {
     // Order per key, but nothing may wait behind a message that the broker no longer has.
     const { runs, link } = await start(() => success(), { type: 'key-shared', ordering: 'key' });
     link.loseNextAnswer = true;
@@ -101,7 +101,7 @@ describe('a connection lost', () => {
     expect(world.backlog('orders', 's')).toBe(0);
   });
 
-  it('with the answer to an acknowledgement does not keep a drain from ending', async () => {
+  it('that loses an ack receipt does not block a graceful shutdown', async () => {
     // Drain: lets handlers finish, gives back the rest. The record is known to be back at the broker (or acknowledged).
     const { runtime, link } = await start(() => success());
     link.loseNextAnswer = true;
@@ -114,7 +114,7 @@ describe('a connection lost', () => {
     expect(ended).toBe(true);
   });
 
-  it('during a drain gives back what waits for its copy, which is no longer received', async () => {
+  it('with an unpublished dead letter does not block a graceful shutdown', async () => {
     // A dead letter that could not be published and whose connection is lost is back at the broker: nothing to wait for.
     const { runtime, link } = await start(() => poison('x'));
     cut.publishFails = true;
@@ -129,7 +129,7 @@ describe('a connection lost', () => {
     expect(ended).toBe(true);
   });
 
-  it('while a message of a key is on its way to its lane does not let it pass earlier ones of the key', async () => {
+  it('during a receive does not let that message overtake earlier messages of its key', async () => {
     let end: () => void = () => undefined;
     const ended = new Promise<void>((resolve) => (end = resolve));
     const { runs, link } = await start(
@@ -152,7 +152,7 @@ describe('a connection lost', () => {
     expect(world.backlog('orders', 's')).toBe(0);
   });
 
-  it('lets later messages of a key run when the kept one went to another process and was settled there', async () => {
+  it('does not block a key whose waiting message was acknowledged by another process', async () => {
     // Its copy never comes here: the lane must not stay blocked once newer messages of the key arrive.
     let fail = true;
     const { runs, link } = await start((d) => (fail && d.payload === 1 ? retry() : success()), {
@@ -180,7 +180,7 @@ describe('a connection lost', () => {
     expect(runs).toContain('2#1');
   });
 
-  it("by somebody else's seek while a dependency is down does not pause the subscription for ever", async () => {
+  it("caused by another consumer's seek during an outage does not pause the subscription permanently", async () => {
     // The same on the embedded transport alone: a seek disconnects every consumer of the subscription.
     let down = true;
     await world.start({
@@ -210,7 +210,7 @@ describe('a connection lost', () => {
     expect(world.backlog('orders', 's')).toBe(0);
   });
 
-  it('while the probe itself runs and finds its dependency down does not pause the subscription for ever', async () => {
+  it('while an outage probe is running does not pause the subscription permanently', async () => {
     // It ends over a connection that is gone: it cannot be the probe any longer, its copy must be let in.
     let down = true;
     const { link } = await start(async () => {
@@ -228,7 +228,7 @@ describe('a connection lost', () => {
     expect(world.backlog('orders', 's')).toBe(0);
   });
 
-  it('while the probe waits for a slot does not pause the subscription for ever', async () => {
+  it('while an outage probe waits for a slot does not pause the subscription permanently', async () => {
     // Paused by the operator, the probe that is due waits; it is dropped with its connection and the outage must end.
     let down = true;
     const { runtime, link } = await start(() => (down ? dependencyDown('db') : success()));
@@ -245,8 +245,8 @@ describe('a connection lost', () => {
   });
 });
 
-describe('the connection of one of two topics lost', () => {
-  it('lets what came over the other one run, although it waited behind a head that is gone', async () => {
+describe('a lost connection on one of two topics', () => {
+  it("does not block the other topic's message that was queued behind a dropped one", async () => {
     let lose: (() => void) | undefined;
     const inner = embedded({ broker: world.broker });
     const transport = transportWith(inner, {
@@ -294,8 +294,8 @@ describe('the connection of one of two topics lost', () => {
   });
 });
 
-describe('a settlement that goes on with the copy of its message', () => {
-  it('still tells when the run started, also where its follow-up is then refused for good', async () => {
+describe('a settlement that resumes after a reconnect', () => {
+  it("reports the run's real duration, even if its outgoing message is then rejected", async () => {
     let failure = new TransportError('CONNECTION_LOST', 'away', { retriable: true });
     const refusing = transportWith(cut.transport, {
       publisher: async (name, options) => {

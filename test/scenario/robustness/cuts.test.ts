@@ -6,7 +6,7 @@ import { World } from '../../support/fixtures/runtime-world.js';
 import { CutTransport } from '../../support/fakes/cut-transport.js';
 import { seeded } from '../../support/seeded.js';
 
-describe('a connection cut at random', () => {
+describe('random disconnects', () => {
   it.each(
     (
       [
@@ -18,7 +18,7 @@ describe('a connection cut at random', () => {
       ] as const
     ).flatMap(([type, ordering, batches]) => [1, 2, 3, 4, 5, 6].map((seed) => ({ type, ordering, batches, seed }))),
   )(
-    'loses nothing: $type, ordering $ordering, batches $batches, seed $seed',
+    'lose no messages: $type, ordering $ordering, batches $batches, seed $seed',
     async ({ type, ordering, batches, seed }) => {
       const world = new World();
       const random = seeded(seed * 7919);

@@ -6,8 +6,8 @@ import { World } from '../../support/fixtures/runtime-world.js';
 let world: World;
 beforeEach(() => void (world = new World()));
 
-describe('fatal', () => {
-  it('from two handlers at once is one drain, rejects with the first and loses neither message', async () => {
+describe('a fatal outcome', () => {
+  it('from two handlers at once causes one shutdown and loses neither message', async () => {
     const handlers = ['a', 'b'].map((name) =>
       defineHandler({ name, source: topic('orders'), subscription: name, handle: () => fatal(`${name} is broken`) }),
     );
@@ -23,7 +23,7 @@ describe('fatal', () => {
 });
 
 describe('a handler', () => {
-  it('that waits for the drain it asked for does not hold it up for ever', async () => {
+  it('that awaits its own runtime.drain() does not block the shutdown permanently', async () => {
     const ended: string[] = [];
     const runtime = await world.start({
       handlers: [
@@ -48,7 +48,7 @@ describe('a handler', () => {
 });
 
 describe('a second runtime', () => {
-  it('with the same exclusive subscription is refused by name and leaves the first alone', async () => {
+  it('fails with CONSUMER_BUSY on the same Exclusive subscription, and the first keeps running', async () => {
     const handlers = [
       defineHandler({
         name: 'h',

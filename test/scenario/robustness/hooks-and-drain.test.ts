@@ -51,7 +51,7 @@ function embeddedWith(change: (inner: Transport) => Partial<Transport>): Transpo
   return transportWith(inner, change(inner));
 }
 
-describe('a drain', () => {
+describe('a graceful shutdown', () => {
   it('ends by its deadline when onDrain never resolves', async () => {
     // The deadline is the drain's, hooks included: the longest a drain takes is known.
     const runtime = await start(() => success(), {}, { plugins: [{ name: 'p', onDrain: never }] });
@@ -68,7 +68,7 @@ describe('a drain', () => {
     expect(await ends(runtime.drain({ deadlineMs: seconds(5) }), seconds(300))).toBe(true);
   });
 
-  it('of many subscriptions on a broker that does not answer ends in about one call timeout, not one each', async () => {
+  it('of many subscriptions on an unresponsive broker takes about one call timeout in total', async () => {
     const transport = embeddedWith((inner) => ({
       subscribe: async (spec) => {
         const subscription = await inner.subscribe(spec);
@@ -86,7 +86,7 @@ describe('a drain', () => {
     expect(await ends(runtime.drain({ deadlineMs: seconds(5) }), seconds(120))).toBe(true);
   });
 
-  it('spends no attempt of a run it interrupted, also when the time limit gives that run up meanwhile', async () => {
+  it('does not count an interrupted run as an attempt, even if that run also times out', async () => {
     world.endsEarly = true;
     // "Drain is not failure": no dead letter although maxDeliveries is 1.
     const runtime = await start(never, { timeoutMs: 1_000, abandonAfterMs: 100, redelivery: { maxDeliveries: 1 } });
@@ -97,7 +97,7 @@ describe('a drain', () => {
     expect(world.backlog('orders', 's')).toBe(1);
   });
 
-  it('with an infinite deadline ends although a dead letter is refused for good', async () => {
+  it('with an infinite deadline ends even if a dead letter is rejected permanently', async () => {
     // It waits for what will end; a refused dead letter will not, and its message is safe at the broker.
     world.broker.createSubscription('no', 's');
     world.broker.terminate('no');
@@ -108,18 +108,21 @@ describe('a drain', () => {
     expect(world.backlog('orders', 's')).toBe(1);
   });
 
-  it.each([NaN, -1, 'soon' as never])('refuses the deadline %s by name', async (deadlineMs) => {
-    const runtime = await start(() => success());
-    let thrown: unknown;
-    try {
-      await Promise.race([runtime.drain({ deadlineMs }), world.clock.advanceBy(0)]);
-    } catch (error) {
-      thrown = error;
-    }
-    expect(String(thrown)).toContain('deadlineMs');
-  });
+  it.each([NaN, -1, 'soon' as never])(
+    'rejects the deadline %s with an error that names deadlineMs',
+    async (deadlineMs) => {
+      const runtime = await start(() => success());
+      let thrown: unknown;
+      try {
+        await Promise.race([runtime.drain({ deadlineMs }), world.clock.advanceBy(0)]);
+      } catch (error) {
+        thrown = error;
+      }
+      expect(String(thrown)).toContain('deadlineMs');
+    },
+  );
 
-  it('runs no handler after it ended', async () => {
+  it('runs no handler after it has ended', async () => {
     // The payload was still being checked when the deadline passed.
     let answer: (result: { value: unknown }) => void = () => undefined;
     const validate = () => new Promise<{ value: unknown }>((resolve) => (answer = resolve));
@@ -142,7 +145,7 @@ describe('a drain', () => {
     expect(runs).toBe(0);
   });
 
-  it('leaves no publish of a user without an answer', async () => {
+  it("rejects a user's pending publish with ALREADY_CLOSED", async () => {
     const transport = embeddedWith((inner) => ({
       publisher: async (name) => {
         const publisher = await inner.publisher(name);
@@ -176,8 +179,8 @@ describe('a drain', () => {
   });
 });
 
-describe('a start', () => {
-  it('that timed out closes the subscription that opened late', async () => {
+describe('starting a runtime', () => {
+  it('closes a subscription that opens after the start has timed out', async () => {
     // All or nothing: a consumer nobody knows of would hold messages for ever.
     let closed = false;
     const transport = embeddedWith((inner) => ({
@@ -197,13 +200,13 @@ describe('a start', () => {
 
   it.each([
     ['a plugin that is null', { plugins: [null as never] }],
-    ['a plugin whose "after" is a text', { plugins: [{ name: 'a', after: 'b' as never }] }],
-    ['a plugin whose hook is no function', { plugins: [{ name: 'a', aroundHandler: 'x' as never }] }],
+    ['a plugin whose "after" is a string', { plugins: [{ name: 'a', after: 'b' as never }] }],
+    ['a plugin whose hook is not a function', { plugins: [{ name: 'a', aroundHandler: 'x' as never }] }],
     ['a logger without methods', { logger: {} as never }],
     ['a clock without methods', { clock: {} as never }],
-    ['telemetry that is a text', { telemetry: 'x' as never }],
+    ['telemetry that is a string', { telemetry: 'x' as never }],
     ['a resolver that is a number', { resolve: 5 as never }],
-  ])('with %s is refused as a ConfigurationError', async (_, options) => {
+  ])('with %s fails with a ConfigurationError', async (_, options) => {
     const error = await start(() => success(), {}, options).then(
       () => undefined,
       (thrown: unknown) => thrown,
@@ -212,7 +215,7 @@ describe('a start', () => {
   });
 });
 
-describe('a plugin around publishing', () => {
+describe('an aroundPublish hook', () => {
   async function follow(aroundPublish: NonNullable<NonNullable<RuntimeOptions['plugins']>[number]['aroundPublish']>) {
     const failing = { now: true };
     const transport = embeddedWith((inner) => ({
@@ -238,7 +241,7 @@ describe('a plugin around publishing', () => {
     return { unhandled, backlog: world.backlog('orders', 's') };
   }
 
-  it('that forgets to wait for next() does not lose the follow-up', async () => {
+  it('that does not await next() does not lose the outgoing message', async () => {
     // Nothing lost: the receipt is awaited, then the original is acknowledged, whatever the plugin awaits.
     expect(
       await follow(async (request, next) => {
@@ -247,7 +250,7 @@ describe('a plugin around publishing', () => {
     ).toEqual({ unhandled: [], backlog: 1 });
   });
 
-  it('that swallows the failure of next() does not lose the follow-up', async () => {
+  it('that swallows the failure of next() does not lose the outgoing message', async () => {
     expect(
       await follow(async (request, next) => {
         await next(request).catch(() => undefined);
@@ -270,7 +273,7 @@ describe('a plugin around publishing', () => {
   });
 });
 
-describe('a plugin around handling', () => {
+describe('an aroundHandler hook', () => {
   it('that calls next() after its run ended does not run the handler', async () => {
     // Settled already: a run now would be one without a settlement.
     let runs = 0;
@@ -294,8 +297,8 @@ describe('a plugin around handling', () => {
   });
 });
 
-describe('a time limit', () => {
-  it('covers a schema that never resolves', async () => {
+describe('a timeout', () => {
+  it('of a handler covers a payload schema that never resolves', async () => {
     const validate = (): Promise<never> => never();
     const runtime = await world.start({
       handlers: [
@@ -315,7 +318,7 @@ describe('a time limit', () => {
     expect(runtime.health()[0]?.running).toBe(0);
   });
 
-  it('of a call to the broker covers the schema of a follow-up that never resolves', async () => {
+  it("of a broker call covers an outgoing message's schema that never resolves", async () => {
     // Otherwise the slot is gone for ever.
     const hanging = topic('receipts', {
       payload: { '~standard': { version: 1, vendor: 'x', validate: () => never() } },
@@ -327,8 +330,8 @@ describe('a time limit', () => {
   });
 });
 
-describe('a transport closed under the runtime', () => {
-  it('is said: the subscription does not look as if it ran', async () => {
+describe('closing the transport under a running runtime', () => {
+  it('shows in health or the log', async () => {
     // Nothing silent: no message will ever come again.
     const transport = embedded({ broker: world.broker });
     const runtime = await start(() => success(), {}, { transport });
@@ -340,8 +343,8 @@ describe('a transport closed under the runtime', () => {
   });
 });
 
-describe('a request for redelivery that fails', () => {
-  it('is said in the log', async () => {
+describe('a failed redelivery request', () => {
+  it('is logged', async () => {
     const transport = embeddedWith((inner) => ({
       subscribe: async (spec) => {
         const subscription = await inner.subscribe(spec);

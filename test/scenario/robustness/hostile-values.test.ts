@@ -82,10 +82,13 @@ describe('a handler', () => {
     // oxlint-disable-next-line typescript/prefer-promise-reject-errors -- what careless code does
     ['rejects with undefined', () => Promise.reject(undefined)],
     ['throws a revoked proxy of an error', throwValue(revokedError())],
-    ['is poison by a revoked proxy of an error', () => poison(new Error('outer', { cause: revokedError() }))],
+    [
+      'returns poison with a revoked proxy of an error as the cause',
+      () => poison(new Error('outer', { cause: revokedError() })),
+    ],
     ['throws an error whose cause is a revoked proxy', throwValue(new Error('outer', { cause: revoked() }))],
     [
-      'returns a thenable that answers twice',
+      'returns a thenable that resolves twice',
       () => ({
         then: (ok: (v: unknown) => void) => {
           ok(success());
@@ -95,13 +98,13 @@ describe('a handler', () => {
     ],
     ['returns an outcome of a kind from another version', () => ({ ...success(), kind: 'from-the-future' })],
     ['returns a forged success without messages', () => ({ ...success(), messages: undefined })],
-    ['returns a success with a message that is none', () => success(null as never)],
-    ['returns an outcome with a failure that is none', () => ({ ...poison('x'), failure: undefined })],
-  ])('that %s costs a failed run, not the process or the slot', async (_, bad) => {
+    ['returns a success with a null message', () => success(null as never)],
+    ['returns an outcome without its failure', () => ({ ...poison('x'), failure: undefined })],
+  ])('that %s neither crashes the process nor loses its slot', async (_, bad) => {
     expect(await survive(bad)).toEqual(SURVIVED);
   });
 
-  it('with a rule for something that is no class is refused, by on() or at start', async () => {
+  it('with an error rule for a non-class is rejected by on() or at start', async () => {
     // `instanceof` throws on an arrow function: no message may meet such a rule.
     expect(() => on((() => undefined) as never, () => poison('never'))).toThrow(
       /the first argument must be an error class/,
@@ -111,18 +114,18 @@ describe('a handler', () => {
     await expect(starting).rejects.toMatchObject({ code: 'CONFIGURATION_INVALID' });
   });
 
-  it('with an async rule that rejects does not end the process', async () => {
+  it('with an async error rule that rejects does not crash the process', async () => {
     const rule = on(Error, (async () => Promise.reject(new Error('late'))) as never);
     expect(await survive(() => Promise.reject(new Error('x')), { onError: [rule] })).toEqual(SURVIVED);
   });
 
-  it('with an async backoff that rejects does not end the process', async () => {
+  it('with an async backoff that rejects does not crash the process', async () => {
     const backoff = (async () => Promise.reject(new Error('late'))) as never;
     const { unhandled } = await survive(() => retry(), { redelivery: { maxDeliveries: 2, backoff } });
     expect(unhandled).toEqual([]);
   });
 
-  it('whose codec decodes asynchronously and fails has an undecodable message, not a dead process', async () => {
+  it('whose codec rejects asynchronously dead-letters the message as undecodable', async () => {
     const codec = { name: 'odd', encode: () => new Uint8Array(), decode: () => Promise.reject(new Error('late')) };
     const unhandled = await unhandledDuring(async () => {
       await world.start({
@@ -146,7 +149,7 @@ describe('a handler', () => {
     expect(letter?.properties['pulsework-cause']).toBe('undecodable');
   });
 
-  it('whose schema gives a thenable of another kind gets the payload, not undefined', async () => {
+  it('whose schema returns a non-native thenable does not get an undefined payload', async () => {
     const seen: unknown[] = [];
     const validate = (value: unknown) =>
       ({ then: (ok: (result: unknown) => void) => ok({ value }) }) as unknown as Promise<{ value: unknown }>;
@@ -168,15 +171,15 @@ describe('a handler', () => {
 
 describe('an observer', () => {
   // "Observers are contained and reported": an async one compiles, so its rejection must be contained too.
-  it('that is async and rejects in onSettled does not end the process', async () => {
+  it('that rejects in onSettled does not crash the process', async () => {
     const plugin = { name: 'p', onSettled: async () => Promise.reject(new Error('p')) };
     expect(await survive(() => success(), {}, { plugins: [plugin] })).toEqual(SURVIVED);
   });
-  it('that is async and rejects in onDeadLettered does not end the process', async () => {
+  it('that rejects in onDeadLettered does not crash the process', async () => {
     const plugin = { name: 'p', onDeadLettered: async () => Promise.reject(new Error('p')) };
     expect(await survive(() => poison('x'), {}, { plugins: [plugin] })).toEqual(SURVIVED);
   });
-  it('that is async telemetry and rejects does not end the process', async () => {
+  it('that rejects in a telemetry hook does not crash the process', async () => {
     const telemetry = { onSettled: async () => Promise.reject(new Error('t')) };
     expect(await survive(() => success(), {}, { telemetry })).toEqual(SURVIVED);
   });
@@ -191,7 +194,7 @@ describe('an observer', () => {
     await survive(() => (runs++, success()), {}, { plugins: [plugin] });
     expect(runs).toBe(1);
   });
-  it('that a logger gives a promise of, which rejects, does not end the process', async () => {
+  it('that rejects in a logger method does not crash the process', async () => {
     const bad = async (): Promise<void> => {
       throw new Error('the log backend is down');
     };

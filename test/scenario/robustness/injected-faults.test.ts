@@ -5,7 +5,7 @@ import { expect, it } from 'vitest';
 import { FAULT_SHAPES, runFaultProgram } from '../../campaign/faults/fault-program.js';
 
 it.each(FAULT_SHAPES.map((shape, at) => ({ ...shape, seed: at + 1 })))(
-  'an unkind broker loses nothing: $type, ordering $ordering, retry topic $retryTopic',
+  'injected broker faults lose no messages: $type, ordering $ordering, retry topic $retryTopic',
   async ({ seed, ...shape }) => {
     // One seed may never draw a rare fault.
     const first = await runFaultProgram(seed, shape);

@@ -39,7 +39,7 @@ const wait = (ms: number): Promise<void> => new Promise((resolve) => world.clock
 
 describe('an attempt', () => {
   it.each(['answer-lost', 'hangs-done', 'rejects-late', 'throws', 'hangs'] as const)(
-    'is counted once when the request for redelivery %s',
+    'is counted once when the redelivery request has the fault %s',
     async (fault) => {
       // "One delivery more, never one fewer": a request asked twice must not eat a delivery.
       const transport = new FaultyTransport(embedded({ broker: world.broker }), { at: 1, fault, clock: world.clock });
@@ -51,7 +51,7 @@ describe('an attempt', () => {
     },
   );
 
-  it('of a message in a batch whose every index has another fate is its own', async () => {
+  it('is counted per message in a producer batch with mixed outcomes', async () => {
     const runs: string[] = [];
     let downs = 0;
     await start(
@@ -89,8 +89,8 @@ describe('an attempt', () => {
   });
 });
 
-describe('bounds', () => {
-  it('count what waits in lanes against maxHeldBytes', async () => {
+describe('limits', () => {
+  it('count messages in per-key queues towards maxHeldBytes', async () => {
     // Section 3: lane messages behind their head have maxLaneMessages and maxHeldBytes.
     await start(() => retry(), {
       type: 'key-shared',
@@ -104,7 +104,7 @@ describe('bounds', () => {
     expect(world.broker.stats('orders').subscriptions.get('s')!.unacked).toBeLessThan(150);
   });
 
-  it('hold for a probe of a dependency with retryAfterMs 0: no tight loop', async () => {
+  it('prevent a tight probe loop when retryAfterMs is 0', async () => {
     // "doubling each time up to a minute": zero must not stay zero, nor become NaN after a thousand probes.
     let runs = 0;
     const runtime = await start(() => {
@@ -123,10 +123,10 @@ describe('bounds', () => {
     ['maxLaneMessages 1', { maxLaneMessages: 1, type: 'key-shared', ordering: 'key' }],
     ['prefetch 1', { prefetch: 1, concurrency: 7 }],
     ['prefetch 1000', { prefetch: 1_000, concurrency: 1 }],
-    ['everything 1', { maxHeld: 1, maxHeldBytes: 1, maxLaneMessages: 1, prefetch: 1, concurrency: 1 }],
-    ['one slot and lanes', { concurrency: 1, type: 'key-shared', ordering: 'key' }],
-    ['a partition in order', { type: 'failover', ordering: 'partition', maxLaneMessages: 1 }],
-  ] as [string, HandlerOptions][])('of %s slow work down but never stop it', async (_, options) => {
+    ['every limit 1', { maxHeld: 1, maxHeldBytes: 1, maxLaneMessages: 1, prefetch: 1, concurrency: 1 }],
+    ['one slot and key ordering', { concurrency: 1, type: 'key-shared', ordering: 'key' }],
+    ['partition ordering', { type: 'failover', ordering: 'partition', maxLaneMessages: 1 }],
+  ] as [string, HandlerOptions][])('with %s slow processing but never stop it', async (_, options) => {
     let failures = 0;
     await start(
       (d) => {
@@ -142,8 +142,8 @@ describe('bounds', () => {
   });
 });
 
-describe('order per key', () => {
-  it('holds for a key that one producer writes as text and another as bytes', async () => {
+describe('key ordering', () => {
+  it('treats a string key and the same bytes as one key', async () => {
     // To a broker both are one key: the same bytes.
     let running = 0;
     let most = 0;
@@ -162,7 +162,7 @@ describe('order per key', () => {
     expect(most).toBe(1);
   });
 
-  it('holds on failover when another process becomes the active one while a message is kept here', async () => {
+  it('holds on Failover when another process becomes active while a message waits in memory', async () => {
     // Standing by, this process must not run what the broker gave to the other one.
     const runs: string[] = [];
     const runtimeOf = (name: string, handle: () => Outcome) =>
@@ -204,8 +204,8 @@ describe('order per key', () => {
   });
 });
 
-describe('names', () => {
-  it('of one partition can be a source', async () => {
+describe("a partition's name", () => {
+  it("can be a handler's source", async () => {
     world.broker.createPartitionedTopic('parts', 2);
     const runs: unknown[] = [];
     await world.start({
@@ -248,7 +248,7 @@ describe('a dead letter', () => {
     expect(broker.stats('orders').subscriptions.get('s')?.backlog).toBe(0);
   });
 
-  it('is said by the console logger also when the error cannot be shown', () => {
+  it('is logged by the console logger even if its error cannot be formatted', () => {
     // A line lost is a dead letter that nobody hears of.
     const lines: string[] = [];
     const error = new Error('x');
@@ -264,7 +264,7 @@ describe('a dead letter', () => {
 });
 
 describe('a delivery', () => {
-  it('cannot change what is delivered again through its ordering key', async () => {
+  it('cannot change its redelivery by mutating its ordering key', async () => {
     const seen: string[] = [];
     await start(
       (d) => {
@@ -281,7 +281,7 @@ describe('a delivery', () => {
 });
 
 describe('the event loop', () => {
-  it('goes on while a handler that answers at once works through a backlog', async () => {
+  it('keeps running timers while a synchronous handler works through a backlog', async () => {
     // A timer, a signal, a probe of a load balancer: none may wait until the backlog is empty, or for ever.
     const { systemClock } = await import('../../../src/system/system-clock.js');
     const broker = new EmbeddedBroker({ clock: systemClock });

@@ -28,7 +28,7 @@ function randomOutcome(random: () => number): Outcome {
   throw new Error('thrown');
 }
 
-describe('load', () => {
+describe('a load', () => {
   it.each([
     ['shared', 'none'],
     ['key-shared', 'key'],
@@ -88,7 +88,7 @@ describe('load', () => {
     },
   );
 
-  it('of 500 handlers in one runtime starts, handles one message each, and ends', async () => {
+  it('of 500 handlers in one runtime starts, handles one message each, and shuts down', async () => {
     const world = new World();
     let runs = 0;
     const handlers = Array.from({ length: 500 }, (_, i) =>
@@ -102,7 +102,7 @@ describe('load', () => {
     expect(world.clock.pendingTimers).toEqual([]);
   });
 
-  it('of 2,000 keys behind failing heads ends', async () => {
+  it('of 2,000 blocked keys is fully processed once their first messages succeed', async () => {
     const world = new World();
     const quiet = { isEnabled: () => false, debug() {}, info() {}, warn() {}, error() {} };
     let failing = true;

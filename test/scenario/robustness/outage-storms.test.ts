@@ -99,30 +99,33 @@ class Storm {
 }
 
 describe('a dependency that three subscriptions share', () => {
-  it.each(Array.from({ length: 20 }, (_, i) => i + 1))('is left in order, seed %i', async (seed) => {
-    const storm = new Storm(seed);
-    const { world } = storm;
-    await storm.start();
-    for (let i = 0; i < 25; i++) {
-      await world.clock.advanceBy(storm.random() * 800);
-      await storm.event();
-    }
-    storm.resumeAll();
-    storm.down = true;
-    await world.clock.advanceBy(minutes(20));
-    const before = storm.asked;
-    await world.clock.advanceBy(minutes(60));
-    const askedInAnHour = storm.asked - before;
-    storm.down = false;
-    await world.clock.advanceBy(minutes(20));
-    const closing = storm.runtime.close();
-    await world.clock.advanceBy(seconds(40));
-    await closing;
+  it.each(Array.from({ length: 20 }, (_, i) => i + 1))(
+    'recovers cleanly from random outages with a bounded probe rate, seed %i',
+    async (seed) => {
+      const storm = new Storm(seed);
+      const { world } = storm;
+      await storm.start();
+      for (let i = 0; i < 25; i++) {
+        await world.clock.advanceBy(storm.random() * 800);
+        await storm.event();
+      }
+      storm.resumeAll();
+      storm.down = true;
+      await world.clock.advanceBy(minutes(20));
+      const before = storm.asked;
+      await world.clock.advanceBy(minutes(60));
+      const askedInAnHour = storm.asked - before;
+      storm.down = false;
+      await world.clock.advanceBy(minutes(20));
+      const closing = storm.runtime.close();
+      await world.clock.advanceBy(seconds(40));
+      await closing;
 
-    expect(storm.spent).toEqual([]);
-    expect(TOPICS.map((name) => world.backlog(name, 's'))).toEqual([0, 0, 0]);
-    // Each minute, one probe and at most one trial per subscription.
-    expect(askedInAnHour).toBeLessThanOrEqual(61 * (1 + TOPICS.length));
-    expect(world.clock.pendingTimers).toEqual([]);
-  });
+      expect(storm.spent).toEqual([]);
+      expect(TOPICS.map((name) => world.backlog(name, 's'))).toEqual([0, 0, 0]);
+      // Each minute, one probe and at most one trial per subscription.
+      expect(askedInAnHour).toBeLessThanOrEqual(61 * (1 + TOPICS.length));
+      expect(world.clock.pendingTimers).toEqual([]);
+    },
+  );
 });

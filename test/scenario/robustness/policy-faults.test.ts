@@ -30,56 +30,53 @@ function revoked(): object {
 describe('a backoff that', () => {
   it.each<[string, () => unknown]>([
     ['throws', throws],
-    ['gives NaN', () => NaN],
-    ['gives less than 0', () => -5],
-    ['gives a text', () => '100'],
-    ['gives a bigint', () => 10n],
-    ['gives nothing', () => undefined],
-    ['gives a promise', () => Promise.resolve(5)],
-    ['gives a promise that rejects', () => Promise.reject(new Error('broken'))],
-    ['gives a list', () => [5]],
-    ['gives a revoked proxy', revoked],
-  ])(
-    '%s is replaced by the default for that failure, by policy and by outcome, and explain says so',
-    async (_, broken) => {
-      const world = new World();
-      const backoff = broken as () => number;
-      const startMs = world.clock.now();
-      const seen = { policy: [] as number[], outcome: [] as number[] };
-      const redelivery = { maxDeliveries: 3, backoff };
-      const unhandled = await unhandledDuring(async () => {
-        const byPolicy = defineHandler({
-          name: 'policy',
-          source: topic('orders'),
-          subscription: 'policy',
-          redelivery,
-          handle: () => (seen.policy.push(world.clock.now() - startMs), retry()),
-        });
-        const byOutcome = defineHandler({
-          name: 'outcome',
-          source: topic('orders'),
-          subscription: 'outcome',
-          redelivery: { maxDeliveries: 3 },
-          handle: () => (seen.outcome.push(world.clock.now() - startMs), retry('x', { backoff })),
-        });
-        await world.start({ handlers: [byPolicy, byOutcome] });
-        await world.publish('orders', 1);
-        await world.clock.advanceBy(minutes(1));
-        expect(
-          explain([byPolicy]).handlers[0]?.waits.map(({ minMs, policyFailure }) => [minMs, typeof policyFailure]),
-        ).toEqual([
-          [1_000, 'string'],
-          [2_000, 'string'],
-        ]);
+    ['returns NaN', () => NaN],
+    ['returns a negative number', () => -5],
+    ['returns a string', () => '100'],
+    ['returns a bigint', () => 10n],
+    ['returns undefined', () => undefined],
+    ['returns a promise', () => Promise.resolve(5)],
+    ['returns a promise that rejects', () => Promise.reject(new Error('broken'))],
+    ['returns an array', () => [5]],
+    ['returns a revoked proxy', revoked],
+  ])('%s falls back to the default delay, whether a policy or an outcome sets it', async (_, broken) => {
+    const world = new World();
+    const backoff = broken as () => number;
+    const startMs = world.clock.now();
+    const seen = { policy: [] as number[], outcome: [] as number[] };
+    const redelivery = { maxDeliveries: 3, backoff };
+    const unhandled = await unhandledDuring(async () => {
+      const byPolicy = defineHandler({
+        name: 'policy',
+        source: topic('orders'),
+        subscription: 'policy',
+        redelivery,
+        handle: () => (seen.policy.push(world.clock.now() - startMs), retry()),
       });
-      expect(unhandled).toEqual([]);
-      expect(seen).toEqual({ policy: [0, 1_000, 3_000], outcome: [0, 1_000, 3_000] });
-      expect([world.backlog('orders', 'policy'), world.backlog('orders', 'outcome')]).toEqual([0, 0]);
-    },
-  );
+      const byOutcome = defineHandler({
+        name: 'outcome',
+        source: topic('orders'),
+        subscription: 'outcome',
+        redelivery: { maxDeliveries: 3 },
+        handle: () => (seen.outcome.push(world.clock.now() - startMs), retry('x', { backoff })),
+      });
+      await world.start({ handlers: [byPolicy, byOutcome] });
+      await world.publish('orders', 1);
+      await world.clock.advanceBy(minutes(1));
+      expect(
+        explain([byPolicy]).handlers[0]?.waits.map(({ minMs, policyFailure }) => [minMs, typeof policyFailure]),
+      ).toEqual([
+        [1_000, 'string'],
+        [2_000, 'string'],
+      ]);
+    });
+    expect(unhandled).toEqual([]);
+    expect(seen).toEqual({ policy: [0, 1_000, 3_000], outcome: [0, 1_000, 3_000] });
+    expect([world.backlog('orders', 'policy'), world.backlog('orders', 'outcome')]).toEqual([0, 0]);
+  });
 });
 
-describe('a rule for refused dead letters that', () => {
+describe('an onDeadLetterRefused function that', () => {
   /** A broker that refuses every dead letter, and how often it was asked. */
   function refusing(world: World): { readonly transport: Transport; readonly tries: () => number } {
     let tries = 0;
@@ -104,12 +101,12 @@ describe('a rule for refused dead letters that', () => {
     ['throws', throws],
     ['never returns', never],
     ['rejects', () => Promise.reject(new Error('broken'))],
-    ['gives nothing', () => undefined],
-    ['gives an unknown word', () => 'whatever'],
-    ['names a topic that cannot be', () => ({ fallbackTopic: '://' })],
-    ['names no text', () => ({ fallbackTopic: 5 })],
-    ['gives a revoked proxy', revoked],
-  ])('%s means hold: the message stays, the others go on, and a drain ends', async (_, rule) => {
+    ['returns undefined', () => undefined],
+    ['returns an unknown string', () => 'whatever'],
+    ['returns an invalid topic name', () => ({ fallbackTopic: '://' })],
+    ['returns a topic that is not a string', () => ({ fallbackTopic: 5 })],
+    ['returns a revoked proxy', revoked],
+  ])('%s leaves the message unacknowledged, without blocking other messages or shutdown', async (_, rule) => {
     const world = new World();
     const { transport, tries } = refusing(world);
     const done: unknown[] = [];

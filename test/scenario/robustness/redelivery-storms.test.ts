@@ -281,40 +281,43 @@ const KINDS: readonly Kind[] = [
 ];
 const SEEDS = [1, 2, 3];
 
-describe('a storm', () => {
+describe('a random mix of delays, disconnects and unloads', () => {
   it.each(
     KINDS.flatMap((kind) => [false, true].flatMap((restarts) => SEEDS.map((seed) => ({ ...kind, restarts, seed })))),
-  )('loses nothing: $type, ordering $ordering, restarts $restarts, seed $seed', async ({ restarts, seed, ...kind }) => {
-    let storm: Storm | undefined;
-    const unhandled = await unhandledDuring(async () => {
-      storm = await play(seed, kind, restarts);
-    });
-    const { world, problems, finished, uses } = storm!;
-    const missing = Array.from({ length: MESSAGES }, (_, i) => i).filter((id) => !finished.has(id));
-    const faults = world.log
-      .filter(({ message }) => message.includes('internal error while settling'))
-      .map(({ fields }) => fields['error']);
-    expect(
-      {
-        problems: problems.slice(0, 5),
-        missing,
-        faults: faults.slice(0, 2),
-        unhandled,
-        backlog: [world.backlog('orders', 's'), uses.retryTopic ? world.backlog('orders-s-RETRY', 's') : 0],
-        timers: world.clock.pendingTimers,
-        tooManyRuns: storm!.runs > MESSAGES * 100 ? storm!.runs : 0,
-        tooManyCalls: storm!.calls > MESSAGES * 100 ? storm!.calls : 0,
-      },
-      JSON.stringify(uses),
-    ).toEqual({
-      problems: [],
-      missing: [],
-      faults: [],
-      unhandled: [],
-      backlog: [0, 0],
-      timers: [],
-      tooManyRuns: 0,
-      tooManyCalls: 0,
-    });
-  });
+  )(
+    'loses no messages: $type, ordering $ordering, restarts $restarts, seed $seed',
+    async ({ restarts, seed, ...kind }) => {
+      let storm: Storm | undefined;
+      const unhandled = await unhandledDuring(async () => {
+        storm = await play(seed, kind, restarts);
+      });
+      const { world, problems, finished, uses } = storm!;
+      const missing = Array.from({ length: MESSAGES }, (_, i) => i).filter((id) => !finished.has(id));
+      const faults = world.log
+        .filter(({ message }) => message.includes('internal error while settling'))
+        .map(({ fields }) => fields['error']);
+      expect(
+        {
+          problems: problems.slice(0, 5),
+          missing,
+          faults: faults.slice(0, 2),
+          unhandled,
+          backlog: [world.backlog('orders', 's'), uses.retryTopic ? world.backlog('orders-s-RETRY', 's') : 0],
+          timers: world.clock.pendingTimers,
+          tooManyRuns: storm!.runs > MESSAGES * 100 ? storm!.runs : 0,
+          tooManyCalls: storm!.calls > MESSAGES * 100 ? storm!.calls : 0,
+        },
+        JSON.stringify(uses),
+      ).toEqual({
+        problems: [],
+        missing: [],
+        faults: [],
+        unhandled: [],
+        backlog: [0, 0],
+        timers: [],
+        tooManyRuns: 0,
+        tooManyCalls: 0,
+      });
+    },
+  );
 });

@@ -19,8 +19,8 @@ const SETTINGS: SoakSettings = {
   leaks: [],
 };
 
-describe.concurrent('a soak', () => {
-  it('of some seconds loses no message, ends every span, leaves no timer, and its memory stays flat', async () => {
+describe.concurrent('a soak test', () => {
+  it('of a few seconds loses no message, ends every span, leaves no timer and keeps memory flat', async () => {
     const { violations, facts } = await soakInProcess(SETTINGS, false);
 
     expect(violations).toEqual([]);
@@ -31,7 +31,7 @@ describe.concurrent('a soak', () => {
     expect(facts.collections).toBeGreaterThan(3);
   }, 180_000);
 
-  it('finds each fault that is built in', async () => {
+  it('detects each deliberately injected leak and loss', async () => {
     const { violations } = await soakInProcess(
       {
         ...SETTINGS,

@@ -91,7 +91,7 @@ async function play(
 }
 
 describe.each(WAYS)('an AttemptStore that %s', (way) => {
-  it.each(['find', 'begin', 'end', 'delete'] as const)('at `%s` loses nothing', async (method) => {
+  it.each(['find', 'begin', 'end', 'delete'] as const)('in `%s` loses no messages', async (method) => {
     const faulty = new Faulty<AttemptStore>(memoryAttemptStore(), method, way);
     const result = await play(faulty, { runtime: { attemptStore: faulty.store } });
     const { world, runs } = result;
@@ -109,7 +109,7 @@ describe.each(WAYS)('an AttemptStore that %s', (way) => {
 });
 
 describe.each(WAYS)('an IdempotencyStore that %s', (way) => {
-  it.each(['claim', 'renew', 'record', 'release'] as const)('at `%s` loses nothing', async (method) => {
+  it.each(['claim', 'renew', 'record', 'release'] as const)('in `%s` loses no messages', async (method) => {
     const faulty = new Faulty(memoryIdempotencyStore(), method, way);
     const once = idempotent({
       key: ({ payload }) => String(payload),

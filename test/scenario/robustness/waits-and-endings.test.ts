@@ -62,13 +62,13 @@ const RULES: readonly [string, ErrorRule][] = [
   ['success', on(Error, () => success())],
 ];
 
-describe('a run that is cut short is no error of a rule', () => {
+describe('onError rules do not apply to a run interrupted', () => {
   const remembered = () => ({
     idempotent: idempotent({ key: ({ originId }) => originId, store: memoryIdempotencyStore(), ttlMs: hours(24) }),
   });
 
   it.each(RULES.flatMap(([name, rule]) => [false, true].map((keyed) => ({ name, rule, keyed }))))(
-    'in a drain: the next process runs the message, whatever `onError` says ($name, idempotent $keyed)',
+    'by a shutdown, so the next process handles the message ($name, idempotent $keyed)',
     async ({ rule, keyed }) => {
       const runs: string[] = [];
       const options = { onError: [rule], ...(keyed ? remembered() : {}) };
@@ -83,7 +83,7 @@ describe('a run that is cut short is no error of a rule', () => {
     },
   );
 
-  it.each(RULES)('at its time limit: it is a failed run, not a recorded %s', async (_, rule) => {
+  it.each(RULES)('by a timeout, which is retried instead of being recorded as %s', async (_, rule) => {
     const runs: number[] = [];
     const handle = (d: Delivery): Outcome | Promise<Outcome> => {
       runs.push(d.attempt);
@@ -96,7 +96,7 @@ describe('a run that is cut short is no error of a rule', () => {
     expect(await world.deadLetters('orders', 's')).toEqual([]);
   });
 
-  it.each(RULES)('before its batch began, by an operator who pauses: it runs afterwards (%s)', async (_, rule) => {
+  it.each(RULES)('by a pause before its batch starts, so it runs after resume (%s)', async (_, rule) => {
     const runs: unknown[] = [];
     const handler = defineHandler({
       name: 'h',
@@ -118,7 +118,7 @@ describe('a run that is cut short is no error of a rule', () => {
     expect(await world.deadLetters('orders', 's')).toEqual([]);
   });
 
-  it('before its batch began, behind a plugin that makes a success of every error: it runs afterwards', async () => {
+  it('by a pause before its batch starts, even if a plugin turns every error into success', async () => {
     const runs: unknown[] = [];
     const plugin: Plugin = {
       name: 'forgiving',
@@ -167,7 +167,7 @@ describe('an ack timeout', () => {
     expect(await world.deadLetters('orders', 's')).toEqual([]);
   });
 
-  it('makes nothing run again that has ended well, where no other process was given it', async () => {
+  it('does not rerun a message that succeeded when no other process received it', async () => {
     // The copies lie in the queue of this consumer, behind others that take their time.
     const runs: unknown[] = [];
     const handle = async ({ payload }: Delivery): Promise<Outcome> => {
@@ -181,7 +181,7 @@ describe('an ack timeout', () => {
     expect(runs).toEqual([0, 1, 2, 3, 4, 5, 6, 7]);
   });
 
-  it('whose backoff gives a promise that rejects costs a line, not the process', async () => {
+  it('whose backoff returns a rejected promise does not crash the process', async () => {
     const backoff = (() => Promise.reject(new Error('x'))) as never;
     const options = { ackTimeoutMs: seconds(1), ackTimeoutBackoff: backoff };
     const unhandled = await unhandledDuring(async () => {
@@ -198,7 +198,7 @@ class BankDown extends Error {}
 const bank = { outage: [{ dependency: 'bank', errors: [BankDown], retryAfterMs: seconds(1) }] };
 
 describe('an outage', () => {
-  it('pauses a subscription that finds down what another one already probes', async () => {
+  it('pauses a second subscription that reports a dependency already being probed', async () => {
     let runs = 0;
     const first = define('first', () => dependencyDown('bank'));
     const second = define('second', () => (runs++, dependencyDown('bank')), { concurrency: 1 });
@@ -211,7 +211,7 @@ describe('an outage', () => {
     expect(runs).toBe(1);
   });
 
-  it('whose prober the operator has paused does not keep the other subscriptions waiting for ever', async () => {
+  it('still ends for other subscriptions if an operator pauses the one that probes', async () => {
     let down = true;
     const ask = (): Outcome => {
       if (down) throw new BankDown('x');
@@ -228,8 +228,8 @@ describe('an outage', () => {
   });
 });
 
-describe('a deferral of nothing', () => {
-  it('does not spin: time passes between two runs', async () => {
+describe('a deferral to a past time', () => {
+  it('does not cause a tight loop', async () => {
     let runs = 0;
     await start(() => (runs++ < 2_000 ? defer(new Date(world.clock.now() - 1_000)) : success()));
     await world.publish('orders', 1);
@@ -239,7 +239,7 @@ describe('a deferral of nothing', () => {
 });
 
 describe('after the runtime has closed', () => {
-  it('nothing of an idempotent handler that never ends is left to wait', async () => {
+  it('no timer remains for an idempotent handler that never finished', async () => {
     world.endsEarly = true;
     const store = memoryIdempotencyStore();
     const runtime = await start(never, {
@@ -251,7 +251,7 @@ describe('after the runtime has closed', () => {
     expect(world.clock.pendingTimers).toEqual([]);
   });
 
-  it('nothing is left to wait of a settlement that failed while the subscription was closing', async () => {
+  it('no timer remains for a settlement that failed during the close', async () => {
     // Closing begins after 1 s and must end before the shutdown is forced. The publish fails in between.
     const transport = embeddedWith((inner) => ({
       subscribe: async (spec) => {
@@ -274,8 +274,8 @@ describe('after the runtime has closed', () => {
   });
 });
 
-describe('a retry letter that somebody else wrote', () => {
-  it.each(['persistent://a/b', '://', ''])('with the origin topic %j is a dead letter in the end', async (name) => {
+describe('a retry topic message from another client', () => {
+  it.each(['persistent://a/b', '://', ''])('with the origin topic %j is eventually dead-lettered', async (name) => {
     const runtime = await start(() => poison('x'), { retryTopic: true });
     await world.publish('orders-s-RETRY', 1, { properties: { REAL_TOPIC: name, RECONSUMETIMES: '1' } });
     await world.clock.advanceBy(minutes(30));
@@ -285,7 +285,7 @@ describe('a retry letter that somebody else wrote', () => {
   });
 });
 
-describe('a retry letter topic that two handlers name', () => {
+describe('two handlers that share a retry topic', () => {
   const named = (name: string, subscription: string): Options => ({
     subscription,
     retryTopic: 'again',
@@ -293,9 +293,9 @@ describe('a retry letter topic that two handlers name', () => {
   });
 
   it.each([
-    ['the same subscription: each would take letters of the other', 's', 's'],
-    ['two subscriptions: each letter would run in both', 's1', 's2'],
-  ])('with %s, is refused at start', async (_, first, second) => {
+    ['the same subscription', 's', 's'],
+    ['different subscriptions', 's1', 's2'],
+  ])('with %s are rejected at start', async (_, first, second) => {
     const handlers = [
       define('a', () => success(), named('a', first)),
       define('b', () => success(), named('b', second)),
@@ -303,14 +303,14 @@ describe('a retry letter topic that two handlers name', () => {
     await expect(world.start({ handlers })).rejects.toThrow(/retry letter topic .*again/);
   });
 
-  it('because one takes from it what the other publishes again, is refused at start', async () => {
+  it("as one's source and the other's retry topic are rejected at start", async () => {
     const handlers = [define('a', () => success(), { retryTopic: true }), define('a-s-RETRY', () => success())];
     await expect(world.start({ handlers })).rejects.toThrow(/a-s-RETRY/);
   });
 });
 
-describe('a plugin around handling', () => {
-  it('that does not wait for next() does not end the process when the handler fails', async () => {
+describe('an aroundHandler hook', () => {
+  it('that does not await next() does not crash the process when the handler fails', async () => {
     const plugin: Plugin = {
       name: 'careless',
       aroundHandler: (_, next) => {
@@ -329,7 +329,7 @@ describe('a plugin around handling', () => {
 
 describe('health', () => {
   it.each([[() => 'acknowledge' as const], [{ fallbackTopic: 'other' }]])(
-    'is not degraded by a dead letter that was refused and dealt with as the handler says',
+    'is not degraded by a rejected dead letter that onDeadLetterRefused handles',
     async (onDeadLetterRefused) => {
       const refused = new TransportError('TOPIC_TERMINATED', 'x', { retriable: false });
       const transport = embeddedWith((inner) => ({
@@ -348,20 +348,20 @@ describe('health', () => {
 describe('explain', () => {
   const linesOf = (options: HandlerOptions): string => explain([define('o', () => success(), options)]).text;
 
-  it('does not promise that a broker keeps messages on Exclusive and Failover', () => {
+  it('does not claim that the broker delays messages on Exclusive and Failover', () => {
     for (const type of ['exclusive', 'failover'] as const)
       expect(linesOf({ type, delayedDelivery: 'broker' })).not.toContain(
         'the broker keeps a delayed message until it is due',
       );
   });
 
-  it('says that only the id waits where this process delays on Shared', () => {
+  it('says that the worker holds only the id for a client-side delay on Shared', () => {
     expect(linesOf({ delayedDelivery: 'client' })).toMatch(
       /deliverAt +the worker keeps the id of a delayed message and nacks it when it is due/,
     );
   });
 
-  it('says that the subscription pauses at its limit where this process delays, retry letter topic or not', () => {
+  it('says that the subscription pauses at its limit with client-side delays, even with a retry topic', () => {
     expect(linesOf({ delayedDelivery: 'client', retryTopic: true })).toMatch(/limit .*the subscription pauses/);
   });
 });
