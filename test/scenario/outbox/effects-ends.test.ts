@@ -111,7 +111,7 @@ const lostAnswers: readonly (readonly [string, (transaction: Transaction) => Pro
     },
   ],
   [
-    'never comes',
+    'never arrives',
     async (transaction) => {
       await transaction.commit();
       return never();
@@ -126,8 +126,8 @@ const lostAnswers: readonly (readonly [string, (transaction: Transaction) => Pro
   ],
 ];
 
-describe('a commit whose answer', () => {
-  it.each(lostAnswers)('%s counts when it was done: the message comes again and finds it so', async (_name, commit) => {
+describe('an effect store commit whose response', () => {
+  it.each(lostAnswers)('%s takes effect once, and the retry finds the recorded outcome', async (_name, commit) => {
     const { world, facts } = await ordered({ store: firstCommitBy(commit) });
     await world.clock.advanceBy(120_000);
     expect(await facts()).toEqual({ written: [1], runs: 1, deadLetters: 0, backlog: 0 });
@@ -143,13 +143,13 @@ describe('a commit whose answer', () => {
     );
   });
 
-  it('is lost when it was not done: the handler runs again, and nothing was spent', async () => {
+  it('is lost before it took effect reruns the handler without counting an attempt', async () => {
     const { world, facts } = await ordered({ store: firstCommitBy(() => Promise.reject(unknownCommit())) });
     await world.clock.advanceBy(10_000);
     expect(await facts()).toEqual({ written: [1], runs: 2, deadLetters: 0, backlog: 0 });
   });
 
-  it('says that nothing was done spends the attempt', async () => {
+  it('reports a definite failure counts as a failed attempt', async () => {
     const full = new PulseworkError('STORE_FULL', 'store "memory": no room, played');
     const { world, facts } = await ordered({ store: firstCommitBy(() => Promise.reject(full)) });
     await world.clock.advanceBy(10_000);
@@ -166,8 +166,8 @@ function reachable(down: { is: boolean }): (inner: Store) => Store {
   });
 }
 
-describe('a database that is down', () => {
-  it('pauses the subscription, spends nothing and is tried until it is back', async () => {
+describe("an effect store's database", () => {
+  it('that is down pauses the subscription until it recovers, without using attempts', async () => {
     const down = { is: true };
     const { world, runtime, facts } = await ordered({ store: reachable(down) });
     await world.clock.advanceBy(600_000);
@@ -179,7 +179,7 @@ describe('a database that is down', () => {
     expect(runtime.health()[0]).toMatchObject({ dependenciesDown: [], pausedBy: [] });
   });
 
-  it('makes no dead letter of what was committed when it went down', async () => {
+  it('that goes down after a commit causes no dead letter', async () => {
     const down = { is: false };
     const commitsAndGoesDown = firstCommitBy(async (transaction) => {
       await transaction.commit();
@@ -193,7 +193,7 @@ describe('a database that is down', () => {
     expect(await facts()).toEqual({ written: [1], runs: 1, deadLetters: 0, backlog: 0 });
   });
 
-  it('that holds what a newer version wrote makes no dead letter of what is done', async () => {
+  it('that holds an outcome from a newer version keeps the message without dead-lettering it', async () => {
     const recorded = { version: 2, kind: 'success', messages: [] } as never;
     const { world, runtime, facts } = await ordered({
       store: (inner) => ({
@@ -210,7 +210,7 @@ describe('a database that is down', () => {
   it.each([
     ['onError', { onError: [on(PulseworkError, (error) => poison(error))] }, 1, []],
     ['outage', { outage: [{ dependency: 'billing database', errors: [PulseworkError] }] }, 0, ['billing database']],
-  ])('is what the rules of the handler make of it: %s', async (_rule, more, deadLetters, dependenciesDown) => {
+  ])("error follows the handler's %s rule", async (_rule, more, deadLetters, dependenciesDown) => {
     const { world, runtime, facts } = await ordered({ store: reachable({ is: true }), more });
     await world.clock.advanceBy(10_000);
     expect(await facts()).toMatchObject({ runs: 0, deadLetters });
@@ -218,14 +218,14 @@ describe('a database that is down', () => {
   });
 });
 
-describe('with a time limit', () => {
+describe('a handler with effects and a timeout', () => {
   const after = (clock: FakeClock, ms: number): Promise<void> =>
     new Promise((resolve) => void clock.setTimer(ms, resolve));
 
   it.each([
-    ['before it is given up', 1_500],
-    ['after it was given up', 10_000],
-  ])('a success that comes too late, %s, is rolled back: the attempt has failed', async (_name, handleMs) => {
+    ['before the run is abandoned', 1_500],
+    ['after the run is abandoned', 10_000],
+  ])('has a late success rolled back and counted as a failure %s', async (_name, handleMs) => {
     let key = '';
     const { world, inner, facts } = await ordered({
       store: (real) => ({
@@ -244,7 +244,7 @@ describe('with a time limit', () => {
     expect(await inner.begin(key, { ttlMs: 1, waitMs: 1 })).toMatchObject({ kind: 'begun' });
   });
 
-  it('a commit may take longer: what was asked for in time counts', async () => {
+  it('succeeds if its commit starts in time but ends after the timeout', async () => {
     const store = (inner: Store, clock: FakeClock): Store =>
       commitsBy(async (transaction) => {
         await after(clock, 20_000);
@@ -255,7 +255,7 @@ describe('with a time limit', () => {
     expect(await facts()).toEqual({ written: [1], runs: 1, deadLetters: 0, backlog: 0 });
   });
 
-  it('the wait for a transaction is not the time of the handler', async () => {
+  it('does not count the wait for a transaction towards the timeout', async () => {
     const store = (inner: Store, clock: FakeClock): Store => ({
       name: 'memory',
       open: () => inner.open(),

@@ -58,7 +58,7 @@ describe('a handler with effects', () => {
   it.each([
     ['success', success()],
     ['skip', skip('not for me')],
-  ])('commits what it wrote, its messages and the record of its %s, and acknowledges', async (_kind, outcome) => {
+  ])('commits its writes, its messages and its %s outcome together, then acknowledges', async (_kind, outcome) => {
     const { world, outbox, written, handler, sent } = worldWithEffects();
     await world.start({ handlers: [handler(() => outcome)], outbox });
     await world.publish('orders', { id: 1 });
@@ -74,7 +74,7 @@ describe('a handler with effects', () => {
     ['retry', retry('later')],
     ['poison', poison('never')],
     ['defer', defer(60_000)],
-  ])('leaves nothing of a run that ends with %s', async (_kind, outcome) => {
+  ])('rolls back a run that ends with %s', async (_kind, outcome) => {
     const { world, outbox, written, handler, sent } = worldWithEffects();
     await world.start({ handlers: [handler(() => outcome)], outbox });
     await world.publish('orders', { id: 1 });
@@ -82,7 +82,7 @@ describe('a handler with effects', () => {
     expect([written, await sent()]).toEqual([[], []]);
   });
 
-  it('leaves nothing of a run that throws, and runs again', async () => {
+  it('rolls back a run that throws, and retries', async () => {
     const { world, outbox, written, handler, sent } = worldWithEffects();
     let runs = 0;
     const failsOnce = handler(() => {
@@ -95,7 +95,7 @@ describe('a handler with effects', () => {
     expect([runs, written, await sent()]).toEqual([2, [1], [1]]);
   });
 
-  it('may not return messages: they would not be in its transaction', async () => {
+  it('fails if it returns outgoing messages, which would be outside its transaction', async () => {
     const { world, outbox, written, handler } = worldWithEffects();
     await world.start({ handlers: [handler(() => success(receipts.message(1)))], outbox });
     await world.publish('orders', { id: 1 });
@@ -104,7 +104,7 @@ describe('a handler with effects', () => {
     expect(world.reports[0]?.failure?.error).toMatchObject({ code: 'EFFECTS_OUTCOME_REFUSED' });
   });
 
-  it('adds only to topics that it declares', async () => {
+  it('may add outbox messages only for topics that it declares', async () => {
     const { world, outbox, written, handler } = worldWithEffects();
     const strays = handler((_order, tx) => {
       outbox.add(tx, others.message(1));
@@ -117,7 +117,7 @@ describe('a handler with effects', () => {
     expect(world.reports[0]?.failure?.error).toMatchObject({ code: 'PUBLISH_REFUSED' });
   });
 
-  it('has a transaction only in its run', async () => {
+  it('cannot get its transaction after the run has ended', async () => {
     const { world, outbox, billing, handler } = worldWithEffects();
     let kept: Delivery<{ readonly id: number }> | undefined;
     const keeps = handler((order) => {
@@ -134,7 +134,7 @@ describe('a handler with effects', () => {
     [{ batch: { maxMessages: 2 } }, /remove "batch"/],
     [{ transactional: true }, /remove "effects"/],
     [{ effects: {} }, /must be created with effects\(\)/],
-  ])('is refused with %j', async (more, sentence) => {
+  ])('is rejected at start with %j', async (more, sentence) => {
     const { world, outbox, billing } = worldWithEffects();
     const wrong = defineHandler({
       ...{ name: 'h', source: orders, subscription: 's', effects: billing },
@@ -220,8 +220,8 @@ async function charged(fault: Fault, at: number) {
   return { world, calls, written, sent: (await world.read('receipts')).map(payloadOf) };
 }
 
-describe('the effect of a message is there once, whatever call', () => {
-  it.each(FAULTS)('is neither lost nor there twice when a call goes wrong: %s', async (fault) => {
+describe("a message's database effect", () => {
+  it.each(FAULTS)('is applied exactly once when any one call has the fault %s', async (fault) => {
     const { calls } = await charged(fault, 0);
     const hits = new Set<string>();
     for (let at = 1; at <= calls; at++) {

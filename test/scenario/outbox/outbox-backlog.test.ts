@@ -7,13 +7,13 @@ import { payloadOf } from '../../support/fixtures/runtime-world.js';
 
 const mails = topic('mails');
 
-it('rejects a message in place of the transaction', () => {
+it('outbox.add rejects a message in place of the transaction', () => {
   const { outbox } = worldWithOutbox();
   for (const first of [mails.message(1), [mails.message(1)]])
     expect(() => outbox.add(first as never)).toThrow('takes your open transaction first, then messages, got a message');
 });
 
-it('relays a commit that arrives during a claim without waiting for the poll', async () => {
+it('the relay publishes a commit that arrives during a claim without waiting for the poll', async () => {
   const { world, outbox, add } = worldWithOutbox();
   const claim = outbox.store.claim.bind(outbox.store);
   outbox.store.claim = (options) => {
@@ -27,7 +27,7 @@ it('relays a commit that arrives during a claim without waiting for the poll', a
   expect((await world.read('mails')).map(payloadOf)).toEqual(['late']);
 });
 
-it('drains a backlog without waiting for the poll', async () => {
+it('the relay drains a backlog without waiting for the poll', async () => {
   const { world, outbox, add } = worldWithOutbox();
   const latency: Plugin = {
     name: 'latency',
@@ -45,23 +45,26 @@ it('drains a backlog without waiting for the poll', async () => {
 it.each([
   { topics: 1, claimed: 16 },
   { topics: 6, claimed: 66 },
-])('holds $claimed MiB for $topics stalled topics and still relays others', async ({ topics, claimed }) => {
-  const { world, outbox, add } = worldWithOutbox();
-  const outage: Plugin = {
-    name: 'outage',
-    aroundPublish: (request, next) =>
-      request.topic.includes('stalled') ? Promise.reject(new Error('down')) : next(request),
-  };
-  const payload = new Uint8Array(1024 * 1024);
-  for (let n = 0; n < topics; n++)
-    add(...Array.from({ length: 20 }, () => topic(`stalled-${n}`, { codec: bytesCodec }).message(payload)));
-  add(mails.message(1), mails.message(2));
-  const runtime = await world.start({ handlers: [], outbox, plugins: [outage] });
-  await world.clock.advanceBy(10);
-  expect(runtime.outboxHealth()).toMatchObject({ relayed: 2, claimed });
-});
+])(
+  'the relay holds $claimed MiB for $topics stalled topics and still publishes to others',
+  async ({ topics, claimed }) => {
+    const { world, outbox, add } = worldWithOutbox();
+    const outage: Plugin = {
+      name: 'outage',
+      aroundPublish: (request, next) =>
+        request.topic.includes('stalled') ? Promise.reject(new Error('down')) : next(request),
+    };
+    const payload = new Uint8Array(1024 * 1024);
+    for (let n = 0; n < topics; n++)
+      add(...Array.from({ length: 20 }, () => topic(`stalled-${n}`, { codec: bytesCodec }).message(payload)));
+    add(mails.message(1), mails.message(2));
+    const runtime = await world.start({ handlers: [], outbox, plugins: [outage] });
+    await world.clock.advanceBy(10);
+    expect(runtime.outboxHealth()).toMatchObject({ relayed: 2, claimed });
+  },
+);
 
-it('sends 64 late rows at once, and stores each once and in key order through failures and takeovers', async () => {
+it('the relay sends 64 backlog rows at once, and stores each once and in key order through failures and takeovers', async () => {
   const { world, outbox, add } = worldWithOutbox();
   Object.assign(world, { broker: new EmbeddedBroker({ clock: world.clock, deduplication: true }) });
   const keys = Array.from({ length: 200 }, (_, n) => `key-${n}`);
@@ -95,7 +98,7 @@ it('sends 64 late rows at once, and stores each once and in key order through fa
   for (const key of keys) expect(stored.filter((mail) => mail.key === key).map(payloadOf)).toEqual([0, 1, 2]);
 });
 
-it('reports a row that a plugin rejects, and relays it in order once the plugin accepts it', async () => {
+it('the relay reports a row that a plugin rejects, and publishes it in order once the plugin accepts it', async () => {
   const { world, outbox, add, numbers } = worldWithOutbox();
   let isBroken = true;
   const check: Plugin = {

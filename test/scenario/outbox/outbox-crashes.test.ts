@@ -60,8 +60,8 @@ function firstOf(seen: readonly Seen[], key: string): readonly number[] {
   return [...new Set(seen.filter((each) => each.key === key).map(({ i }) => i))];
 }
 
-describe.each([true, false])('with deduplication %s at the broker', (deduplication) => {
-  it.each(FAULTS)('loses nothing and keeps the order of each key when a call goes wrong: %s', async (fault) => {
+describe.each([true, false])('the outbox relay with broker deduplication %s', (deduplication) => {
+  it.each(FAULTS)('loses nothing and keeps key order when any one call has the fault %s', async (fault) => {
     const { calls } = await relayed(fault, 0, deduplication);
     const hits = new Set<string>();
     for (let at = 1; at <= calls; at++) {

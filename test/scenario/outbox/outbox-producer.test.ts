@@ -8,7 +8,7 @@ import { World } from '../../support/fixtures/runtime-world.js';
 const plain = { payload: Buffer.from('hello'), properties: {} };
 const schema = { type: 'string', definition: '' } as const;
 
-it('opens the producer with the stored options, except those that conflict with lanes', async () => {
+it("the relay opens a producer with the row's stored options, but with its own producer name", async () => {
   const world = new World();
   onTestFinished(() => world.end());
   const transport = embedded({ broker: world.broker });
@@ -28,7 +28,7 @@ it('opens the producer with the stored options, except those that conflict with 
   expect(await world.read('mails')).toHaveLength(1);
 });
 
-it('rejects a row with an incompatible schema, and holds up only its key', async () => {
+it('the relay rejects a row with an incompatible schema, and blocks only its key', async () => {
   const world = new World();
   onTestFinished(() => world.end());
   const transport = embedded({ broker: world.broker });
@@ -50,7 +50,7 @@ it('rejects a row with an incompatible schema, and holds up only its key', async
   expect(await world.read('mails')).toHaveLength(200);
 });
 
-it('uses a new format version only for rows that an older relay would publish wrongly', () => {
+it('an outbox row uses format version 2 only if an older relay would publish it wrongly', () => {
   const messages = [plain, { ...plain, schema }, { ...plain, producer: { encryptWith: ['key'] } }];
   const headers = messages.map((message): unknown => JSON.parse(outboxRecord('mails', message).headers));
   expect(headers).toMatchObject([{ version: 1 }, { version: 2 }, { version: 2 }]);

@@ -15,14 +15,14 @@ function receipt(value: unknown, options?: MessageOptions): OutgoingMessage {
 }
 
 describe('an outbox', () => {
-  it('refuses a message without a transaction by name', () => {
+  it('rejects a message without a transaction', () => {
     const { outbox } = worldWithOutbox();
     expect(() => outbox.add(undefined as never, receipt(1))).toThrow(
       'outbox.add takes your open transaction first, then messages, got undefined',
     );
   });
 
-  it('relays what was committed, at once, and nothing that was rolled back', async () => {
+  it('relays committed messages immediately, and no rolled-back messages', async () => {
     const { world, outbox, add, numbers } = worldWithOutbox();
     await world.start({ ...NONE, outbox });
     await world.clock.advanceBy(0);
@@ -37,7 +37,7 @@ describe('an outbox', () => {
     expect(await numbers()).toEqual([1]);
   });
 
-  it('relays what was there before it started', async () => {
+  it('relays messages committed before the runtime started', async () => {
     const { world, outbox, add, numbers } = worldWithOutbox();
     add(receipt(1), receipt(2));
     await world.start({ ...NONE, outbox });
@@ -45,7 +45,7 @@ describe('an outbox', () => {
     expect(await numbers()).toEqual([1, 2]);
   });
 
-  it('tells observers that what it publishes was recorded earlier', async () => {
+  it('marks its publishes as relayed in telemetry', async () => {
     const { world, outbox, add } = worldWithOutbox();
     const relayed: unknown[] = [];
     const telemetry: Telemetry = {
@@ -70,7 +70,7 @@ describe('an outbox', () => {
     }
   });
 
-  it('does not skip a lower id that is committed late, also at a broker that drops what comes below the last number', async () => {
+  it('relays a lower row id that commits late, even to a deduplicating broker', async () => {
     const { world, outbox, add, numbers } = worldWithOutbox();
     const broker = new EmbeddedBroker({ clock: world.clock, deduplication: true });
     await world.start({ ...NONE, outbox, transport: embedded({ broker }) });
@@ -84,7 +84,7 @@ describe('an outbox', () => {
     expect(await numbers()).toEqual(['early', 'late']);
   });
 
-  it('gives each message an id that is the same on every repeat', async () => {
+  it('gives each message a stable id from the outbox id and row id', async () => {
     const { world, outbox, add } = worldWithOutbox();
     await world.start({ ...NONE, outbox });
     add(receipt(1), receipt(2));
@@ -93,7 +93,7 @@ describe('an outbox', () => {
     expect(ids).toEqual([1, 2].map((id) => `outbox/${outbox.store.outboxId}/${id}`));
   });
 
-  it('keeps delays from the moment when a message was added', async () => {
+  it('measures a delivery delay from when the message was added', async () => {
     const { world, outbox, add } = worldWithOutbox();
     add(receipt(1, { deliverAfterMs: 60_000 }));
     const addedMs = world.clock.now();
@@ -104,7 +104,7 @@ describe('an outbox', () => {
     expect(entry?.deliverAtMs).toBe(addedMs + 60_000);
   });
 
-  it('has one relay; another one takes over at once when it is drained, and within a second when it died', async () => {
+  it('has one active relay, and a standby takes over within a second of a shutdown or crash', async () => {
     const { world, outbox, add, numbers } = worldWithOutbox();
     const first = await world.start({ ...NONE, outbox });
     const second = await world.start({ ...NONE, outbox });
@@ -122,7 +122,7 @@ describe('an outbox', () => {
     expect(await numbers()).toEqual([1, 2]);
   });
 
-  it('goes on with other topics while one takes nothing, and says so', async () => {
+  it('keeps relaying to other topics while one topic is blocked, and reports it in health', async () => {
     const { world, outbox, add, numbers } = worldWithOutbox();
     // Somebody else has it for himself.
     const other = embedded({ broker: world.broker });
@@ -143,7 +143,7 @@ describe('an outbox', () => {
     await other.close();
   });
 
-  it('knows nothing of what waits once another process leads', async () => {
+  it('reports no backlog after another process becomes the leader', async () => {
     const { world, outbox, add } = worldWithOutbox();
     const other = embedded({ broker: world.broker });
     await other.publisher('persistent://public/default/busy', { accessMode: 'exclusive' });
@@ -158,7 +158,7 @@ describe('an outbox', () => {
     await other.close();
   });
 
-  it('refuses at once what can never be published', async () => {
+  it('rejects an invalid message when it is added', async () => {
     const { outbox } = worldWithOutbox();
     const tx = outbox.begin();
     const strict = topic('strict', { payload: z.object({ id: z.string() }) });
@@ -174,11 +174,11 @@ describe('an outbox', () => {
   });
 });
 
-describe('a message that the broker never takes', () => {
+describe('an outbox message that the broker rejects permanently', () => {
   const big = topic('receipts', { codec: bytesCodec });
   const tooLarge = (key?: string): OutgoingMessage => big.message(new Uint8Array(6 * 1024 * 1024), { key });
 
-  it('waits for a person, and its key behind it; everything else goes on', async () => {
+  it('blocks only its own key until an operator skips it', async () => {
     const { world, outbox, add, numbers } = worldWithOutbox();
     const runtime = await world.start({ ...NONE, outbox });
     add(tooLarge('a'), receipt('behind', { key: 'a' }), receipt('other', { key: 'b' }), receipt('keyless'));
@@ -194,7 +194,7 @@ describe('a message that the broker never takes', () => {
     expect([await outbox.refused(), await outbox.skip(1), await outbox.release(1)]).toEqual([[], false, false]);
   });
 
-  it('is published, before those behind it, when it is released and taken now', async () => {
+  it('is published before the rest of its key once it is released and accepted', async () => {
     const { world, outbox, add } = worldWithOutbox();
     let old = true;
     await world.publish('receipts', 0);
