@@ -39,7 +39,7 @@ const firstId = async (): Promise<string> => (await listAll(world.letters()))[0]
 
 it.each(DEAD_LETTER_CASES)('%s', (_, check) => check(world));
 
-it('lists, groups and shows letters with control characters escaped', async () => {
+it('the dead-letters commands list, group and show messages with control characters escaped', async () => {
   await world.store(3, {
     properties: { 'pulsework-reason': 'bad\u001b[2J', 'pulsework-stack': 'Error\u0007\n  at f' },
   });
@@ -54,7 +54,7 @@ it('lists, groups and shows letters with control characters escaped', async () =
   expect(show.stdout).toMatch(/Payload +\{"n":0\}\n\nError\\u0007\n {2}at f/);
 });
 
-it('works without handlers, given a topic and a subscription', async () => {
+it('dead-letters list works without handlers, given a topic and a subscription', async () => {
   await world.store(2);
 
   const result = await run('list --topic orders-billing-DLQ --subscription billing --key k1 --json', { config: {} });
@@ -62,7 +62,7 @@ it('works without handlers, given a topic and a subscription', async () => {
   expect(result.json()).toMatchObject([{ handler: 'charge', payload: { n: 1 } }]);
 });
 
-it('exports complete letters and never overwrites a file', async () => {
+it('dead-letters export writes complete messages and never overwrites a file', async () => {
   await world.store(2);
 
   const printed = await run('export');
@@ -84,7 +84,7 @@ it.each([
   ['purge 99:99:-1 --yes', {}, 1, 'no matching dead letter'],
   ['purge charge --yes', {}, 2, 'message id must be'],
   ['show 99:99:-1', {}, 1, 'found no dead letter'],
-])('"%s" with %j changes nothing', async (line, setup, code, text) => {
+])('dead-letters "%s" with %j changes nothing', async (line, setup, code, text) => {
   await world.store(2);
 
   const result = await run(line, setup);
@@ -93,7 +93,7 @@ it.each([
   expect([result.code, world.runs, await remaining()]).toEqual([code, [], [0, 1]]);
 });
 
-it('purges only the letters that the question counted', async () => {
+it('dead-letters purge deletes only the messages that its prompt counted', async () => {
   await world.store(3);
   const stdin = new PassThrough();
   const purge = start('purge', { tty: true, stdin });
@@ -106,7 +106,7 @@ it('purges only the letters that the question counted', async () => {
   expect(await remaining()).toEqual([0]);
 });
 
-it('redrives one letter with a payload from a UTF-16 file', async () => {
+it('dead-letters redrive replaces a payload with the contents of a UTF-16 file', async () => {
   await world.store(2);
   writeFileSync(join(cwd, 'fixed.json'), '\uFEFF{\r\n"n": 9}\r\n', 'utf16le');
 
@@ -116,7 +116,7 @@ it('redrives one letter with a payload from a UTF-16 file', async () => {
   expect([numbersOf(world.runs), await remaining()]).toEqual([[9], [1]]);
 });
 
-it('shows why a letter fails again, and keeps it after an interruption', async () => {
+it('dead-letters redrive shows why a message fails again, and keeps it after an interruption', async () => {
   await world.store(1);
   world.outcome = () => retry('bank is down');
 

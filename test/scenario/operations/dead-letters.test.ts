@@ -36,7 +36,7 @@ it.each([
   [{ cause: 'undecodable' }, []],
   [{ since: new Date(2_000), until: new Date(4_000) }, [1, 2]],
   [{ ids: [] }, []],
-])('filters by %j', async (query, expected) => {
+])('dead letters are filtered by %j', async (query, expected) => {
   await world.store(6);
 
   expect(numbersOf(await listAll(world.letters(), query))).toEqual(expected);
@@ -49,12 +49,12 @@ it.each([
   [{ since: new Date(Number.NaN) }, 'valid Date'],
   [{ payload: {} }, 'exactly one id'],
   [{ ratePerSecond: 0 }, 'positive number'],
-])('rejects %j and creates no topic', async (options, problem) => {
+])('a redrive rejects the options %j and creates no topic', async (options, problem) => {
   await expect(world.letters().redrive(options as object)).rejects.toThrow(problem);
   expect(broker.topics()).toEqual([]);
 });
 
-it('groups the letters of all partitions and reports progress', async () => {
+it('grouping covers the dead letters of all partitions and reports progress', async () => {
   broker.createPartitionedTopic(world.queue, 3);
   await world.store(9);
   const reports: DeadLetterProgress[] = [];
@@ -68,7 +68,7 @@ it('groups the letters of all partitions and reports progress', async () => {
   expect(reports.at(-1)).toMatchObject({ total: 9, scanned: 9 });
 });
 
-it('a dry run changes nothing, and its snapshot protects later letters', async () => {
+it('a dry run changes nothing, and its snapshot excludes later dead letters', async () => {
   await world.store(3);
   const letters = world.letters([world.handler({ retryTopic: true })]);
 
@@ -80,7 +80,7 @@ it('a dry run changes nothing, and its snapshot protects later letters', async (
   expect(await listAll(letters)).toHaveLength(2);
 });
 
-it('gives a letter all attempts again and keeps its trace', async () => {
+it('a redrive gives a dead letter all its attempts again and keeps its trace', async () => {
   const traceId = 'ab'.repeat(16);
   const trace = { 'pulsework-origin-traceparent': `00-${traceId}-${'cd'.repeat(8)}-01` };
   await world.store(1, { properties: { 'pulsework-attempt': '3', RECONSUMETIMES: '3', ...trace } });
@@ -95,7 +95,7 @@ it('gives a letter all attempts again and keeps its trace', async () => {
   expect(await listAll(letters)).toMatchObject([{ traceId, cause: 'redeliveries-exhausted' }]);
 });
 
-it('an idempotent handler runs again after poison, once per key', async () => {
+it('a redrive reruns an idempotent handler after poison, once per key', async () => {
   const guard = idempotent({ store: memoryIdempotencyStore(), ttlMs: 600_000, key: () => 'same' });
   const handlers = [world.handler({ idempotent: guard, concurrency: 1 })];
   await world.fail(handlers, 2);
@@ -107,7 +107,7 @@ it('an idempotent handler runs again after poison, once per key', async () => {
   expect(world.runs).toHaveLength(2);
 });
 
-it.each([false, true])('publishes outgoing messages with transactional: %s', async (transactional) => {
+it.each([false, true])('a redrive publishes outgoing messages with transactional: %s', async (transactional) => {
   await world.store(3);
   const invoices = topic('invoices');
   world.outcome = ({ payload }) => success(invoices.message(payload));
@@ -119,7 +119,7 @@ it.each([false, true])('publishes outgoing messages with transactional: %s', asy
   expect(await listAll(letters)).toEqual([]);
 });
 
-it('runs a renamed class handler with its resolver and message plugins only', async () => {
+it('a redrive runs a renamed class handler with its resolver and only its message plugins', async () => {
   const events: unknown[] = [];
   @Handler({ subscription: 'billing' })
   class Billing {
@@ -145,7 +145,7 @@ it('runs a renamed class handler with its resolver and message plugins only', as
   expect(events).toEqual([['b', 'k0'], 'settled']);
 });
 
-it('redrives a batch handler on a pattern', async () => {
+it('a redrive runs a batch handler that subscribes by pattern', async () => {
   await world.store(4);
   const seen: number[] = [];
   const handler = defineHandler({
@@ -164,7 +164,7 @@ it('redrives a batch handler on a pattern', async () => {
   expect(seen).toEqual([0, 1, 2, 3]);
 });
 
-it('counts and redrives each letter of a shared topic once', async () => {
+it('each message on a dead letter topic that handlers share is counted and redriven once', async () => {
   const deadLetterTopic = 'failed';
   const handlers = [
     world.handler({ deadLetterTopic }),
@@ -185,7 +185,7 @@ it.each([
   [{ 'pulsework-entry': '{}' }, undefined, 'raw entry'],
   [{}, 'retry-topic', 'has no retry topic'],
   [{}, 'source', 'does not exist'],
-] as const)('skips and keeps a letter with %j via %s', async (properties, via, reason) => {
+] as const)('a redrive skips and keeps a dead letter with %j via %s', async (properties, via, reason) => {
   await world.store(1, { properties });
 
   const result = await world.letters().redrive({ via });
@@ -194,18 +194,21 @@ it.each([
   expect(await listAll(world.letters())).toHaveLength(1);
 });
 
-it.each([false, 'retries'])('skips the letters of another deployment with retryTopic: %s', async (retryTopic) => {
-  await world.store(1);
-  const handler = world.handler({ deadLetterTopic: world.queue, retryTopic });
+it.each([false, 'retries'])(
+  "a redrive skips another deployment's dead letters with retryTopic: %s",
+  async (retryTopic) => {
+    await world.store(1);
+    const handler = world.handler({ deadLetterTopic: world.queue, retryTopic });
 
-  const result = await world
-    .letters([handler], { namespace: 'acme/staging', topics: (name) => (name === world.source ? 'orders' : name) })
-    .redrive();
+    const result = await world
+      .letters([handler], { namespace: 'acme/staging', topics: (name) => (name === world.source ? 'orders' : name) })
+      .redrive();
 
-  expect(result).toMatchObject({ completed: 0, skipped: 1 });
-});
+    expect(result).toMatchObject({ completed: 0, skipped: 1 });
+  },
+);
 
-it('keeps the letters if the destination rejects their replacements', async () => {
+it('a redrive keeps the dead letters if the destination rejects their replacements', async () => {
   await world.store(3);
   broker.createSubscription('orders', 'billing');
   broker.terminate('orders');
@@ -215,7 +218,7 @@ it('keeps the letters if the destination rejects their replacements', async () =
   expect(await listAll(world.letters())).toHaveLength(3);
 });
 
-it('keeps the letters if the handler stops the runtime', async () => {
+it('a redrive keeps the dead letters if the handler stops the runtime', async () => {
   await world.store(40);
   world.outcome = () => fatal(new Error('wrong database'));
 
@@ -224,7 +227,7 @@ it('keeps the letters if the handler stops the runtime', async () => {
   expect(await listAll(world.letters())).toHaveLength(40);
 });
 
-it('an abort keeps a letter that waits for a retry', async () => {
+it('an aborted redrive keeps a dead letter that waits for a retry', async () => {
   await world.store(3);
   const stop = new AbortController();
   world.outcome = ({ key }) => (key === 'k1' ? retry('down') : success());
@@ -238,7 +241,7 @@ it('an abort keeps a letter that waits for a retry', async () => {
   await expect(world.letters().groups({ signal: stop.signal })).rejects.toBe(stop.signal.reason);
 });
 
-it('does not exceed the rate limit', async () => {
+it('a redrive does not exceed its rate limit', async () => {
   await world.store(6);
   const startMs = performance.now();
 
@@ -248,7 +251,7 @@ it('does not exceed the rate limit', async () => {
   expect(world.runs).toHaveLength(6);
 });
 
-it('two concurrent redrives and an unload run each letter once', async () => {
+it('two concurrent redrives and an unload run each dead letter once', async () => {
   await world.store(100);
   world.outcome = ({ key }) => {
     if (key === 'k30') broker.unload(world.queue);

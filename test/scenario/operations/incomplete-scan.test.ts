@@ -6,25 +6,28 @@ import { expect, it, vi } from 'vitest';
 import { exitCodeOf } from '../../../src/cli/exit-codes.js';
 import { DeadLetterWorld } from '../../support/fixtures/dead-letter-world.js';
 
-it.each(['groups', 'purge', 'redrive'] as const)('%s fails when the broker stops delivering', async (operation) => {
-  const clock = new FakeClock();
-  const broker = new EmbeddedBroker({ clock });
-  const world = new DeadLetterWorld(() => {
-    const transport = embedded({ broker });
-    const subscribe = transport.subscribe.bind(transport);
-    vi.spyOn(transport, 'subscribe').mockImplementation(async (spec) => {
-      const subscription = await subscribe(spec);
-      subscription.pause();
-      return subscription;
+it.each(['groups', 'purge', 'redrive'] as const)(
+  'the dead letter operation %s fails when the broker stops delivering',
+  async (operation) => {
+    const clock = new FakeClock();
+    const broker = new EmbeddedBroker({ clock });
+    const world = new DeadLetterWorld(() => {
+      const transport = embedded({ broker });
+      const subscribe = transport.subscribe.bind(transport);
+      vi.spyOn(transport, 'subscribe').mockImplementation(async (spec) => {
+        const subscription = await subscribe(spec);
+        subscription.pause();
+        return subscription;
+      });
+      return transport;
     });
-    return transport;
-  });
-  await world.store(100);
-  const settled = vi.fn();
-  void world.letters()[operation]().then(settled, settled);
-  const tick = () => clock.advanceBy(seconds(1)).then(() => settled.mock.calls[0]?.[0] as unknown);
-  const error = await vi.waitUntil(tick, { timeout: 60_000, interval: 1 });
+    await world.store(100);
+    const settled = vi.fn();
+    void world.letters()[operation]().then(settled, settled);
+    const tick = () => clock.advanceBy(seconds(1)).then(() => settled.mock.calls[0]?.[0] as unknown);
+    const error = await vi.waitUntil(tick, { timeout: 60_000, interval: 1 });
 
-  expect(error).toMatchObject({ code: 'CALL_TIMED_OUT', message: expect.stringContaining('result is incomplete') });
-  expect(exitCodeOf(error)).toBe(1);
-});
+    expect(error).toMatchObject({ code: 'CALL_TIMED_OUT', message: expect.stringContaining('result is incomplete') });
+    expect(exitCodeOf(error)).toBe(1);
+  },
+);

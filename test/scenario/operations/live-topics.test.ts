@@ -13,19 +13,22 @@ async function withBacklog(topic: string, properties = {}) {
   return { world, query, backlog: async () => numbersOf(await listAll(world.letters([]), query)) };
 }
 
-it.each(['orders', 'orders-billing-RETRY'])('rejects a purge of %s, which a handler consumes', async (topic) => {
-  const { world, query, backlog } = await withBacklog(topic);
-  const letters = world.letters([world.handler({ retryTopic: true })]);
+it.each(['orders', 'orders-billing-RETRY'])(
+  'a purge of %s is rejected because a handler consumes it',
+  async (topic) => {
+    const { world, query, backlog } = await withBacklog(topic);
+    const letters = world.letters([world.handler({ retryTopic: true })]);
 
-  await expect(letters.purge(query)).rejects.toThrow('handler "charge" consumes it');
-  await expect(letters.groups({ topic })).rejects.toThrow('is not a dead letter topic');
-  expect(await backlog()).toEqual([1]);
-});
+    await expect(letters.purge(query)).rejects.toThrow('handler "charge" consumes it');
+    await expect(letters.groups({ topic })).rejects.toThrow('is not a dead letter topic');
+    expect(await backlog()).toEqual([1]);
+  },
+);
 
 it.each([
   ['orders', {}],
   ['orders-billing-RETRY', { REAL_TOPIC: 'persistent://public/default/orders' }],
-])('keeps the messages of %s when it purges without a config', async (topic, properties) => {
+])('a purge without a config keeps the unprocessed messages of %s', async (topic, properties) => {
   const { world, query, backlog } = await withBacklog(topic, properties);
 
   expect(await world.letters([]).purge(query)).toMatchObject({ completed: 0, skipped: 1 });
@@ -35,7 +38,7 @@ it.each([
 it.each([
   ['orders-billing-DLQ', {}],
   ['failures', { REAL_TOPIC: 'persistent://public/default/orders' }],
-])('purges the letters on %s without a config', async (topic, properties) => {
+])('a purge without a config deletes the dead letters on %s', async (topic, properties) => {
   const { world, query, backlog } = await withBacklog(topic, properties);
 
   expect(await world.letters([]).purge(query)).toMatchObject({ completed: 1, skipped: 0 });

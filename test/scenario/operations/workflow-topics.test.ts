@@ -35,7 +35,7 @@ async function withDeadLetter(source: string, storeName: string) {
 it.each([
   ['orders', 'A-1'],
   ['pulsework-workflow-checkout', { v: 1, id: 'A-1', kind: 'start', input: 'A-1' }],
-])('lists a dead letter of %s and starts the workflow from its correction', async (source, payload) => {
+])('a dead letter of %s is listed, and redriving a corrected payload runs the workflow', async (source, payload) => {
   const { workflows, letters } = await withDeadLetter(source, 'shared');
   expect(await letters.redrive()).toMatchObject({ completed: 0, failed: 1 });
   const ids = (await listAll(letters)).map(({ id }) => id);
@@ -45,14 +45,14 @@ it.each([
   expect(await listAll(letters)).toEqual([]);
 });
 
-it('keeps a letter instead of writing it to a memory store', async () => {
+it("a redrive keeps a workflow's dead letter instead of writing it to a memory store", async () => {
   const { letters } = await withDeadLetter('orders', 'memory');
 
   expect(await letters.redrive()).toMatchObject({ completed: 0, skipped: 1 });
   expect(await listAll(letters)).toHaveLength(1);
 });
 
-it('leaves the request of a remote step to its workflow, unless the handler cannot reply or a route is given', async () => {
+it("a redrive skips a remote step's request unless the handler cannot reply or a route is given", async () => {
   const { broker } = embedded();
   const world = new DeadLetterWorld(() => embedded({ broker }));
   const handler = world.handler({ publishes: [workflowEvents('pay')] });
@@ -80,7 +80,7 @@ it('leaves the request of a remote step to its workflow, unless the handler cann
   expect(await world.letters([handler]).redrive({ via: 'handler' })).toMatchObject({ completed: 1 });
 });
 
-it('plans and explains the triggers of the newest version', async () => {
+it('the application plan and explain use the triggers of the newest workflow version', async () => {
   const triggers = [startOn('legacy', { id: () => 'A-1' })];
   const old = defineWorkflow({ name: 'checkout', version: 1, input: z.string(), triggers, run: async () => '' });
   const config = { workflows: { store: memoryWorkflowStore(), definitions: [checkout, old] } };
