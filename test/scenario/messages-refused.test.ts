@@ -49,8 +49,8 @@ describe.each([
   ['embedded, with partitions', overEmbeddedPartitions],
   ['wire', overWire],
   ['pulsar', overPulsar],
-])('a message that is none, over %s', (name, open) => {
-  it('is refused by name, and what comes after it is published', async () => {
+])('an invalid message on the transport %s', (name, open) => {
+  it('is rejected with the reason and does not block later messages', async () => {
     const publisher = await open();
     for (const [wrong, rule] of WRONG_MESSAGES) {
       await expect(publisher.publish(wrong as EncodedMessage, 1)).rejects.toMatchObject({
@@ -63,7 +63,7 @@ describe.each([
     if (name !== 'pulsar') await publisher.publish(GOOD, publisher.nextSequenceId());
   });
 
-  it('is told all that is wrong with it at once, the sequence id too', async () => {
+  it('gets one error that lists all problems, including the sequence id', async () => {
     const publisher = await open();
     const refused = publisher.publish({ payload: 'a', key: 1, properties: { b: 2 } } as never, -1);
     await expect(refused).rejects.toMatchObject({
@@ -76,7 +76,7 @@ describe.each([
     });
   });
 
-  it('keeps what it carries out of the error', async () => {
+  it('does not have its payload shown in the error', async () => {
     const publisher = await open();
     const refused = publisher.publish({ ...GOOD, payload: 'the secret' } as never, 0);
     await expect(refused).rejects.not.toThrow(/the secret/);
