@@ -60,8 +60,10 @@ const test = base.extend<{ readonly live: (name: string) => Promise<Living> }>({
   },
 });
 
-describe('an attempt store that processes share', () => {
-  test('what runs in a live process is no suspect to another, and its count is known there', async ({ live }) => {
+describe('an attempt store shared by several processes', () => {
+  test('a message running in a live process is not a crash suspect to others, which see its attempt count', async ({
+    live,
+  }) => {
     const [one, other] = [await live('one'), await live('other')];
     await one.store.begin(A, { attempt: 3, alone: true });
 
@@ -70,7 +72,9 @@ describe('an attempt store that processes share', () => {
     expect(await other.store.find(A)).toMatchObject({ attempts: 3 });
   });
 
-  test('what ran in a process that died is a suspect to those that live, at once', async ({ live }) => {
+  test('the running messages of a dead process immediately become crash suspects for live processes', async ({
+    live,
+  }) => {
     const [one, other] = [await live('one'), await live('other')];
     await one.store.begin(A, { attempt: 3, alone: true });
     await one.store.begin(B, { attempt: 1, alone: false });
@@ -82,7 +86,7 @@ describe('an attempt store that processes share', () => {
     expect(await (await live('third')).store.find('lives')).toMatchObject({ suspect: false, deaths: 0 });
   });
 
-  test('of several that look at once each sees the verdict, which is passed once', async ({ live }) => {
+  test('concurrent lookups after a crash all return the same record and count the crash once', async ({ live }) => {
     const [one, ...others] = await Promise.all(['one', 'two', 'three', 'four'].map(live));
     await one?.store.begin(A, { attempt: 1, alone: true });
     await one?.process.die();
@@ -92,7 +96,7 @@ describe('an attempt store that processes share', () => {
     expect(found).toEqual([verdict, verdict, verdict]);
   });
 
-  test('who looks while another one judges waits for the verdict', async ({ live, postgres: { pool, schema } }) => {
+  test('a lookup waits while another process is recording a crash', async ({ live, postgres: { pool, schema } }) => {
     const [one, other] = [await live('one'), await live('other')];
     await one.store.begin(A, { attempt: 1, alone: true });
     await one.process.die();
@@ -108,7 +112,9 @@ describe('an attempt store that processes share', () => {
     expect(await found).toEqual({ attempts: 1, notBeforeMs: undefined, suspect: true, deaths: 1 });
   });
 
-  test('a process that was only cut off goes on, and what was judged of it is taken back', async ({ live }) => {
+  test('the messages of a process that was only disconnected are not crash suspects after it reconnects', async ({
+    live,
+  }) => {
     const one = await live('one');
     await one.store.begin(A, { attempt: 2, alone: true });
     await one.store.begin(B, { attempt: 2, alone: false });
@@ -125,7 +131,9 @@ describe('an attempt store that processes share', () => {
     expect(await other.store.find(B)).toMatchObject({ attempts: 1, suspect: true });
   });
 
-  test('a verdict on a process that was only cut off is taken back also where it was passed', async ({ live }) => {
+  test('a crash that another process recorded is reverted when the disconnected process reconnects', async ({
+    live,
+  }) => {
     const [one, other] = [await live('one'), await live('other')];
     await one.store.begin(A, { attempt: 2, alone: true });
     await one.process.cutOff({ andKeepOff: true });
@@ -136,7 +144,7 @@ describe('an attempt store that processes share', () => {
     expect(await other.store.find(A)).toEqual({ attempts: 1, notBeforeMs: undefined, suspect: false, deaths: 0 });
   });
 
-  test('a process that closes it leaves no suspects to those that live', async ({ live }) => {
+  test('a process that closes the store leaves no crash suspects', async ({ live }) => {
     const [one, other] = [await live('one'), await live('other')];
     await one.store.begin(A, { attempt: 2, alone: true });
     await one.store.close();
@@ -144,7 +152,10 @@ describe('an attempt store that processes share', () => {
     expect(await other.store.find(A)).toEqual({ attempts: 1, notBeforeMs: undefined, suspect: false, deaths: 0 });
   });
 
-  test('connects again by itself, and whoever asks meanwhile is told why not', async ({ live, postgres }) => {
+  test('the store reconnects automatically, and calls fail with STORE_UNREACHABLE meanwhile', async ({
+    live,
+    postgres,
+  }) => {
     const one = await live('one');
     await one.process.cutOff({ andKeepOff: true });
     await expect(one.store.begin(A, { attempt: 1, alone: false })).rejects.toMatchObject({ code: 'STORE_UNREACHABLE' });
@@ -158,7 +169,7 @@ describe('an attempt store that processes share', () => {
     expect(await one.store.find(A)).toMatchObject({ attempts: 0 });
   });
 
-  test('gives its connection up when it is closed', async ({ live, postgres }) => {
+  test("close() releases the store's locks", async ({ live, postgres }) => {
     const one = await live('one');
     await one.store.close();
 

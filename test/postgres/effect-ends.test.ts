@@ -29,8 +29,8 @@ async function proxied(postgres: PostgresPlace) {
   return { proxy, pool, clock, store };
 }
 
-describe('a server that says nothing any more', () => {
-  test('is not waited for with a rollback, and the pool does not get its connection back', async ({ postgres }) => {
+describe('with an unresponsive server', () => {
+  test('rollback() times out and removes the connection from the pool', async ({ postgres }) => {
     const { proxy, pool, clock, store } = await proxied(postgres);
     const transaction = await beginIn(store);
     proxy.freeze();
@@ -43,7 +43,9 @@ describe('a server that says nothing any more', () => {
     await (await beginIn(store)).rollback();
   });
 
-  test('is waited for with a begin as long as another transaction may take, and no longer', async ({ postgres }) => {
+  test('begin() fails with STORE_UNREACHABLE, but only after the wait limit for other transactions', async ({
+    postgres,
+  }) => {
     const { proxy, pool, clock, store } = await proxied(postgres);
     await (await beginIn(store)).rollback();
     proxy.freeze();
@@ -55,9 +57,7 @@ describe('a server that says nothing any more', () => {
   });
 });
 
-test('a connection that is lost before the commit was asked for: nothing is done, and that is known', async ({
-  postgres,
-}) => {
+test('commit() fails with STORE_UNREACHABLE when the connection was lost before it', async ({ postgres }) => {
   const { proxy, pool, store } = await proxied(postgres);
   const transaction = await beginIn(store);
   proxy.reset();
@@ -90,7 +90,9 @@ async function committedBy(postgres: PostgresPlace, commit: (client: PostgresCli
   });
 }
 
-test('a commit whose answer is lost is told as such, and a repeat finds it done', async ({ postgres }) => {
+test('a commit whose response is lost fails with STORE_COMMIT_UNKNOWN, and a retry finds the recorded outcome', async ({
+  postgres,
+}) => {
   const store = await committedBy(postgres, async (client) => {
     await client.query('COMMIT');
     throw new Error('Connection terminated unexpectedly');
@@ -101,7 +103,9 @@ test('a commit whose answer is lost is told as such, and a repeat finds it done'
   expect(await store.begin('k', TIMES)).toEqual({ kind: 'recorded', outcome: DONE });
 });
 
-test('a commit that the server ends is unknown, and a repeat finds out', async ({ postgres }) => {
+test('a commit whose connection the server terminates fails with STORE_COMMIT_UNKNOWN, and a retry can begin again', async ({
+  postgres,
+}) => {
   const store = await committedBy(postgres, async (client) => {
     const { rows } = await client.query('SELECT pg_backend_pid() AS pid');
     await postgres.pool.query('SELECT pg_terminate_backend($1, 60000)', [rows[0]?.['pid']]);
@@ -114,7 +118,7 @@ test('a commit that the server ends is unknown, and a repeat finds out', async (
   await (await beginIn(store)).rollback();
 });
 
-test('a commit without an answer is given up at once, with its connection', async ({ postgres }) => {
+test('rollback() during an unanswered commit returns at once and discards the connection', async ({ postgres }) => {
   const store = await committedBy(postgres, () => new Promise(() => undefined));
   const before = postgres.pool.totalCount;
   const transaction = await beginIn(store);
@@ -125,7 +129,7 @@ test('a commit without an answer is given up at once, with its connection', asyn
   expect(postgres.pool.totalCount).toBe(before - 1);
 });
 
-test('a commit that the database refuses is known to have failed', async ({ postgres }) => {
+test('a commit that the database rejects fails with STORE_FAILED', async ({ postgres }) => {
   const { pool, schema } = postgres;
   const store = postgresEffects({ pool, schema });
   await store.open();
@@ -148,8 +152,8 @@ async function poolWith(postgres: PostgresPlace, set: string): Promise<pg.Pool> 
   return pool;
 }
 
-describe('the settings of a connection', () => {
-  test('that answer commits before they are on the disk are not for effects', async ({ postgres }) => {
+describe('connection settings', () => {
+  test('an effects commit is flushed to disk even with synchronous_commit = off', async ({ postgres }) => {
     const { schema } = postgres;
     const pool = await poolWith(postgres, 'SET synchronous_commit = off');
     const store = postgresEffects({ pool, schema });
@@ -166,7 +170,7 @@ describe('the settings of a connection', () => {
   });
 
   for (const more of ['local', 'remote_write', 'remote_apply'])
-    test(`that force commits to the disk in another way stay: ${more}`, async ({ postgres }) => {
+    test(`an effects transaction keeps the stricter synchronous_commit = ${more}`, async ({ postgres }) => {
       const { schema } = postgres;
       const pool = await poolWith(postgres, `SET synchronous_commit = ${more}`);
       const store = postgresEffects({ pool, schema });
@@ -176,7 +180,7 @@ describe('the settings of a connection', () => {
       await transaction.rollback();
     });
 
-  test('say how long the statements of a handler wait for locks', async ({ postgres }) => {
+  test("a handler's statements keep the connection's lock_timeout", async ({ postgres }) => {
     const { schema } = postgres;
     const pool = await poolWith(postgres, `SET lock_timeout = '777ms'`);
     const store = postgresEffects({ pool, schema });
@@ -187,9 +191,7 @@ describe('the settings of a connection', () => {
     expect(await setting(pool, 'lock_timeout')).toBe('777ms');
   });
 
-  test('are not for the relay of an outbox either: what it claims is on the disk before it is sent', async ({
-    postgres,
-  }) => {
+  test('the outbox relay turns synchronous_commit on for its connection', async ({ postgres }) => {
     const { schema } = postgres;
     const pool = await poolWith(postgres, 'SET synchronous_commit = off');
     let leader: PostgresClient | undefined;

@@ -33,9 +33,7 @@ describe('an effect store (postgres)', () => {
   for (const { name, run } of EFFECT_STORE_CASES) test(name, async ({ postgres }) => run(await placeIn(postgres)));
 });
 
-test('a statement that failed in the handler is not committed over, also where its error was swallowed', async ({
-  postgres,
-}) => {
+test('commit() fails after a failed statement, even when the handler swallowed the error', async ({ postgres }) => {
   const place = await placeIn(postgres);
   const transaction = await beginIn(place);
   await place.write(transaction.tx, 'a');
@@ -46,7 +44,7 @@ test('a statement that failed in the handler is not committed over, also where i
   await (await beginIn(place)).rollback();
 });
 
-test('a handler that rolled back by itself has not succeeded', async ({ postgres }) => {
+test('commit() fails when the handler rolled the transaction back itself', async ({ postgres }) => {
   const place = await placeIn(postgres);
   const transaction = await beginIn(place);
   await (transaction.tx as PostgresQuerier).query('ROLLBACK');
@@ -54,7 +52,7 @@ test('a handler that rolled back by itself has not succeeded', async ({ postgres
   await transaction.rollback();
 });
 
-test('a process that dies leaves nothing, and its key is free at once', async ({ postgres }) => {
+test('a terminated connection leaves no writes and frees the key at once', async ({ postgres }) => {
   const place = await placeIn(postgres);
   const transaction = await beginIn(place);
   await place.write(transaction.tx, 'a');
@@ -66,7 +64,7 @@ test('a process that dies leaves nothing, and its key is free at once', async ({
   await (await beginIn(place)).rollback();
 });
 
-test('shares its records with the idempotency store of the schema', async ({ postgres }) => {
+test('the effect store shares its records with the idempotency store in the same schema', async ({ postgres }) => {
   const { pool, schema } = postgres;
   const place = await placeIn(postgres);
   await (await beginIn(place, 'a')).commit(DONE);
@@ -78,7 +76,7 @@ test('shares its records with the idempotency store of the schema', async ({ pos
 });
 
 test.for(['read committed', 'repeatable read', 'serializable'])(
-  'the record of a transaction that was waited for is found (%s)',
+  'the outcome of a concurrent transaction is found after waiting for it (%s)',
   async (isolation, { postgres }) => {
     const pool = postgres.newPool({ options: `-c default_transaction_isolation=${isolation.replace(' ', '\\ ')}` });
     const place = await placeIn({ pool, schema: postgres.schema });

@@ -8,7 +8,7 @@ import { runProgram } from '../support/process/run-node.js';
 
 const names = readdirSync(join(ROOT, 'examples')).filter((name) => name.endsWith('-postgres'));
 
-test.for(names)('%s writes what it says it writes', async (name, { postgres }) => {
+test.for(names)('example %s prints its expected output and leaves no schema behind', async (name, { postgres }) => {
   const env = { PULSAR_URL: '', POSTGRES_URL: postgres.url };
   const run = await runProgram(`examples/${name}/main.ts`, { env });
 

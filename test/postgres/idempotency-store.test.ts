@@ -33,7 +33,7 @@ describe('an idempotency store (postgres)', () => {
     test(title, async ({ postgres }) => run(await storeWithClock(postgres)));
 });
 
-test('goes by the clock of the server, whatever callers believe', async ({ postgres }) => {
+test("the idempotency store uses the server's clock and ignores the caller's", async ({ postgres }) => {
   const { pool, schema } = postgres;
   const store = postgresIdempotencyStore({ pool, schema });
   const inTenYears = Date.now() + 10 * 365 * 24 * 3_600_000;
@@ -46,7 +46,7 @@ test('goes by the clock of the server, whatever callers believe', async ({ postg
   expect(remainingMs).toBeLessThanOrEqual(60_000);
 });
 
-test('stores of one schema share their keys, of others they do not', async ({ postgres }) => {
+test('idempotency stores share keys within a schema but not across schemas', async ({ postgres }) => {
   const { pool, schema } = postgres;
   await postgresIdempotencyStore({ pool, schema }).claim('k', 'one', LEASE);
   const other = `${schema} "2"`;
@@ -56,7 +56,9 @@ test('stores of one schema share their keys, of others they do not', async ({ po
   await pool.query(`DROP SCHEMA "${other.replaceAll('"', '""')}" CASCADE`);
 });
 
-test('removes what is over, and keeps what may still be asked for', async ({ postgres }) => {
+test('the idempotency store deletes expired outcomes, and keeps unexpired outcomes and claims', async ({
+  postgres,
+}) => {
   const { pool, schema } = postgres;
   const store = postgresIdempotencyStore({ pool, schema });
   await store.claim('held', 'one', LEASE);
@@ -75,9 +77,7 @@ test('removes what is over, and keeps what may still be asked for', async ({ pos
   expect(await store.renew('ended', 'one', LEASE)).toBe(true);
 });
 
-test('in a database whose transactions are serializable of 50 claims at once one gets the key too', async ({
-  postgres,
-}) => {
+test('exactly one of 50 concurrent claims succeeds under serializable isolation', async ({ postgres }) => {
   const pool = postgres.newPool({ options: '-c default_transaction_isolation=serializable' });
   const store = postgresIdempotencyStore({ pool, schema: postgres.schema });
   const answers = await Promise.all(Array.from({ length: 50 }, (_, n) => store.claim('k', `owner-${n}`, LEASE)));

@@ -43,13 +43,16 @@ async function structureOf({ pool, schema }: PostgresPlace): Promise<unknown[]> 
   return rows;
 }
 
-test.for(Object.keys(CONFIGS))('migrate finds the store of %s and is repeatable', async (feature, { postgres }) => {
-  const { pool, schema } = postgres;
-  const run = () => runCli(['migrate', '--json'], { config: CONFIGS[feature]!({ pool, schema }) });
+test.for(Object.keys(CONFIGS))(
+  'migrate finds the store used by %s and is repeatable',
+  async (feature, { postgres }) => {
+    const { pool, schema } = postgres;
+    const run = () => runCli(['migrate', '--json'], { config: CONFIGS[feature]!({ pool, schema }) });
 
-  expect((await run()).json()).toEqual([{ store: `postgres ${schema}`, migrated: true }]);
-  expect((await run()).json()).toEqual([{ store: `postgres ${schema}`, migrated: false }]);
-});
+    expect((await run()).json()).toEqual([{ store: `postgres ${schema}`, migrated: true }]);
+    expect((await run()).json()).toEqual([{ store: `postgres ${schema}`, migrated: false }]);
+  },
+);
 
 test.for(['applied', 'printed'])('a granted role can use the stores after the SQL is %s', async (how, { postgres }) => {
   const { role, url } = await postgres.newRole();

@@ -7,7 +7,7 @@ for (const [seed, broker] of [
   [2, 'a broker that deduplicates'],
   [3, 'one that does not'],
 ] as const)
-  test(`two relays are killed in turn, to ${broker}: nothing is lost, keys keep the order of commits`, async ({
+  test(`killing two relays in turn loses no message and keeps per-key commit order on ${broker}`, async ({
     postgres,
   }) => {
     const totals = { committed: 0, rolledBack: 0, kills: 0, repeats: 0 };

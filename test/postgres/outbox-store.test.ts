@@ -65,7 +65,7 @@ describe('an outbox store (postgres)', () => {
 
 const record = (key: string) => outboxRecord('t', { payload: null, key, properties: {} });
 
-test('keeps the order of commits of a key whose writers exclude each other', async ({ postgres }) => {
+test('the outbox keeps per-key commit order when the writers of a key exclude each other', async ({ postgres }) => {
   const { pool, schema } = postgres;
   const store = storeIn(postgres);
   await store.open();
@@ -101,7 +101,7 @@ test('keeps the order of commits of a key whose writers exclude each other', asy
   expect(seen).toEqual(Array.from({ length: 60 }, (_, i) => String(i + 1)));
 });
 
-test('without notify the leader hears nothing', async ({ postgres }) => {
+test('the relay leader is not woken when notify is off', async ({ postgres }) => {
   const store = storeIn(postgres, false);
   await store.open();
   const lead = await store.lead();

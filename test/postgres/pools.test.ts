@@ -45,7 +45,9 @@ describe('behind PgBouncer', () => {
     },
   );
 
-  test('everything else works in transaction mode and leaves the session unchanged', async ({ postgres }) => {
+  test('the other stores and outbox.add work in transaction mode and leave the session unchanged', async ({
+    postgres,
+  }) => {
     const { schema } = postgres;
     const connectionString = await startPgBouncer(postgres.url, 'pool_mode = transaction\ndefault_pool_size = 1');
     const pool = postgres.newPool({ connectionString });
@@ -123,7 +125,9 @@ test('a custom bytea parser does not change payloads', async ({ postgres }) => {
   await lead?.end();
 });
 
-test('outbox.add warns once about a pool, and never about a client', async ({ postgres: { pool, schema } }) => {
+test('outbox.add warns once when given a pool, and never when given a client', async ({
+  postgres: { pool, schema },
+}) => {
   const outbox = postgresOutbox({ pool, schema });
   const { runtime, lines } = await start({ outbox });
   const warnings = () => lines.filter((line) => line.includes('outbox.add received a pool'));

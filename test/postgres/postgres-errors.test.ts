@@ -12,7 +12,7 @@ function containing(...words: readonly string[]): string {
   return expect.stringMatching(new RegExp(words.join('.*'), 's')) as string;
 }
 
-test('a server that is not there', async ({ postgres }) => {
+test('an unreachable server causes STORE_UNREACHABLE without revealing the password', async ({ postgres }) => {
   const url = new URL(postgres.url);
   url.port = '1';
   const store = postgresIdempotencyStore({ pool: postgres.newPool({ connectionString: url.href }) });
@@ -25,7 +25,7 @@ test('a server that is not there', async ({ postgres }) => {
   expect(inspect(failure, { depth: 10 })).not.toContain(url.password);
 });
 
-test('a user whom the server does not know', async ({ postgres }) => {
+test('a wrong password causes STORE_UNREACHABLE without revealing the password', async ({ postgres }) => {
   const url = new URL(postgres.url);
   url.password = 'guessed-wrong';
   const store = postgresIdempotencyStore({ pool: postgres.newPool({ connectionString: url.href }) });
@@ -35,7 +35,7 @@ test('a user whom the server does not know', async ({ postgres }) => {
   expect(inspect(failure, { depth: 10 })).not.toContain('guessed-wrong');
 });
 
-test('what a driver repeats of how it connects is left out, of the cause too', async () => {
+test('connection strings in driver errors are redacted, also in the cause', async () => {
   const told = [
     'cannot parse postgres://me:secret@host/db now',
     'POSTGRESQL://me:secret@host/db',
@@ -51,7 +51,7 @@ test('what a driver repeats of how it connects is left out, of the cause too', a
   }
 });
 
-test('a connection that is lost before the answer, and the next call has another one', async ({ postgres }) => {
+test('a connection lost during a call causes STORE_UNREACHABLE, and the next call succeeds', async ({ postgres }) => {
   const { schema } = postgres;
   const pool = postgres.newPool({ application_name: schema });
   const store = postgresIdempotencyStore({ pool, schema });
@@ -69,7 +69,7 @@ test('a connection that is lost before the answer, and the next call has another
   expect(await store.claim('k', 'two', LEASE)).toMatchObject({ kind: 'busy' });
 });
 
-test('a pool whose connections are all in use', async ({ postgres }) => {
+test('an exhausted pool causes STORE_UNREACHABLE with advice to raise "max"', async ({ postgres }) => {
   const pool = postgres.newPool({ max: 1 });
   const holder = await pool.connect();
   // From now on: to connect takes longer on a busy machine.
@@ -84,7 +84,7 @@ test('a pool whose connections are all in use', async ({ postgres }) => {
   expect(await store.claim('k', 'one', LEASE)).toEqual({ kind: 'claimed' });
 });
 
-test('a user who may neither make nor change anything', async ({ postgres }) => {
+test('a role without create or write privileges gets STORE_NOT_WRITABLE', async ({ postgres }) => {
   const { role, url } = await postgres.newRole();
   const { pool, schema } = postgres;
   const limited = postgres.newPool({ connectionString: url });
@@ -103,7 +103,7 @@ test('a user who may neither make nor change anything', async ({ postgres }) => 
   await expect(postgresAttemptStore({ pool: limited, schema }).open()).rejects.toMatchObject(refused);
 });
 
-test('a database that is read only', async ({ postgres }) => {
+test('a read-only database causes STORE_NOT_WRITABLE', async ({ postgres }) => {
   const pool = postgres.newPool({ options: '-c default_transaction_read_only=on' });
   const { schema } = postgres;
   await postgresIdempotencyStore({ pool: postgres.pool, schema }).claim('k', 'one', LEASE);
@@ -114,7 +114,7 @@ test('a database that is read only', async ({ postgres }) => {
   });
 });
 
-test('a statement that always comes between others is given up, and told how often it was tried', async ({
+test('a transaction with constant serialization failures fails after 5 tries and reports the count', async ({
   postgres,
 }) => {
   const { pool, schema } = postgres;
@@ -132,7 +132,9 @@ test('a statement that always comes between others is given up, and told how oft
   expect(tries).toBe(5);
 });
 
-test('a transaction that comes between others twice is done at the third time, and once', async ({ postgres }) => {
+test('a transaction is retried after a serialization failure and a deadlock, and commits once', async ({
+  postgres,
+}) => {
   const { pool, schema } = postgres;
   const database = new PostgresDatabase({ pool, schema, clock: systemClock });
   let tries = 0;
@@ -148,7 +150,7 @@ test('a transaction that comes between others twice is done at the third time, a
   expect((await pool.query(`SELECT key FROM ${schema}.idempotency`)).rows).toEqual([{ key: 'k' }]);
 });
 
-test('a pool that was ended', async ({ postgres }) => {
+test('an ended pool causes STORE_UNREACHABLE', async ({ postgres }) => {
   const pool = postgres.newPool();
   const store = postgresIdempotencyStore({ pool, schema: postgres.schema });
   await store.claim('k', 'one', LEASE);
@@ -160,7 +162,7 @@ test('a pool that was ended', async ({ postgres }) => {
   });
 });
 
-test('options are checked, all at once', () => {
+test('the PostgreSQL stores report all invalid options together', () => {
   const wrong = { pool: {} as PostgresPool, schema: 'x'.repeat(64), clocks: 1 };
 
   expect(() => postgresIdempotencyStore(wrong)).toThrow(

@@ -21,7 +21,7 @@ async function tablesIn({ pool, schema }: PostgresPlace): Promise<readonly strin
   return rows.map(({ name }) => name);
 }
 
-test('of eight that start at once one makes it, and all go on', async ({ postgres }) => {
+test('eight stores that start concurrently create the schema once and all work', async ({ postgres }) => {
   // Each with connections of its own, as processes have them.
   const pools = Array.from({ length: 8 }, () => postgres.newPool({ max: 1 }));
   await Promise.all(pools.map((pool) => pool.query('SELECT 1')));
@@ -33,7 +33,7 @@ test('of eight that start at once one makes it, and all go on', async ({ postgre
   expect(rows).toEqual([{ version: MIGRATIONS.length }]);
 });
 
-test('of eight that bring it up to date at once one does, with all it holds', async ({ postgres }) => {
+test('eight concurrent upgrades migrate the schema once and keep its data', async ({ postgres }) => {
   const { pool, schema } = postgres;
   await postgresIdempotencyStore({ pool, schema }).claim('kept', 'one', LEASE);
   await Promise.all(Array.from({ length: 8 }, () => database(postgres, LATER).ready()));
@@ -41,7 +41,7 @@ test('of eight that bring it up to date at once one does, with all it holds', as
   expect((await pool.query(`SELECT x FROM ${schema}.later`)).rows).toEqual([{ x: 'kept' }]);
 });
 
-test('a newer one is refused with both versions named, and stays as it is', async ({ postgres }) => {
+test('a schema with a newer format is rejected with both versions named, and left unchanged', async ({ postgres }) => {
   await database(postgres, LATER).ready();
   const before = await tablesIn(postgres);
 
@@ -54,7 +54,7 @@ test('a newer one is refused with both versions named, and stays as it is', asyn
   expect(await tablesIn(postgres)).toEqual(before);
 });
 
-test('a schema of somebody else is refused, and stays as it is', async ({ postgres }) => {
+test("another application's schema is rejected and left unchanged", async ({ postgres }) => {
   const { pool, schema } = postgres;
   await pool.query(`CREATE SCHEMA ${schema}; CREATE TABLE ${schema}.theirs (x integer)`);
 
@@ -65,14 +65,14 @@ test('a schema of somebody else is refused, and stays as it is', async ({ postgr
   expect(await tablesIn(postgres)).toEqual(['theirs']);
 });
 
-test('an empty schema that was made for it is taken', async ({ postgres }) => {
+test('an existing empty schema is used', async ({ postgres }) => {
   await postgres.pool.query(`CREATE SCHEMA ${postgres.schema}`);
   await database(postgres).ready();
 
   expect(await tablesIn(postgres)).toContain('idempotency');
 });
 
-test('a migration that fails leaves the older one, and is tried again', async ({ postgres }) => {
+test('a failed migration leaves the old schema unchanged and can be retried', async ({ postgres }) => {
   await database(postgres).ready();
   const before = await tablesIn(postgres);
   const onceThereIsAKey = 'SELECT 1 / count(*) FROM idempotency';
@@ -85,7 +85,9 @@ test('a migration that fails leaves the older one, and is tried again', async ({
   expect(await tablesIn(postgres)).toContain('half');
 });
 
-test('one whose process dies while it makes it leaves nothing, and the next one makes it', async ({ postgres }) => {
+test('a process that dies while creating the schema leaves nothing, and the next one creates it', async ({
+  postgres,
+}) => {
   const { pool, schema } = postgres;
   const dying = await pool.connect();
   dying.on('error', () => undefined);
@@ -102,7 +104,7 @@ test('one whose process dies while it makes it leaves nothing, and the next one 
   expect(await tablesIn(postgres)).toContain('idempotency');
 });
 
-test('who may use what is there need not have the right to change it', async ({ postgres }) => {
+test('a role without DDL rights can use existing tables', async ({ postgres }) => {
   const { pool, schema } = postgres;
   await database(postgres).ready();
   const { role, url } = await postgres.newRole();

@@ -18,7 +18,7 @@ function placeIn({ url, schema }: PostgresPlace): StorePlace {
   return { kind: 'postgres', url, schema };
 }
 
-test('of two processes that claim the same 400 keys each key goes to one', async ({ postgres, processes }) => {
+test('each key goes to exactly one of two processes that claim the same 400 keys', async ({ postgres, processes }) => {
   const [one = [], other = []] = await raceForClaims(processes, placeIn(postgres));
 
   expect([...one, ...other].sort((a, b) => a - b)).toEqual(everyKey);
@@ -26,7 +26,7 @@ test('of two processes that claim the same 400 keys each key goes to one', async
   expect(Math.min(one.length, other.length)).toBeGreaterThan(0);
 });
 
-test('what ran in a killed process is known to those that live, and to the next one', async ({
+test('the running messages of a killed process become crash suspects for live and new processes', async ({
   postgres,
   processes,
 }) => {

@@ -9,7 +9,9 @@ const REPEATS = 4;
 const orders = topic<{ readonly id: string }>('orders');
 const receipts = topic<{ readonly id: string; readonly by: string }>('receipts');
 
-test('two runtimes with stores in one schema: a repeat is answered by whichever gets it', async ({ postgres }) => {
+test('two runtimes that share an idempotency schema run each order once, and either one replays the recorded output for duplicates', async ({
+  postgres,
+}) => {
   const { pool, schema } = postgres;
   const { broker } = embedded();
   const ran: string[] = [];

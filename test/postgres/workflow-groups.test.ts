@@ -87,20 +87,23 @@ test('36 mixed writes share two commits and match the memory store', async ({ po
 test.for([
   ['WORKFLOW_LEASE_LOST', { epoch: 0 }],
   ['STORE_FAILED', { entries: [entry('forbidden')] }],
-] as const)('a write that fails with %s affects no other', async ([code, fault], { postgres: { pool, schema } }) => {
-  const store = await leased(pool, schema);
-  await pool.query(`ALTER TABLE ${schema}.workflow_entry ADD CHECK (entry NOT LIKE '%forbidden%')`);
-  const writes = [A, B, C].map((key) => store.write(key, { ...WRITE, ...(key === B && fault) }));
+] as const)(
+  'a grouped write that fails with %s does not affect the other writes',
+  async ([code, fault], { postgres: { pool, schema } }) => {
+    const store = await leased(pool, schema);
+    await pool.query(`ALTER TABLE ${schema}.workflow_entry ADD CHECK (entry NOT LIKE '%forbidden%')`);
+    const writes = [A, B, C].map((key) => store.write(key, { ...WRITE, ...(key === B && fault) }));
 
-  expect(await Promise.allSettled(writes)).toMatchObject([
-    { value: WRITTEN },
-    { reason: { code } },
-    { value: WRITTEN },
-  ]);
-  expect(await Promise.all([A, B, C].map(async (key) => (await store.read(key))?.journal.length))).toEqual([1, 0, 1]);
-});
+    expect(await Promise.allSettled(writes)).toMatchObject([
+      { value: WRITTEN },
+      { reason: { code } },
+      { value: WRITTEN },
+    ]);
+    expect(await Promise.all([A, B, C].map(async (key) => (await store.read(key))?.journal.length))).toEqual([1, 0, 1]);
+  },
+);
 
-test('a locked workflow or key blocks no other', async ({ postgres: { pool, schema } }) => {
+test('a locked workflow row or key does not block other workflows', async ({ postgres: { pool, schema } }) => {
   const store = await leased(pool, schema);
   const holder = await pool.connect();
   await holder.query(lockedBegin(schema, [workflowKey(keyOf(1))]));

@@ -3,7 +3,7 @@ import { expect } from 'vitest';
 import { test } from '../support/servers/postgres/postgres-test.js';
 import { runWorkflowKills } from '../campaign/workflow-kills/workflow-kills.js';
 
-test('every workflow ends right, whichever process is killed', { timeout: 180_000 }, async ({ postgres }) => {
+test('every workflow ends correctly when worker processes are killed', { timeout: 180_000 }, async ({ postgres }) => {
   const { url, schema } = postgres;
   const totals = { kills: 0, workflows: 0, effects: 0, inDoubt: 0 };
   const place = { store: { kind: 'postgres', url, schema }, broker: { kind: 'embedded' } } as const;

@@ -4,7 +4,9 @@ import { test } from '../support/servers/postgres/postgres-test.js';
 import { PARTITIONS, expectNoOlderWrites } from '../support/workflow/partition-cases.js';
 
 for (const [partition, comesBack] of PARTITIONS)
-  test(`no write under an older epoch is accepted (${partition}, back ${comesBack})`, async ({ postgres }) => {
+  test(`writes under an old lease epoch are rejected after a network partition (${partition}, back ${comesBack})`, async ({
+    postgres,
+  }) => {
     const newStore = () => postgresWorkflowStore({ pool: postgres.newPool(), schema: postgres.schema });
     await expectNoOlderWrites(partition, comesBack, newStore);
   });

@@ -56,7 +56,7 @@ describe('a workflow store (postgres)', () => {
       await store.close();
     });
 
-  test('refuses to be used before it is open and after its last close', async ({ postgres }) => {
+  test('calls fail before open() and after the last close()', async ({ postgres }) => {
     const store = postgresWorkflowStore({ pool: postgres.pool, schema: postgres.schema });
 
     await expect(store.get(KEY)).rejects.toMatchObject({ code: 'ILLEGAL_STATE' });
@@ -69,7 +69,7 @@ describe('a workflow store (postgres)', () => {
   });
 });
 
-test('an event that came while a release waited for its turn keeps the lease with its owner', async ({ postgres }) => {
+test('a lease is not released when an event arrives while the release waits for a row lock', async ({ postgres }) => {
   const [one, other] = [await storeOf(postgres), await storeOf(postgres)];
   const held = await begunIn(one);
   const goOn = await holdRows(postgres);
@@ -84,7 +84,7 @@ test('an event that came while a release waited for its turn keeps the lease wit
   expect(await other.due({ names: ['fulfil'], beforeMs: 4_999, limit: 9 })).toHaveLength(1);
 });
 
-test('an event that came while a renewal waited for its turn is told of', async ({ postgres }) => {
+test('a renewal reports an event that arrived while it waited for a row lock', async ({ postgres }) => {
   const [one, other] = [await storeOf(postgres), await storeOf(postgres)];
   const held = await begunIn(one);
   const goOn = await holdRows(postgres);
@@ -99,9 +99,7 @@ test('an event that came while a renewal waited for its turn is told of', async 
   expect(await renewed).toEqual({ inboxSeq: event?.seq });
 });
 
-test('whoever takes it over sees all that was written until then, also what was written while he waited', async ({
-  postgres,
-}) => {
+test('a new lease owner sees writes that committed while it waited for a row lock', async ({ postgres }) => {
   const [one, other] = [await storeOf(postgres), await storeOf(postgres)];
   const held = await begunIn(one);
   const goOn = await holdRows(postgres);
@@ -115,7 +113,7 @@ test('whoever takes it over sees all that was written until then, also what was 
   expect(await taken).toMatchObject({ journal: [ENTRY], writeVersion: 1, epoch: held.epoch + 1 });
 });
 
-test('a write that waited behind a take-over is refused whole', async ({ postgres }) => {
+test('a write that waited behind a lease takeover is rejected entirely', async ({ postgres }) => {
   const [one, other] = [await storeOf(postgres), await storeOf(postgres)];
   const held = await begunIn(one);
   const goOn = await holdRows(postgres);
@@ -133,7 +131,7 @@ test('a write that waited behind a take-over is refused whole', async ({ postgre
   expect(await one.takeOutgoing({ ...LEASE, limit: 9 })).toEqual([]);
 });
 
-test('a write that is repeated while the first one still waits is done once', async ({ postgres }) => {
+test('a write that is repeated while the first one still waits is applied once', async ({ postgres }) => {
   const store = await storeOf(postgres);
   const write = writeOf(await begunIn(store), { entries: [ENTRY] });
   const goOn = await holdRows(postgres);
@@ -145,7 +143,7 @@ test('a write that is repeated while the first one still waits is done once', as
   expect((await store.read(KEY))?.journal).toEqual([ENTRY]);
 });
 
-test('a write whose connection breaks may be repeated, and is done once', async ({ postgres }) => {
+test('a write whose connection breaks can be repeated and is applied once', async ({ postgres }) => {
   const process = new MortalProcess(postgres, 'one');
   const store = postgresWorkflowStore({ pool: process.pool, schema: postgres.schema });
   await store.open();
@@ -163,7 +161,9 @@ test('a write whose connection breaks may be repeated, and is done once', async 
   expect(await store.takeOutgoing({ ...LEASE, limit: 9 })).toHaveLength(1);
 });
 
-test('an end that waited while an event came leaves an empty inbox', async ({ postgres }) => {
+test('completing a workflow clears an event that arrived while the write waited for a row lock', async ({
+  postgres,
+}) => {
   const store = await storeOf(postgres);
   const held = await begunIn(store);
   const goOn = await holdRows(postgres);
@@ -179,11 +179,11 @@ test('an end that waited while an event came leaves an empty inbox', async ({ po
 });
 
 /** Whatever the server's or the user's settings say of transactions. */
-describe.each(['read committed', 'repeatable read', 'serializable'])('two processes at once (%s)', (isolation) => {
+describe.each(['read committed', 'repeatable read', 'serializable'])('two concurrent processes (%s)', (isolation) => {
   const options = { options: `-c default_transaction_isolation=${isolation.replace(' ', '\\ ')}`, max: 4 };
   const keys = Array.from({ length: 12 }, (_, n) => ({ name: 'fulfil', id: String(n) }));
 
-  test('race for leases: each workflow goes to one, under an epoch of its own', async ({ postgres }) => {
+  test('each workflow lease goes to one process, with a new epoch', async ({ postgres }) => {
     const stores = [await storeOf(postgres, options), await storeOf(postgres, options)] as const;
     await Promise.all(keys.map((key) => stores[0].start(key, NEW, 0)));
     const first = await Promise.all(keys.map((key) => stores[0].acquire(key, { owner: 'p', nowMs: 0, leaseMs: 1 })));
@@ -197,7 +197,7 @@ describe.each(['read committed', 'repeatable read', 'serializable'])('two proces
     }
   });
 
-  test('a signal and the start that it is meant for: it is never lost, and comes once', async ({ postgres }) => {
+  test("a signal that races with the workflow's start is stored exactly once", async ({ postgres }) => {
     const stores = [await storeOf(postgres, options), await storeOf(postgres, options)] as const;
     const answers = await Promise.all(
       keys.flatMap((key) => [
@@ -214,7 +214,7 @@ describe.each(['read committed', 'repeatable read', 'serializable'])('two proces
       expect(answers.filter((each) => each === answer)).toHaveLength(keys.length);
   });
 
-  test('relays that take messages at once: none overtakes another one of its workflow', async ({ postgres }) => {
+  test("concurrent relays keep the order of each workflow's outgoing messages", async ({ postgres }) => {
     const stores = [await storeOf(postgres, options), await storeOf(postgres, options)] as const;
     for (const key of keys.slice(0, 6)) {
       const held = await begunIn(stores[0], key);
@@ -239,7 +239,7 @@ describe.each(['read committed', 'repeatable read', 'serializable'])('two proces
   });
 });
 
-test('ids of any length have their place', async ({ postgres }) => {
+test('the store accepts 9,000-character ids and attributes', async ({ postgres }) => {
   const store = await storeOf(postgres);
   const key = { name: 'fulfil', id: 'x'.repeat(9_000) };
   await store.start(key, { ...NEW, attributes: { customer: 'y'.repeat(9_000) } }, 0);
@@ -249,7 +249,7 @@ test('ids of any length have their place', async ({ postgres }) => {
   expect((await store.get({ ...key, id: `${key.id}x` }))?.id).toBeUndefined();
 });
 
-test('who may read and write in the schema, and nothing more, can use it', async ({ postgres }) => {
+test('a role with only read and write privileges can use the store', async ({ postgres }) => {
   const { pool, schema } = postgres;
   await storeOf(postgres);
   const { role, url } = await postgres.newRole();

@@ -72,7 +72,7 @@ describe('upgrade, rollback and mixed fleet', () => {
   }, 180_000);
   beforeEach(({ skip }) => skip(!hasRelease, `this clone does not contain commit ${RELEASE}`));
 
-  test('SQLite', ({ onTestFinished }) => {
+  test('workflows keep running on SQLite', ({ onTestFinished }) => {
     const dir = mkdtempSync(join(tmpdir(), 'pulsework-upgrade-'));
     onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
     const options = { path: join(dir, 'workflows.db') };
@@ -81,7 +81,7 @@ describe('upgrade, rollback and mixed fleet', () => {
     );
   });
 
-  test('PostgreSQL', ({ postgres }) => {
+  test('workflows keep running on PostgreSQL', ({ postgres }) => {
     const options = { pool: postgres.pool, schema: postgres.schema };
     return new Fleet(() => postgresWorkflowStore(options)).run((fleet) =>
       upgradeAndRollBack(fleet, () => released.postgresWorkflowStore(options)),
@@ -89,7 +89,7 @@ describe('upgrade, rollback and mixed fleet', () => {
   });
 });
 
-test("a later release's addition is applied once and does not lock this release out", async ({ postgres }) => {
+test("a later release's schema addition is applied once and does not lock out this release", async ({ postgres }) => {
   const { schema } = postgres;
   const pool = postgres.newPool({ max: 1 });
   const later = [...ADDITIONS, 'CREATE TABLE later AS SELECT 1 AS x'];
@@ -98,7 +98,7 @@ test("a later release's addition is applied once and does not lock this release 
   expect((await pool.query(`SELECT x FROM ${schema}.later`)).rows).toEqual([{ x: 1 }]);
 });
 
-test('a user without DDL privileges can do without an added index, but not without a table', async ({ postgres }) => {
+test('a role without DDL privileges can skip a new index but not a new table', async ({ postgres }) => {
   const { pool, schema } = postgres;
   await migrate(postgres.newPool({ max: 1 }), schema, 'test', MIGRATIONS, []);
   const { role, url } = await postgres.newRole();
