@@ -30,7 +30,7 @@ async function namespaceWith(pulsar: SharedPulsar, policies: Record<string, Json
   return { namespace, run, problems };
 }
 
-test('passes a healthy application and creates nothing', async ({ pulsar }) => {
+test('doctor passes a healthy application and creates no topics or subscriptions', async ({ pulsar }) => {
   const { namespace, problems } = await namespaceWith(pulsar);
   const handler = defineHandler({ ...base, retryTopic: true, publishes: [topic('receipts')] });
 
@@ -43,7 +43,7 @@ test('passes a healthy application and creates nothing', async ({ pulsar }) => {
   expect((await pulsar.admin.stats(`persistent://${namespace}/orders`)).subscriptions).toEqual({});
 });
 
-test('finds the policies that delete retries and dead letters, also behind a pattern', async ({ pulsar }) => {
+test('doctor finds the policies that delete retries and dead letters, also for a topic pattern', async ({ pulsar }) => {
   const { problems } = await namespaceWith(pulsar, { messageTTL: 60, subscriptionExpirationTime: 30 });
 
   expect(
@@ -56,7 +56,7 @@ test('finds the policies that delete retries and dead letters, also behind a pat
   ]);
 });
 
-test('prints the commands that create missing topics and subscriptions', async ({ pulsar }) => {
+test('doctor prints the commands that create missing topics and subscriptions', async ({ pulsar }) => {
   const { run, namespace } = await namespaceWith(pulsar, {
     autoTopicCreation: { allowAutoTopicCreation: false },
     autoSubscriptionCreation: { allowAutoSubscriptionCreation: false },
@@ -69,7 +69,7 @@ test('prints the commands that create missing topics and subscriptions', async (
   expect(stdout).toContain('fix: pulsar-admin topics create-subscription --subscription billing');
 });
 
-test.for([{}, { PULSAR_ADMIN_URL: '' }])('reports a missing namespace once (%j)', async (env, { pulsar }) => {
+test.for([{}, { PULSAR_ADMIN_URL: '' }])('doctor reports a missing namespace once (%j)', async (env, { pulsar }) => {
   const { namespace, problems } = await namespaceWith(pulsar);
   const typo = `${namespace}-typo`;
 
@@ -84,9 +84,9 @@ test.for([{}, { PULSAR_ADMIN_URL: '' }])('reports a missing namespace once (%j)'
 });
 
 test.for([
-  ['the protocol', { PULSAR_ADMIN_URL: '' }],
+  ['the binary protocol', { PULSAR_ADMIN_URL: '' }],
   ['the admin API', {}],
-] as const)('finds terminated destinations through %s', async ([, env], { pulsar }) => {
+] as const)('doctor finds terminated output topics through %s', async ([, env], { pulsar }) => {
   const { namespace, problems } = await namespaceWith(pulsar);
   const full = (name: string): string => `persistent://${namespace}/${name}`;
   for (const name of ['receipts', 'orders-billing-DLQ', 'open']) await pulsar.admin.createTopic(full(name));
@@ -104,7 +104,7 @@ test.for([
   ]);
 });
 
-test('compares codecs with the registered schema', async ({ pulsar }) => {
+test('doctor compares codecs with the registered schema', async ({ pulsar }) => {
   const { run, problems } = await namespaceWith(pulsar);
   const reading = (fields: z.ZodRawShape) =>
     defineHandler({ ...base, source: topic('orders', { codec: avroCodec(z.object(fields), { name: 'Order' }) }) });
@@ -115,7 +115,7 @@ test('compares codecs with the registered schema', async ({ pulsar }) => {
   expect(await problems(defineHandler(base))).toEqual(['error the json codec cannot read the avro schema of orders']);
 });
 
-test('reports whether the cluster has transactions', async ({ pulsar }) => {
+test('doctor reports whether the cluster supports transactions', async ({ pulsar }) => {
   const { problems } = await namespaceWith(pulsar);
   const settings = (await pulsar.admin.call('GET', '/brokers/configuration/runtime')) as Record<string, string>;
 

@@ -55,12 +55,12 @@ beforeAll(async () => {
 
 afterAll(() => rmSync(folder, { recursive: true, force: true }), TIMEOUT_MS);
 
-test('the new project compiles and passes its test', LONG, async () => {
+test('the tutorial project compiles and passes its test', LONG, async () => {
   expect(await run(project, 'npm', 'run', '--silent', 'check')).toBe('');
   expect(await run(project, 'npm', 'test')).toContain('pass 1');
 });
 
-test('dev: a dead letter survives a restart and succeeds after the fix', LONG, async () => {
+test('on the development broker, a dead letter survives a restart and is redriven after the fix', LONG, async () => {
   saveHandler(BROKEN);
   const first = start('dev', '--port', '0');
   await first.prints(/runtime started/);
@@ -87,7 +87,7 @@ test('dev: a dead letter survives a restart and succeeds after the fix', LONG, a
   expect(existsSync(join(project, '.pulsework/dev.json'))).toBe(false);
 });
 
-test('Pulsar: the redrive succeeds and reaches no other subscription', LONG, async ({ pulsar }) => {
+test('on Pulsar, the redrive succeeds and reaches no other subscription', LONG, async ({ pulsar }) => {
   const namespace = `public/tutorial-${randomUUID()}`;
   const orders = `persistent://${namespace}/orders`;
   const options = ['--url', pulsar.serviceUrl, '--namespace', namespace];
@@ -110,13 +110,10 @@ test('Pulsar: the redrive succeeds and reaches no other subscription', LONG, asy
   expect(await auditBacklog()).toBe(before);
 });
 
-test(
-  'a CommonJS config with decorators and workflows shares one copy of Pulsework with the command',
-  LONG,
-  async () => {
-    writeFileSync(
-      join(project, 'other.cts'),
-      `import { Runtime, success } from 'pulsework';
+test('a CommonJS config with decorators and workflows shares one copy of Pulsework with the CLI', LONG, async () => {
+  writeFileSync(
+    join(project, 'other.cts'),
+    `import { Runtime, success } from 'pulsework';
     import { Handler, Subscribe } from 'pulsework/decorators';
     import { Workflow, memoryWorkflowStore } from 'pulsework/workflow';
     import { z } from 'zod';
@@ -133,8 +130,7 @@ test(
       if ((await import('pulsework')).Runtime !== Runtime) throw new Error('two copies are loaded');
       return { handlers: [Mail], workflows: { store: memoryWorkflowStore(), definitions: [Ship] } };
     };`,
-    );
+  );
 
-    expect(await pulsework('explain', '--config', 'other.cts')).toMatch(/Mail\.send.*workflow ship, version 1/s);
-  },
-);
+  expect(await pulsework('explain', '--config', 'other.cts')).toMatch(/Mail\.send.*workflow ship, version 1/s);
+});

@@ -14,7 +14,7 @@ import { addWorkflowsCommand } from '../../src/cli/commands/workflows.js';
 import { runCli } from '../support/fixtures/run-cli.js';
 import { test } from '../support/servers/real-pulsar/integration-test.js';
 
-test('the commands start, inspect, retry, cancel and delete workflows', async ({ pulsar, onTestFinished }) => {
+test('the CLI starts, inspects, retries, cancels and deletes workflows', async ({ pulsar, onTestFinished }) => {
   let isOpen = false;
   const order = defineWorkflow({
     name: 'order',

@@ -59,7 +59,7 @@ describe.each([
   { client: 'wire', test: onWire },
   { client: 'pulsar-client', test: onAddon },
 ])('$client', ({ test }) => {
-  test('sends one entry per message unless batching is set', async ({ pulsar, connect }) => {
+  test('a producer sends one entry per message unless batching is set', async ({ pulsar, connect }) => {
     const entries = async (producer?: ProducerOptions): Promise<number> => {
       const jobs = await publisher(connect(), pulsar.newTopic(), producer);
       const ids = await Promise.all(numbers(20).map((text) => jobs.publish(text)));
@@ -71,7 +71,7 @@ describe.each([
   });
 
   test.for(['lz4', 'zlib', 'zstd', 'snappy'] as const)(
-    'compresses with %s',
+    'a producer compresses with %s',
     async (compression, { pulsar, connect }) => {
       const name = pulsar.newTopic();
       const seen = await worker(connect(), name);
@@ -83,7 +83,7 @@ describe.each([
     },
   );
 
-  test('chunks a large message and its dead letter', async ({ pulsar, connect }) => {
+  test('a large message and its dead letter are chunked', async ({ pulsar, connect }) => {
     const name = pulsar.newTopic();
     const large = 'x'.repeat(5_500_000);
     await worker(connect(), name, {}, true);
@@ -94,7 +94,7 @@ describe.each([
     expect(Buffer.from(large).equals(letter?.payload ?? Buffer.of())).toBe(true);
   });
 
-  test('a named exclusive producer keeps others out', async ({ pulsar, connect }) => {
+  test('a named exclusive producer excludes other producers', async ({ pulsar, connect }) => {
     const name = pulsar.newTopic();
     await (await publisher(connect(), name, { producerName: 'leader', accessMode: 'exclusive' })).publish('a');
     const second = await publisher(connect(), name, { accessMode: 'exclusive' });
@@ -119,14 +119,19 @@ describe.each([
   test.for([
     { replicationClusters: ['east'], stored: 'east' },
     { replicationClusters: [], stored: '__local__' },
-  ])('stores the replication target $stored', async ({ replicationClusters, stored }, { pulsar, connect }) => {
-    const name = pulsar.newTopic();
-    await pulsar.admin.createSubscription(name, 's');
-    const { ledgerId, entryId } = await (await publisher(connect(), name, { replicationClusters })).publish('a');
+  ])(
+    'replicationClusters is stored on the entry as $stored',
+    async ({ replicationClusters, stored }, { pulsar, connect }) => {
+      const name = pulsar.newTopic();
+      await pulsar.admin.createSubscription(name, 's');
+      const { ledgerId, entryId } = await (await publisher(connect(), name, { replicationClusters })).publish('a');
 
-    const entry = await fetch(`${pulsar.address.adminUrl}/admin/v2${pathOf(name)}/ledger/${ledgerId}/entry/${entryId}`);
-    expect([await entry.text(), entry.headers.get('x-pulsar-replicated-to')]).toEqual(['a', stored]);
-  });
+      const entry = await fetch(
+        `${pulsar.address.adminUrl}/admin/v2${pathOf(name)}/ledger/${ledgerId}/entry/${entryId}`,
+      );
+      expect([await entry.text(), entry.headers.get('x-pulsar-replicated-to')]).toEqual(['a', stored]);
+    },
+  );
 
   test('the boost hash routes like a default pulsar-client producer', async ({ pulsar, module, connect }) => {
     const name = pulsar.newTopic();
@@ -142,7 +147,7 @@ describe.each([
     expect(ours.map(({ partition }) => partition)).toEqual(theirs.map((id) => Number(id.toString().split(',')[2])));
   });
 
-  test('names the consumer and replicates the subscription', async ({ pulsar, connect }) => {
+  test('consumerName and replicateSubscriptionState reach the broker', async ({ pulsar, connect }) => {
     const name = pulsar.newTopic();
     await worker(connect(), name, { consumer: { consumerName: 'pod-1', replicateSubscriptionState: true } });
 
@@ -181,7 +186,10 @@ describe.each([
 describe('wire only', () => {
   const test = onWire;
 
-  test('priority overrides the name order on Failover, and properties are stored', async ({ pulsar, connect }) => {
+  test('consumer priority overrides the name order on Failover, and subscription properties are stored', async ({
+    pulsar,
+    connect,
+  }) => {
     const name = pulsar.newTopic();
     await pulsar.admin.createPartitionedTopic(name, 1);
     const subscriptionProperties = { team: 'billing' };

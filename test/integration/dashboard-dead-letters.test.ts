@@ -15,7 +15,7 @@ function worldOn(pulsar: SharedPulsar): DeadLetterWorld {
 
 for (const [title, run] of LETTER_DASHBOARD_CASES) test(title, ({ pulsar }) => run(worldOn(pulsar)));
 
-test('letters of a partitioned topic appear after an unload', async ({ pulsar }) => {
+test('the dashboard shows new dead letters of a partitioned topic after an unload', async ({ pulsar }) => {
   const world = worldOn(pulsar);
   await pulsar.admin.createPartitionedTopic(world.queue, 3);
   await storeLetter(world, 'first', '{}');
@@ -27,7 +27,7 @@ test('letters of a partitioned topic appear after an unload', async ({ pulsar })
   for (let n = 0; n < 6; n++) expect((await view.find(`k${n}`)).payload.text).toContain(`"n": ${n}`);
 });
 
-test('an operator finds a letter, redrives it and sees it succeed', async ({ pulsar, skip, onTestFinished }) => {
+test('an operator finds a dead letter, redrives it and sees it succeed', async ({ pulsar, skip, onTestFinished }) => {
   const world = worldOn(pulsar);
   const view = await LetterDashboard.start(world);
   await findAndRedrive(world, view, await browser.open({ skip, onTestFinished }, view.plugin, '/dead-letters'));

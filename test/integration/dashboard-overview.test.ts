@@ -58,7 +58,11 @@ async function charge(address: DashboardAddress): Promise<HandlerDetail> {
   return (await callApi<HandlerDetail>(address, 'handler?handler=charge')).body;
 }
 
-test('the command shows rates and consumers without subscribing', async ({ pulsar, skip, onTestFinished }) => {
+test('`pulsework dashboard` shows rates and consumers without subscribing', async ({
+  pulsar,
+  skip,
+  onTestFinished,
+}) => {
   const { worker, command } = await application(pulsar);
   const address = await command(pulsar.address.adminUrl);
   const page = await browser.open({ skip, onTestFinished }, address, '/');

@@ -8,7 +8,11 @@ import { openShop, retryFailedOrder } from '../support/workflow/dashboard-shop.j
 
 const browser = useBrowser();
 
-test('finds a failed workflow, retries it and sees it complete', async ({ pulsar, skip, onTestFinished }) => {
+test('an operator finds a failed workflow, retries it and sees it complete', async ({
+  pulsar,
+  skip,
+  onTestFinished,
+}) => {
   const namespace = `public/dashboard-workflows-${randomUUID()}`;
   await pulsar.admin.createNamespace(namespace);
   onTestFinished(() => pulsar.admin.deleteNamespace(namespace));

@@ -28,7 +28,7 @@ test('a redrive of a partitioned topic continues after an unload', async ({ puls
   expect([result.completed, new Set(numbersOf(world.runs)).size]).toEqual([200, 200]);
 });
 
-test('a scan reads ahead even if letters are taken slowly', async ({ pulsar }) => {
+test('a dead letter scan prefetches even when the caller iterates slowly', async ({ pulsar }) => {
   const world = worldOn(pulsar);
   await world.store(300);
   const listing = world.letters().list();
@@ -41,7 +41,7 @@ test('a scan reads ahead even if letters are taken slowly', async ({ pulsar }) =
   await listing.return();
 });
 
-test('a chunked letter is counted correctly and removed with all its chunks', async ({ pulsar }) => {
+test('a chunked dead letter is counted correctly and removed with all its chunks', async ({ pulsar }) => {
   const world = worldOn(pulsar);
   const publisher = await world.transport().publisher(world.queue, { initialSubscription: 'billing', chunking: true });
   const payload = Buffer.from(JSON.stringify({ n: 7, padding: 'x'.repeat(6_000_000) }));
@@ -58,7 +58,7 @@ test('a chunked letter is counted correctly and removed with all its chunks', as
   expect((await pulsar.admin.stats(world.queue)).subscriptions['billing']?.msgBacklog).toBe(0);
 });
 
-test('encrypted letters need the key, and their replacements stay encrypted', async ({ pulsar }) => {
+test('encrypted dead letters need the key, and their replacements stay encrypted', async ({ pulsar }) => {
   const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'secp521r1' });
   const keyless = worldOn(pulsar);
   const app = String(privateKey.export({ type: 'sec1', format: 'pem' }));
@@ -79,7 +79,7 @@ test('encrypted letters need the key, and their replacements stay encrypted', as
 });
 
 for (const { client, test } of CLIENTS)
-  test(`letters of the ${client} client are listed and redriven`, async ({ pulsar, peer }) => {
+  test(`dead letters written by the ${client} client are listed and redriven`, async ({ pulsar, peer }) => {
     const world = worldOn(pulsar);
     await world.store(0);
     const consumer = await peer.subscribe(pulsar.serviceUrl, world.source, {

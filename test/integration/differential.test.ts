@@ -19,11 +19,11 @@ async function expectNoDifference(program: Program, pulsar: SharedPulsar, replay
 
 describe.concurrent('the embedded broker and a real one', () => {
   for (const seed of SEEDS) {
-    test(`do the same with the program of seed ${seed}`, ({ pulsar }) =>
+    test(`behave the same for the random program with seed ${seed}`, ({ pulsar }) =>
       expectNoDifference(programFrom(seed), pulsar, replayCommand({ name: 'differential' }, seed)));
   }
 
   for (const { title, program } of REGRESSIONS) {
-    test(`do the same: ${title}`, ({ pulsar }) => expectNoDifference(program, pulsar, 'a regression'));
+    test(`behave the same: ${title}`, ({ pulsar }) => expectNoDifference(program, pulsar, 'a regression'));
   }
 });

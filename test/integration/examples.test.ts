@@ -16,23 +16,27 @@ const RUNS_LIMIT_MS = 300_000;
 const NEEDS_TRANSACTIONS = '08-transactions';
 const anywhere = names.filter((name) => name !== NEEDS_TRANSACTIONS);
 
-test.for(anywhere)('%s writes the same on a real broker', { timeout: RUNS_LIMIT_MS }, async (name, { pulsar }) => {
-  const stdout = readFileSync(join(ROOT, 'examples', name, 'expected-output.txt'), 'utf8');
-  const env = { PULSAR_URL: pulsar.serviceUrl };
-  const before = await exampleRuns(pulsar);
+test.for(anywhere)(
+  'example %s prints the same output on a real broker',
+  { timeout: RUNS_LIMIT_MS },
+  async (name, { pulsar }) => {
+    const stdout = readFileSync(join(ROOT, 'examples', name, 'expected-output.txt'), 'utf8');
+    const env = { PULSAR_URL: pulsar.serviceUrl };
+    const before = await exampleRuns(pulsar);
 
-  const runs = [await runProgram(`examples/${name}/main.ts`, { env })];
-  // What an earlier run has left there must not show: one of them says it for all, they share how topics are named.
-  if (name === names[0]) runs.push(await runProgram(`examples/${name}/main.ts`, { env }));
+    const runs = [await runProgram(`examples/${name}/main.ts`, { env })];
+    // What an earlier run has left there must not show: one of them says it for all, they share how topics are named.
+    if (name === names[0]) runs.push(await runProgram(`examples/${name}/main.ts`, { env }));
 
-  const stderr = `connecting to ${pulsar.serviceUrl}\n`;
-  expect(runs).toEqual(runs.map(() => ({ stdout, stderr, exit: 0 })));
-  const added = [...(await exampleRuns(pulsar))].filter((run) => !before.has(run));
-  expect(added.length).toBeGreaterThanOrEqual(runs.length);
-});
+    const stderr = `connecting to ${pulsar.serviceUrl}\n`;
+    expect(runs).toEqual(runs.map(() => ({ stdout, stderr, exit: 0 })));
+    const added = [...(await exampleRuns(pulsar))].filter((run) => !before.has(run));
+    expect(added.length).toBeGreaterThanOrEqual(runs.length);
+  },
+);
 
 test(
-  `${NEEDS_TRANSACTIONS} is refused at start, in one line, by a broker without transactions`,
+  `example ${NEEDS_TRANSACTIONS} fails at start with a one-line error on a broker without transactions`,
   { timeout: RUNS_LIMIT_MS },
   async ({ pulsar }) => {
     const run = await runProgram(`examples/${NEEDS_TRANSACTIONS}/main.ts`, { env: { PULSAR_URL: pulsar.serviceUrl } });

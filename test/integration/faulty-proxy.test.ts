@@ -41,7 +41,7 @@ class Line {
   }
 }
 
-it('hands everything on in order', async () => {
+it('the proxy forwards all bytes in order', async () => {
   const line = new Line();
   const text = Array.from({ length: 50_000 }, (_, index) => `${index},`).join('');
 
@@ -50,18 +50,21 @@ it('hands everything on in order', async () => {
   expect(line.text === text).toBe(true);
 });
 
-it.for([0, 1, 7, 65_536, 100_000])('ends a connection after exactly %i bytes to the client', async (bytes) => {
-  const line = new Line();
-  await line.say('x');
+it.for([0, 1, 7, 65_536, 100_000])(
+  'cutAfter() ends a connection after exactly %i bytes to the client',
+  async (bytes) => {
+    const line = new Line();
+    await line.say('x');
 
-  proxy.cutAfter('to-client', bytes);
-  line.socket.write('y'.repeat(200_000));
-  await line.closed;
+    proxy.cutAfter('to-client', bytes);
+    line.socket.write('y'.repeat(200_000));
+    await line.closed;
 
-  expect(line.text).toHaveLength(1 + bytes);
-});
+    expect(line.text).toHaveLength(1 + bytes);
+  },
+);
 
-it('cuts the next connection when none is open', async () => {
+it('cutAfter() applies to the next connection when none is open', async () => {
   proxy.cutAfter('to-client', 3);
   const line = new Line();
   line.socket.write('abcdef');
@@ -70,7 +73,7 @@ it('cuts the next connection when none is open', async () => {
   expect(line.text).toBe('abc');
 });
 
-it('cuts connections to come in turn, and spares those that are open', async () => {
+it('cutNext() cuts future connections in turn and spares open ones', async () => {
   const open = new Line();
   await open.say('before');
   proxy.cutNext('to-client', 1);
@@ -88,7 +91,7 @@ it('cuts connections to come in turn, and spares those that are open', async () 
   expect([...texts, open.text]).toEqual(['a', 'ab', 'before after']);
 });
 
-it('changes one bit of a text, once and in one direction', async () => {
+it('corrupt() flips one bit of a given text, once and in one direction', async () => {
   proxy.corrupt('to-client', 'middle');
   const line = new Line();
 
@@ -98,7 +101,7 @@ it('changes one bit of a text, once and in one direction', async () => {
   expect([line.text, proxy.corrupted]).toEqual(['front liddle middle middle', 1]);
 });
 
-it('delays each way', async () => {
+it('delay() delays both directions', async () => {
   proxy.delay(50);
   const line = new Line();
   const startedMs = performance.now();
@@ -108,7 +111,7 @@ it('delays each way', async () => {
   expect(performance.now() - startedMs).toBeGreaterThanOrEqual(95);
 });
 
-it('keeps what comes while it is frozen', async () => {
+it('a frozen proxy buffers data until it heals', async () => {
   const line = new Line();
   await line.say('a');
   proxy.freeze();
@@ -123,7 +126,7 @@ it('keeps what comes while it is frozen', async () => {
   expect([whileFrozen, line.text]).toEqual(['a', 'ab']);
 });
 
-it('resets a connection that lost bytes once it heals', async () => {
+it('the proxy resets a connection that lost bytes when it heals', async () => {
   const line = new Line();
   await line.say('a');
   proxy.lose();
@@ -135,7 +138,7 @@ it('resets a connection that lost bytes once it heals', async () => {
   expect(line.text).toBe('a');
 });
 
-it('resets new connections while it refuses, and serves them afterwards', async () => {
+it('the proxy resets new connections after refuse(), and serves them after heal()', async () => {
   proxy.refuse();
   const refused = new Line();
   await refused.closed;

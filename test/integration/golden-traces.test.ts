@@ -70,7 +70,7 @@ afterEach(async () => {
   cleanUp = async () => undefined;
 });
 
-test.for(traceScenarios)('$name', async (scenario, { pulsar }) => {
+test.for(traceScenarios)('the trace matches its golden file: $name', async (scenario, { pulsar }) => {
   const sdk = new OtelSdk();
   sdk.register();
   const place = new WirePlace(pulsar);

@@ -13,7 +13,7 @@ const VARIABLES = { $job: '.*', $handler: '.*', $__rate_interval: '1m', $__range
 /** The slowest metric, the workflow count, is updated every 15 s. */
 const LIMIT_MS = 150_000;
 
-it('each query of the dashboard returns data from Prometheus', { timeout: 2 * LIMIT_MS }, async (context) => {
+it('each query of the Grafana dashboard returns data from Prometheus', { timeout: 2 * LIMIT_MS }, async (context) => {
   const missing = prometheusMissing();
   context.skip(missing !== undefined, missing);
   const { world, target } = await startWorld();

@@ -8,11 +8,11 @@ const texts = (messages: readonly PeerReceived[]): readonly string[] => messages
 const numbered = (count: number): readonly { readonly value: string }[] =>
   Array.from({ length: count }, (_, index) => ({ value: `message ${index}` }));
 
-test('the shared broker is a Pulsar 4.0', async ({ pulsar }) => {
+test('the shared broker runs Pulsar 4.0', async ({ pulsar }) => {
   expect(await pulsar.admin.call('GET', '/brokers/version')).toMatch(/^4\.0\./);
 });
 
-test('Java receives all that Java produced, in order', async ({ pulsar, java }) => {
+test('the Java client receives its own messages in order', async ({ pulsar, java }) => {
   const topic = pulsar.newTopic();
   const sent = numbered(20);
 
@@ -21,7 +21,7 @@ test('Java receives all that Java produced, in order', async ({ pulsar, java }) 
   expect(texts(await java.readAll(pulsar.serviceUrl, topic))).toEqual(sent.map(({ value }) => value));
 });
 
-test('Java reads each part of a message that Python produced', async ({ pulsar, java, python }) => {
+test('Java reads every field of a message that Python produced', async ({ pulsar, java, python }) => {
   const topic = pulsar.newTopic();
   const message = { value: 'text', key: 'k', orderingKey: 'o', properties: { name: 'value' }, eventTimeMs: 1_234 };
 
@@ -52,7 +52,7 @@ test.for(['none', 'lz4', 'zlib', 'zstd', 'snappy'] as const)(
   },
 );
 
-test('a message without a value reaches Java without one', async ({ pulsar, java }) => {
+test('the Java client round-trips a null value', async ({ pulsar, java }) => {
   const topic = pulsar.newTopic();
 
   await java.produce(pulsar.serviceUrl, topic, [{ value: null, key: 'gone' }]);
@@ -60,7 +60,7 @@ test('a message without a value reaches Java without one', async ({ pulsar, java
   expect(await java.readAll(pulsar.serviceUrl, topic)).toMatchObject([{ value: null, key: 'gone' }]);
 });
 
-test('a message in chunks is one message', async ({ pulsar, java }) => {
+test('the Java client reassembles a chunked message', async ({ pulsar, java }) => {
   const topic = pulsar.newTopic();
   const value = Buffer.alloc(100_000, 'x');
 
@@ -69,7 +69,7 @@ test('a message in chunks is one message', async ({ pulsar, java }) => {
   expect((await java.readAll(pulsar.serviceUrl, topic)).map((message) => message.value?.length)).toEqual([100_000]);
 });
 
-test('Java sends a key to the partition that it says', async ({ pulsar, java }) => {
+test('the Java client routes a key to the partition that partitionOf() predicts', async ({ pulsar, java }) => {
   const topic = pulsar.newTopic();
   await pulsar.admin.createPartitionedTopic(topic, 5);
 
@@ -97,7 +97,7 @@ test('acknowledged messages of a batch are redelivered unless the broker tracks 
   );
 });
 
-test('a message that failed too often is in the dead letter topic', async ({ pulsar, java }) => {
+test('the Java client dead-letters a message that exceeds its redelivery limit', async ({ pulsar, java }) => {
   const topic = pulsar.newTopic();
   await java.produce(pulsar.serviceUrl, topic, [{ value: 'bad' }]);
   const consumer = await java.subscribe(pulsar.serviceUrl, topic, {
@@ -120,7 +120,7 @@ test('a message that failed too often is in the dead letter topic', async ({ pul
   await moving.catch(() => []);
 });
 
-test('Python receives again what it refused, counted', async ({ pulsar, python }) => {
+test('the Python client receives a nacked message again with redelivery count 1', async ({ pulsar, python }) => {
   const topic = pulsar.newTopic();
   await python.produce(pulsar.serviceUrl, topic, numbered(3), { batching: 'on' });
   const consumer = await python.subscribe(pulsar.serviceUrl, topic, {
@@ -139,7 +139,7 @@ test('Python receives again what it refused, counted', async ({ pulsar, python }
   await consumer.close();
 });
 
-test('Java sends a message on to its retry topic and receives it there', async ({ pulsar, java }) => {
+test('the Java client sends a message to its retry topic and receives it from there', async ({ pulsar, java }) => {
   const topic = pulsar.newTopic();
   await java.produce(pulsar.serviceUrl, topic, [{ value: 'later' }]);
   const options = { subscription: 's', type: 'shared', enableRetry: true } as const;
@@ -164,7 +164,7 @@ test('a delayed message is at most one tick early', async ({ pulsar, java }) => 
   expect(Date.now() - sentAt).toBeGreaterThanOrEqual(1_000);
 });
 
-test('messages survive the unloading of their topic', async ({ pulsar, java }) => {
+test('messages survive a topic unload', async ({ pulsar, java }) => {
   const topic = pulsar.newTopic();
   // Without a subscription, the broker trims the ledger that an unload closes.
   await pulsar.admin.createSubscription(topic, 'keep');
@@ -176,7 +176,7 @@ test('messages survive the unloading of their topic', async ({ pulsar, java }) =
   expect(texts(await java.readAll(pulsar.serviceUrl, topic))).toEqual(['before', 'after']);
 });
 
-test('a client behind the proxy stays behind it and survives a cut', async ({ pulsar, proxy, java }) => {
+test('a client keeps using the proxy and reconnects after a cut', async ({ pulsar, proxy, java }) => {
   const topic = pulsar.newTopic();
   const consumer = await java.subscribe(proxy.serviceUrl, topic, { subscription: 's' });
   const acceptedBefore = proxy.acceptedConnections;
@@ -188,7 +188,7 @@ test('a client behind the proxy stays behind it and survives a cut', async ({ pu
   expect(proxy.acceptedConnections).toBeGreaterThan(acceptedBefore);
 });
 
-test('statistics name the consumers of a subscription', async ({ pulsar, java }) => {
+test('topic stats name the consumers of a subscription', async ({ pulsar, java }) => {
   const topic = pulsar.newTopic();
   await java.subscribe(pulsar.serviceUrl, topic, { subscription: 's', type: 'shared', consumerName: 'one' });
 

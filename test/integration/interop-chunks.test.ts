@@ -14,8 +14,11 @@ import { CLIENTS } from '../support/servers/real-pulsar/each-client.js';
 import { test } from '../support/servers/real-pulsar/integration-test.js';
 
 for (const { client, test } of CLIENTS) {
-  describe(`a message of 6 MB and ${client}`, () => {
-    test(`${client} reads one that was cut here, and acknowledges all of it at once`, async ({ pulsar, peer }) => {
+  describe(`a 6 MB chunked message with ${client}`, () => {
+    test(`${client} reads a message chunked by the wire client, and one acknowledgement clears all chunks`, async ({
+      pulsar,
+      peer,
+    }) => {
       const topic = pulsar.newTopic();
       const consumer = await peer.subscribe(pulsar.serviceUrl, topic, { subscription: 's', type: 'shared' });
       const payload = largeText(SIX_MB);
@@ -30,7 +33,10 @@ for (const { client, test } of CLIENTS) {
       expect(await backlogOf(pulsar, topic, (entries) => entries === 0)).toBe(0);
     });
 
-    test(`one that ${client} cut is read, and all of it acknowledged at once`, async ({ pulsar, peer }) => {
+    test(`the wire client reads a message chunked by ${client}, and one acknowledgement clears all chunks`, async ({
+      pulsar,
+      peer,
+    }) => {
       const topic = pulsar.newTopic();
       const consumer = await subscribeChunked(pulsar, topic);
       const payload = largeText(SIX_MB);
@@ -49,7 +55,7 @@ for (const { client, test } of CLIENTS) {
 }
 
 describe('a message in three chunks', () => {
-  test('compressed here, reaches Java as one', async ({ pulsar, java }) => {
+  test('is reassembled by Java when the wire client compressed it', async ({ pulsar, java }) => {
     const topic = pulsar.newTopic();
     const consumer = await java.subscribe(pulsar.serviceUrl, topic, { subscription: 's' });
     const payload = Buffer.concat([largeText(5_000), Buffer.alloc(50_000, 'x')]);
@@ -63,7 +69,7 @@ describe('a message in three chunks', () => {
     expect(await backlogOf(pulsar, topic, (entries) => entries === 0)).toBe(0);
   });
 
-  test('compressed by Java, comes here as one, and its acknowledgement clears three entries', async ({
+  test('is reassembled by the wire client when Java compressed it, and one acknowledgement clears three entries', async ({
     pulsar,
     java,
   }) => {

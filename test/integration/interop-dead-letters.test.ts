@@ -68,7 +68,7 @@ const SHAPES: Readonly<Record<string, RegExp>> = {
 };
 
 for (const { client, test } of CLIENTS) {
-  test(`${client} reads a dead letter of this runtime with all of its properties`, async ({ pulsar, java, peer }) => {
+  test(`${client} reads a Pulsework dead letter with all of its properties`, async ({ pulsar, java, peer }) => {
     const name = pulsar.newTopic();
     const letters = await peer.subscribe(pulsar.serviceUrl, `${name}-s-DLQ`, { subscription: 'desk' });
     await handle(pulsar, name, burn);
@@ -93,7 +93,7 @@ for (const { client, test } of CLIENTS) {
     expect(properties).toEqual(expected);
   });
 
-  test(`${client} finds the origin of a dead letter that came from a batch on a partition`, async ({
+  test(`${client} reads the origin id of a dead letter that came from a batch on a partition`, async ({
     pulsar,
     java,
     peer,
@@ -112,7 +112,7 @@ for (const { client, test } of CLIENTS) {
     expect(letter?.properties['ORIGIN_MESSAGE_ID']).toMatch(/^\d+:\d+:[012]:1$/);
   });
 
-  test(`a dead letter of ${client} is read here, and keeps its origin when it dies again`, async ({
+  test(`a dead letter from ${client} is consumed, and keeps its origin when it is dead-lettered again`, async ({
     pulsar,
     java,
     peer,
@@ -137,7 +137,7 @@ for (const { client, test } of CLIENTS) {
   });
 }
 
-test('Java writes origin and event time of a dead letter as this runtime does, Python the origin in a form of its own', async ({
+test('Java writes the origin id and event time of a dead letter as Pulsework does, and Python uses its own format', async ({
   pulsar,
   java,
   python,

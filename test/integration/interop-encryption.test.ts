@@ -50,35 +50,38 @@ test.for([
     ours: { batching: true, compression: 'zlib' },
   },
   { title: 'chunks', keys: KEYS.rsa, theirs: { chunkBytes: 2_048 }, ours: { chunking: true } },
-] as const)('Java to a handler and back: $title', async ({ keys, theirs, ours }, { pulsar, java }) => {
-  const { serviceUrl } = pulsar;
-  const name = await pulsar.admin.newTopicWithPolicy('encryptionRequired', true);
-  const source = topic(name, { codec: textCodec });
-  const replies = topic(`${name}-replies`, { codec: textCodec, producer: { ...ours, encryptWith } });
-  const consumer = await java.subscribe(serviceUrl, replies.name, {
-    subscription: 's',
-    privateKey: dataUrl(keys.privateKey),
-  });
-  await start(serviceUrl, keys.privateKey, [
-    defineHandler({
-      name: 'echo',
-      source,
+] as const)(
+  'encrypted messages round-trip between Java and a handler: $title',
+  async ({ keys, theirs, ours }, { pulsar, java }) => {
+    const { serviceUrl } = pulsar;
+    const name = await pulsar.admin.newTopicWithPolicy('encryptionRequired', true);
+    const source = topic(name, { codec: textCodec });
+    const replies = topic(`${name}-replies`, { codec: textCodec, producer: { ...ours, encryptWith } });
+    const consumer = await java.subscribe(serviceUrl, replies.name, {
       subscription: 's',
-      handle: ({ payload }) => success(replies.message(payload)),
-    }),
-  ]);
-  const values = numbers(3).map((digit) => digit.repeat(5_000));
-  await java.produce(
-    serviceUrl,
-    name,
-    values.map((value) => ({ value })),
-    { ...theirs, publicKey: dataUrl(keys.publicKey) },
-  );
+      privateKey: dataUrl(keys.privateKey),
+    });
+    await start(serviceUrl, keys.privateKey, [
+      defineHandler({
+        name: 'echo',
+        source,
+        subscription: 's',
+        handle: ({ payload }) => success(replies.message(payload)),
+      }),
+    ]);
+    const values = numbers(3).map((digit) => digit.repeat(5_000));
+    await java.produce(
+      serviceUrl,
+      name,
+      values.map((value) => ({ value })),
+      { ...theirs, publicKey: dataUrl(keys.publicKey) },
+    );
 
-  expect((await consumer.receive(3, PATIENCE_MS)).map(({ value }) => String(value)).sort()).toEqual(values);
-});
+    expect((await consumer.receive(3, PATIENCE_MS)).map(({ value }) => String(value)).sort()).toEqual(values);
+  },
+);
 
-test('Java joins encrypted chunks with any one of the keys', async ({ pulsar, java }) => {
+test('Java reassembles encrypted chunks with any one of the keys', async ({ pulsar, java }) => {
   const { serviceUrl } = pulsar;
   const name = pulsar.newTopic();
   const consumer = await java.subscribe(serviceUrl, name, {
@@ -94,7 +97,7 @@ test('Java joins encrypted chunks with any one of the keys', async ({ pulsar, ja
   expect(String((await consumer.receive(1, PATIENCE_MS))[0]?.value)).toBe('x'.repeat(5_000));
 });
 
-test('retry letters and dead letters reveal nothing without the key', async ({ pulsar, java }) => {
+test('encrypted retry messages and dead letters reveal nothing without the key', async ({ pulsar, java }) => {
   const { serviceUrl } = pulsar;
   const name = pulsar.newTopic();
   const { publicKey, privateKey } = KEYS.rsa;
@@ -136,7 +139,7 @@ test('a wrong private key makes a message unreadable', async ({ pulsar }) => {
   expect((await receive(subscription, 1))[0]?.unreadable).toContain('does not decrypt it');
 });
 
-test('a relay that does not know the topic encrypts its outbox messages', async ({ pulsar }) => {
+test('an outbox message is encrypted even when the relay does not know its topic definition', async ({ pulsar }) => {
   const { serviceUrl } = pulsar;
   const secrets = topic(pulsar.newTopic(), { producer: { encryptWith } });
   const raw = await closedAfterTest(wire({ serviceUrl })).subscribe(specOf(secrets.name, { deliverUnreadable: true }));

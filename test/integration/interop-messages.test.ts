@@ -105,8 +105,8 @@ async function publishAll(publisher: WirePublisher, contents: readonly Content[]
 }
 
 for (const { client, test } of CLIENTS) {
-  describe(`from here to ${client}`, () => {
-    test(`${client} reads each part of a message`, async ({ pulsar, peer }) => {
+  describe(`from the wire client to ${client}`, () => {
+    test(`${client} reads every field of a message`, async ({ pulsar, peer }) => {
       const topic = pulsar.newTopic();
 
       await publishAll(await publisherOf(pulsar, topic, { batching: false }), CONTENTS);
@@ -116,7 +116,7 @@ for (const { client, test } of CLIENTS) {
       expect(new Set(received.map(({ batchIndex }) => batchIndex))).toEqual(new Set([-1]));
     });
 
-    test(`${client} reads each part of the messages of a batch`, async ({ pulsar, peer }) => {
+    test(`${client} reads every field of batched messages`, async ({ pulsar, peer }) => {
       const topic = pulsar.newTopic();
 
       await publishAll(await publisherOf(pulsar, topic), CONTENTS);
@@ -142,7 +142,7 @@ for (const { client, test } of CLIENTS) {
       },
     );
 
-    test(`${client} gets a delayed message apart from its batch and at most one tick early`, async ({
+    test(`${client} receives a delayed message separately from its batch and at most one tick early`, async ({
       pulsar,
       peer,
     }) => {
@@ -176,8 +176,8 @@ for (const { client, test } of CLIENTS) {
     });
   });
 
-  describe(`from ${client} to here`, () => {
-    test(`each part of a message of ${client} is read`, async ({ pulsar, peer }) => {
+  describe(`from ${client} to the wire client`, () => {
+    test(`every field of a message from ${client} is read`, async ({ pulsar, peer }) => {
       const topic = pulsar.newTopic();
       await peer.produce(pulsar.serviceUrl, topic, CONTENTS.map(asOthersSend));
 
@@ -187,7 +187,7 @@ for (const { client, test } of CLIENTS) {
       expect(new Set(received.map(({ id }) => id.batchIndex))).toEqual(new Set([-1]));
     });
 
-    test(`each part of the messages of a batch of ${client} is read`, async ({ pulsar, peer }) => {
+    test(`every field of batched messages from ${client} is read`, async ({ pulsar, peer }) => {
       const topic = pulsar.newTopic();
       await peer.produce(pulsar.serviceUrl, topic, CONTENTS.map(asOthersSend), { batching: 'on' });
 
@@ -214,7 +214,7 @@ for (const { client, test } of CLIENTS) {
       },
     );
 
-    test(`a delayed message of ${client} is at most one tick early`, async ({ pulsar, peer }) => {
+    test(`a delayed message from ${client} arrives at most one tick early`, async ({ pulsar, peer }) => {
       const topic = pulsar.newTopic();
       const subscription = await subscribe(pulsar, topic);
       const { earlyDeliveryMs } = await brokerBehaviour(pulsar.admin);
@@ -231,7 +231,10 @@ for (const { client, test } of CLIENTS) {
       expect(Date.now() - sentAtMs).toBeGreaterThanOrEqual(DELAY_MS);
     });
 
-    test(`messages of ${client} on all partitions arrive, each with its partition`, async ({ pulsar, peer }) => {
+    test(`messages from ${client} arrive from all partitions, each with its partition index`, async ({
+      pulsar,
+      peer,
+    }) => {
       const topic = await partitionedTopic(pulsar);
       const sent = await peer.produce(pulsar.serviceUrl, topic, keyed(KEYS).map(asOthersSend));
 
@@ -246,10 +249,10 @@ for (const { client, test } of CLIENTS) {
 
 const brief = ({ value }: Content): string => `${value?.slice(0, 10) ?? ''}... ${value?.length ?? -1}`;
 
-describe('keys of bytes', () => {
+describe('binary keys', () => {
   const key = Buffer.from([0, 255, 128, 65]);
 
-  test('Java reads a key of bytes and an ordering key of bytes', async ({ pulsar, java }) => {
+  test('Java reads a binary key and a binary ordering key', async ({ pulsar, java }) => {
     const topic = pulsar.newTopic();
     const publisher = await publisherOf(pulsar, topic);
 
@@ -259,7 +262,7 @@ describe('keys of bytes', () => {
     expect(received).toMatchObject([{ keyBytes: key, orderingKey: key }]);
   });
 
-  test('Python reads a key of bytes as base64', async ({ pulsar, python }) => {
+  test('Python reads a binary key as base64', async ({ pulsar, python }) => {
     const topic = pulsar.newTopic();
     const publisher = await publisherOf(pulsar, topic);
 
@@ -268,7 +271,7 @@ describe('keys of bytes', () => {
     expect(await python.readAll(pulsar.serviceUrl, topic)).toMatchObject([{ key: key.toString('base64') }]);
   });
 
-  test('a key of bytes and an ordering key of bytes of Java are read', async ({ pulsar, java }) => {
+  test('the wire client reads a binary key and a binary ordering key from Java', async ({ pulsar, java }) => {
     const topic = pulsar.newTopic();
     await java.produce(pulsar.serviceUrl, topic, [{ value: 'x', keyBytes: key, orderingKey: key }]);
 
@@ -301,10 +304,7 @@ describe('partitions', () => {
     expect(here).toEqual(there.map(({ partition }) => partition));
   });
 
-  test('a key goes to the partition that Python chooses with a router that hashes as Java', async ({
-    pulsar,
-    python,
-  }) => {
+  test('a key goes to the partition that Python chooses with a Java-compatible router', async ({ pulsar, python }) => {
     const [topic, other] = [await partitionedTopic(pulsar), await partitionedTopic(pulsar)];
 
     const here = await publishAll(await publisherOf(pulsar, topic), keyed(KEYS));
@@ -335,7 +335,7 @@ const FIRST_SCHEMA_VERSION = '0000000000000000';
 const asJson = (value: unknown) => ({ payload: Buffer.from(JSON.stringify(value)), properties: {} });
 
 describe('a topic with a schema', () => {
-  test('Java decodes JSON and text by the schema that is registered here', async ({ pulsar, java }) => {
+  test('Java decodes JSON and strings with the schema that the wire client registered', async ({ pulsar, java }) => {
     const client = openClient(pulsar.serviceUrl);
     const [jsonTopic, textTopic] = [pulsar.newTopic(), pulsar.newTopic()];
     const orders = Array.from({ length: 5 }, (_, index) => ({ id: `order ${index}`, amount: index }));
@@ -352,7 +352,7 @@ describe('a topic with a schema', () => {
     expect(readTexts).toEqual([{ value: 'größer', schemaVersion: FIRST_SCHEMA_VERSION }]);
   });
 
-  test('JSON and text that Java writes by a schema are read here by the same', async ({ pulsar, java }) => {
+  test('the wire client reads JSON and strings that Java wrote with a schema', async ({ pulsar, java }) => {
     const client = openClient(pulsar.serviceUrl);
     const [jsonTopic, textTopic] = [pulsar.newTopic(), pulsar.newTopic()];
     const payloads = [JSON.stringify({ id: 'a', amount: 1 }), JSON.stringify({ id: 'b', amount: 2 })];

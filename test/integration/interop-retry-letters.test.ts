@@ -57,10 +57,7 @@ const failing = (): Outcome => retry('not yet');
 const partsOf = ({ value, key, eventTimeMs }: PeerReceived) => ({ value: String(value), key, eventTimeMs });
 const parts = { value: ORIGINAL.value, key: ORIGINAL.key, eventTimeMs: ORIGINAL.eventTimeMs };
 
-test('Java reads a retry letter of this runtime: how often, how long, and where it came from', async ({
-  pulsar,
-  java,
-}) => {
+test('Java reads the retry count, delay and origin of a Pulsework retry message', async ({ pulsar, java }) => {
   const name = pulsar.newTopic();
   const letters = await java.subscribe(pulsar.serviceUrl, `${name}-s-RETRY`, { subscription: 'desk' });
   await handle(pulsar, name, failing);
@@ -85,7 +82,7 @@ test('Java reads a retry letter of this runtime: how often, how long, and where 
   }
 });
 
-test('Java goes on with a retry letter of this runtime until its own policy ends it, and the origin stays', async ({
+test('Java continues retrying a Pulsework retry message up to its own limit, and keeps the origin', async ({
   pulsar,
   java,
 }) => {
@@ -123,7 +120,7 @@ test('Java goes on with a retry letter of this runtime until its own policy ends
   });
 });
 
-test('a retry letter of Java goes on here with its count and the original properties, and dies with its origin', async ({
+test('a handler continues a Java retry message with its count and original properties, and dead-letters it with its origin', async ({
   pulsar,
   java,
 }) => {
@@ -160,7 +157,7 @@ test('a retry letter of Java goes on here with its count and the original proper
   expect(end?.properties).toMatchObject({ REAL_TOPIC, ORIGIN_MESSAGE_ID, 'pulsework-attempt': '3' });
 });
 
-test('a dead letter that Java made after its retry letters is read here, as a message like any other', async ({
+test('a handler consumes a dead letter that Java produced after retries as an ordinary message', async ({
   pulsar,
   java,
 }) => {

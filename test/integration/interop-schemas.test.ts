@@ -142,7 +142,7 @@ const SAMPLES: [string, Codec, unknown, string?][] = [
 ];
 
 test.for(SAMPLES)(
-  '%s: Java and a handler read each other, and Java reads the dead letter',
+  "%s: Java and a handler read each other's messages, and Java reads the dead letter",
   async ([sample, codec, value, generic], { pulsar, typedJava: java, source }) => {
     await pulsar.admin.createSubscription(source, 's');
     const written = await java('write', source, sample);
@@ -162,7 +162,7 @@ test.for(SAMPLES)(
 );
 
 test.for(['avro', 'json'] as const)(
-  '%s: each side reads the other version of a Java schema, also after a retry',
+  "%s: Java and a handler each read the other's schema version, also after a retry",
   async (type, { pulsar, typedJava: java, source }) => {
     const sample = `${type}-user`;
     await java('register', source, sample);
@@ -182,7 +182,7 @@ test.for(['avro', 'json'] as const)(
 );
 
 test.for(['avro', 'json'] as const)(
-  '%s: Python and a handler read each other across versions, and Python reads the dead letter',
+  "%s: Python and a handler read each other's messages across schema versions, and Python reads the dead letter",
   async (type, { pulsar, typedPython: python, source }) => {
     const codec = RECORD_CODECS[type](NextUser.extend({ id: z.bigint() }), { name: 'User' });
     await pulsar.admin.createSubscription(source, 's');
@@ -226,7 +226,7 @@ test.for([
   { sample: 'inline', codec: pairs('inline', NextUser), ...NEXT_PAIR },
   { sample: 'separated', codec: pairs('separated', NextUser), ...NEXT_PAIR },
 ])(
-  '$sample: each side reads the other version of a Java schema',
+  "$sample: Java and a handler each read the other's schema version",
   async ({ sample, codec, sent, inJava, received }, { pulsar, typedJava: java, source }) => {
     await pulsar.admin.createSubscription(source, 'read');
     await java('register', source, sample);
@@ -244,7 +244,7 @@ test.for([
   ['has messages without a schema', bytesCodec, Buffer.from('old'), 'schemaValidationEnforced', false],
   ['enforces another schema', schemas.int8Codec, 1, 'schemaValidationEnforced', true],
   ['has another schema', schemas.int8Codec, 1, 'schemaValidationEnforced', false],
-  ['may not get a schema', bytesCodec, Buffer.from('old'), 'isAllowAutoUpdateSchema', false],
+  ['forbids automatic schema updates', bytesCodec, Buffer.from('old'), 'isAllowAutoUpdateSchema', false],
 ] as const)(
   'a dead letter stays readable on a topic that %s',
   async ([, codec, old, policy, setting], { pulsar, source }) => {
@@ -271,7 +271,7 @@ test('the dead letters of a handler without a schema codec keep the schema of th
   expect(await java('auto', letters(source), 'json-user')).toMatch(/^JSON .*"Ann"/);
 });
 
-test('an unreadable source, an incompatible schema and an enforced output fail at start', async ({
+test('start fails for a source that the codec cannot read, an incompatible schema, or an output topic that enforces a schema', async ({
   pulsar,
   typedJava: java,
   source,
@@ -287,7 +287,7 @@ test('an unreadable source, an incompatible schema and an enforced output fail a
   );
 });
 
-test('the official client exchanges JSON, writes Avro and rejects the rest at start', async ({
+test('the official client exchanges JSON, writes Avro, and rejects other schema uses at start', async ({
   pulsar,
   typedJava: java,
   source,

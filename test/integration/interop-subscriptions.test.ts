@@ -32,7 +32,7 @@ const STALLED_MS = 30_000;
 /** Messages of each key from each producer. */
 const TURNS = 4;
 
-test('Key_Shared keeps the order of each key over consumers of this client, Java and Python, of which two join in the middle', async ({
+test('Key_Shared keeps per-key order across wire, Java and Python consumers, two of which join midway', async ({
   pulsar,
   java,
   python,

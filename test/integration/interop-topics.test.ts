@@ -25,7 +25,7 @@ async function rest(reader: WireReader): Promise<readonly string[]> {
 const shown = { properties: { version: '7' } };
 const publish = (to: WirePublisher) => to.publish({ payload: Buffer.from('one'), properties: {} }, to.nextSequenceId());
 
-test('partitions that are added are published to and read from their first message, with what Java publishes to them', async ({
+test("the wire client publishes to added partitions and reads them from the start, including Java's messages", async ({
   pulsar,
   java,
 }) => {
@@ -59,7 +59,7 @@ test('partitions that are added are published to and read from their first messa
   expect(consumer.topics()).toHaveLength(5);
 });
 
-test('a reader begins behind a message of Java, in the middle of a batch too, or with it', async ({ pulsar, java }) => {
+test('a reader starts after or at a message id from Java, also inside a batch', async ({ pulsar, java }) => {
   const topic = pulsar.newTopic();
   const sent = await java.produce(pulsar.serviceUrl, topic, numbered(6), { batching: 'on', batchSize: 4 });
   const start: MessageId = { ...parseMessageId(sent[2]!.id, topic), batchSize: 4 };
@@ -73,7 +73,7 @@ test('a reader begins behind a message of Java, in the middle of a batch too, or
   expect(await rest(inclusive)).toEqual(names(6).slice(2));
 });
 
-test('exclusive access is refused beside a producer of Java, and Java beside it', async ({ pulsar, java }) => {
+test('an exclusive producer and a Java producer exclude each other', async ({ pulsar, java }) => {
   const topic = pulsar.newTopic();
   const shared = await java.openProducer(pulsar.serviceUrl, topic);
   await expect(clientOf(pulsar).publisher(topic, { ...shown, accessMode: 'exclusive' })).rejects.toMatchObject({

@@ -45,7 +45,7 @@ function registered(): OtelSdk {
 
 for (const { client, test } of CLIENTS) {
   describe(client, () => {
-    test(`the run of a message of ${client} is in its trace, and so is what ${client} gets from that run`, async ({
+    test(`a handler joins the trace of a message from ${client}, and propagates it to the message that ${client} receives`, async ({
       pulsar,
       peer,
     }) => {
@@ -76,7 +76,7 @@ for (const { client, test } of CLIENTS) {
       });
     });
 
-    test(`${client} reads the trace context of a message published here, beside its own properties`, async ({
+    test(`${client} reads the trace context of a published message alongside the user's properties`, async ({
       pulsar,
       peer,
     }) => {

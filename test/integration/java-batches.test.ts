@@ -83,7 +83,9 @@ describe.each([
   { transport: 'wire', test: onWire },
   { transport: 'pulsar-client', test: onAddon },
 ])('Java batches on $transport', ({ test }) => {
-  test('a failing message runs maxDeliveries times on four workers, and its neighbours once', async ({ jobs }) => {
+  test('a failing message runs maxDeliveries times across four workers, and the rest of its batch runs once', async ({
+    jobs,
+  }) => {
     const outcomeOf = ({ payload }: Delivery) =>
       payload === 4 ? retryAfter(50) : payload === 5 ? poison('bad') : success();
     await Promise.all(range(4).map(() => jobs.start(outcomeOf, { redelivery: { maxDeliveries: 3 } })));
@@ -92,23 +94,26 @@ describe.each([
     expect(jobs.sortedRuns()).toEqual([...range(5), 4, 4, ...range(95, 5)]);
   });
 
-  test.for([200, 400])('a shutdown right after a retry repeats no finished message of %i', async (count, { jobs }) => {
-    const first: Runtime = await jobs.start(async ({ payload, attempt }) => {
-      if (payload === 40 && attempt === 1) {
-        setImmediate(() => void first.drain({ deadlineMs: 60_000 }));
-        return retryAfter(300);
-      }
-      await sleep(5);
-      return success();
-    });
-    await jobs.publish(range(count), 200);
-    await first.closed;
-    await jobs.start();
-    await jobs.emptied();
-    expect(jobs.sortedRuns()).toEqual([...range(41), ...range(count - 40, 40)]);
-  });
+  test.for([200, 400])(
+    'a shutdown right after a retry repeats none of the finished messages (%i messages)',
+    async (count, { jobs }) => {
+      const first: Runtime = await jobs.start(async ({ payload, attempt }) => {
+        if (payload === 40 && attempt === 1) {
+          setImmediate(() => void first.drain({ deadlineMs: 60_000 }));
+          return retryAfter(300);
+        }
+        await sleep(5);
+        return success();
+      });
+      await jobs.publish(range(count), 200);
+      await first.closed;
+      await jobs.start();
+      await jobs.emptied();
+      expect(jobs.sortedRuns()).toEqual([...range(41), ...range(count - 40, 40)]);
+    },
+  );
 
-  test.for([1, 10])('a cursor reset runs every message again with batches of %i', async (batchSize, { jobs }) => {
+  test.for([1, 10])('a cursor reset redelivers every message with batches of %i', async (batchSize, { jobs }) => {
     const worker = await jobs.start();
     await jobs.publish(range(30), batchSize);
     await jobs.emptied();
@@ -118,7 +123,7 @@ describe.each([
     await expect.poll(jobs.distinctRuns, PATIENT).toBe(30);
   });
 
-  test('a cursor reset runs the finished neighbours of a waiting message again', async ({ jobs }) => {
+  test('a cursor reset redelivers the finished messages in the batch of a waiting retry', async ({ jobs }) => {
     const worker = await jobs.start(({ payload }) => (payload === 9 ? retryAfter(hours(1)) : success()));
     await jobs.publish(range(10), 10);
     await expect.poll(() => worker.health(), PATIENT).toMatchObject([{ kept: 1, running: 0, pendingSettlements: 0 }]);
@@ -131,7 +136,7 @@ describe.each([
     await expect.poll(() => jobs.runs, PATIENT).toEqual(expect.arrayContaining(range(9)));
   });
 
-  test('a deleted subscription is created again and runs the retained messages', async ({ jobs }) => {
+  test('a deleted subscription is recreated and receives the retained messages', async ({ jobs }) => {
     const worker = await jobs.start(undefined, { initialPosition: 'earliest' });
     await jobs.publish(range(20), 10);
     await jobs.emptied();

@@ -84,8 +84,8 @@ async function owned(consumers: readonly WireConsumer[]): Promise<readonly (read
   return numbers;
 }
 
-describe('the owner of 1,000 keys', () => {
-  test('is the one that the ring says, with 1 to 7 consumers (K-01, K-02, K-03, K-05)', async ({ pulsar }) => {
+describe('Key_Shared assignment of 1,000 keys on a real broker', () => {
+  test("matches the embedded broker's hash ring with 1 to 7 consumers (K-01, K-02, K-03, K-05)", async ({ pulsar }) => {
     expect(KEYED).toHaveLength(1_000);
     const client = new WireClient({ serviceUrl: pulsar.serviceUrl });
     const topic = pulsar.newTopic('owners');
@@ -112,7 +112,9 @@ describe('the owner of 1,000 keys', () => {
     await client.close();
   });
 
-  test('changes as the ring does when one leaves and one of its name comes (K-05)', async ({ pulsar }) => {
+  test("matches the embedded broker's hash ring after a consumer leaves and one with the same name joins (K-05)", async ({
+    pulsar,
+  }) => {
     const client = new WireClient({ serviceUrl: pulsar.serviceUrl });
     const topic = pulsar.newTopic('owners');
     const open = (consumerName: string): Promise<WireConsumer> =>

@@ -4,7 +4,7 @@ import { wire } from 'pulsework/wire';
 import { expect } from 'vitest';
 import { test } from '../support/servers/real-pulsar/integration-test.js';
 
-test('a handler of a topic that is not persistent gets every message, and what it retries once more', async ({
+test('a handler on a non-persistent topic receives every message, and a retried message once more', async ({
   pulsar,
 }) => {
   const name = pulsar.newTopic().replace('persistent://', 'non-persistent://');

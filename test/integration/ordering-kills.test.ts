@@ -9,7 +9,7 @@ const SEED = 4;
 const LIMIT_MS = 240_000;
 
 test(
-  'no message of a key passes an earlier one when processes are killed in the middle of their work',
+  'per-key order holds when processes are killed while handling messages',
   { timeout: LIMIT_MS },
   async ({ pulsar }) => {
     const totals: OrderedTotals = { ...NO_TOTALS };

@@ -100,7 +100,7 @@ interface Seen {
   readonly messageId: string | undefined;
 }
 
-test('what an outbox has is there once where the topic deduplicates, at least once elsewhere, in the order of its keys', async ({
+test('outbox messages are published in key order, exactly once with topic deduplication and at least once without', async ({
   pulsar,
   java,
 }) => {

@@ -43,7 +43,7 @@ test.for([
   { repeatTransactionOutcomes: false, results: ['later'], backlog: 1 },
   { repeatTransactionOutcomes: true, results: ['skipped', 'later'], backlog: 0 },
 ])(
-  'a skipped commit that is overtaken leaves $results (repeats: $repeatTransactionOutcomes)',
+  'when a topic misses a commit and a later transaction commits, consumers read $results (repeatTransactionOutcomes: $repeatTransactionOutcomes)',
   LIMIT,
   async ({ repeatTransactionOutcomes, results, backlog }, { broker }) => {
     const name = `skipped-${repeatTransactionOutcomes}`;
@@ -67,7 +67,7 @@ test.for([
   },
 );
 
-test('a role that is not a super user commits, and gets one warning', LIMIT, async ({ broker }) => {
+test('a role that is not a superuser can commit, and one warning is logged', LIMIT, async ({ broker }) => {
   for (const namespace of ['public/default', 'pulsar/system']) {
     await broker.admin.call('POST', `/namespaces/${namespace}/permissions/worker`, ['produce', 'consume']);
   }

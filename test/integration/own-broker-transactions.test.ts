@@ -46,7 +46,7 @@ async function coordinatorsOf(broker: RealPulsar) {
 }
 
 describe('transactions', PATIENT, () => {
-  test('what is published is seen once it is committed, and never after an abort, here and by Java', async ({
+  test('published messages are visible to the wire and Java clients after a commit, and never after an abort', async ({
     broker,
     java,
   }) => {
@@ -75,10 +75,7 @@ describe('transactions', PATIENT, () => {
     await nothing(here);
   });
 
-  test('transactional handlers make each result once, whoever is killed in the middle of its work', async ({
-    broker,
-    java,
-  }) => {
+  test('transactional handlers produce each result once although workers are killed', async ({ broker, java }) => {
     const options = { type: 'key-shared', ordering: 'key', concurrency: 16 } as const;
     const plan = { seed: 7, jobs: 150, kills: 3, brokerKills: 0, processes: 2, options };
     const totals = { jobs: 0, kills: 0, brokerKills: 0, told: 0 };
@@ -87,7 +84,7 @@ describe('transactions', PATIENT, () => {
     expect(totals.kills).toBe(3);
   });
 
-  test('the example writes what it says it writes', async ({ broker }) => {
+  test('the transactions example prints its expected output', async ({ broker }) => {
     const env = { PULSAR_URL: broker.serviceUrl };
     const run = await runProgram('examples/08-transactions/main.ts', { env });
 
@@ -98,7 +95,7 @@ describe('transactions', PATIENT, () => {
     });
   });
 
-  test('transactional handlers are refused at start by a broker that has no transactions', async ({ pulsar }) => {
+  test('a transactional handler fails to start on a broker without transactions', async ({ pulsar }) => {
     const source = topic('no-transactions');
     const handler = defineHandler({
       ...{ name: 'h', source, subscription: 's', transactional: true },
@@ -114,7 +111,10 @@ describe('transactions', PATIENT, () => {
     });
   });
 
-  test("Java's transaction is seen here once it is committed, and its aborted one never", async ({ broker, java }) => {
+  test('the wire client sees a Java transaction after its commit, and never an aborted one', async ({
+    broker,
+    java,
+  }) => {
     await using world = await connected(broker);
     const consumer = await world.read('of-java');
     await java.produceInTransaction(broker.serviceUrl, 'of-java', [{ value: 'aborted' }], false);
@@ -124,7 +124,7 @@ describe('transactions', PATIENT, () => {
   });
 
   test.for(['shared', 'exclusive'] as const)(
-    'on %s what is acknowledged comes again after an abort, and no more after a commit',
+    'on %s, a message acknowledged in a transaction is redelivered after an abort but not after a commit',
     async (type, { broker }) => {
       await using world = await connected(broker);
       const { client, read } = world;
@@ -158,7 +158,7 @@ describe('transactions', PATIENT, () => {
     },
   );
 
-  test('an open transaction hides what is published after it, until it ends (T-07)', async ({ broker }) => {
+  test('an open transaction holds back later messages until it ends (T-07)', async ({ broker }) => {
     await using world = await connected(broker);
     const { client, read } = world;
     const consumer = await read('hidden');
@@ -173,7 +173,7 @@ describe('transactions', PATIENT, () => {
     expect(texts(await receive(consumer, 1))).toEqual(['after']);
   });
 
-  test('what is acknowledged without a transaction meanwhile stays acknowledged after an abort (T-14)', async ({
+  test('a message that is also acknowledged outside the transaction stays acknowledged after an abort (T-14)', async ({
     broker,
   }) => {
     await using world = await connected(broker);
@@ -191,7 +191,7 @@ describe('transactions', PATIENT, () => {
     expect(texts(await receiveAll(consumer, 1))).toEqual(['in one']);
   });
 
-  test('a message in two transactions is a conflict, and a second commit or one that is late finds none', async ({
+  test('acknowledging a message in two transactions conflicts, and a repeated or expired commit has an unknown outcome', async ({
     broker,
   }) => {
     await using world = await connected(broker);
@@ -294,7 +294,7 @@ describe('a transactional handler in the middle of a Java batch', PATIENT, () =>
   );
 });
 
-test('a batch leaves the backlog after two workers acknowledge parts of it', PATIENT, async ({ broker, java }) => {
+test('a batch leaves the backlog after two workers each acknowledge part of it', PATIENT, async ({ broker, java }) => {
   const { serviceUrl, admin } = broker;
   const succeeded = new Set<unknown>();
   const start = async (failing?: number) => {
@@ -327,7 +327,7 @@ test.for([
   { name: 'mixed', subscription: 's', partitions: 0 },
   { name: 'mixed-partitions', subscription: 'billing eu:1', partitions: 1 },
 ])(
-  'a plain consumer keeps a batch with a message in an open transaction: $name',
+  'a non-transactional acknowledgement does not remove a batch that has a message in an open transaction: $name',
   PATIENT,
   async (given, { broker }) => {
     const { name, subscription, partitions } = given;

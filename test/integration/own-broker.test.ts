@@ -96,8 +96,10 @@ async function halfAcknowledged(serviceUrl: string, java: PulsarPeer) {
 
 // The gate's share of the campaign `outage`: a shorter one, noticed sooner. One outage of each kind serves all: a broker takes
 // long to start.
-describe('while the broker is gone', PATIENT, () => {
-  test('frozen: settlements, publishing and receiving go on afterwards, and nothing is lost', async ({ broker }) => {
+describe('during a broker outage', PATIENT, () => {
+  test('acknowledging, publishing and receiving resume after the broker was frozen, and nothing is lost', async ({
+    broker,
+  }) => {
     const through = await flow(broker.serviceUrl, 'frozen');
     const connections = through.connections();
 
@@ -109,7 +111,7 @@ describe('while the broker is gone', PATIENT, () => {
     expect(through.connections()).toBeGreaterThan(connections);
   });
 
-  test('killed: settlements, publishing and receiving go on once it has started again, and nothing is lost', async ({
+  test('acknowledging, publishing and receiving resume after the broker was killed and restarted, and nothing is lost', async ({
     broker,
     java,
   }) => {
@@ -127,7 +129,7 @@ describe('while the broker is gone', PATIENT, () => {
   });
 });
 
-describe('who a client is', PATIENT, () => {
+describe('authentication', PATIENT, () => {
   const { ca } = security.authority;
   const nowSeconds = (): number => Math.floor(Date.now() / 1_000);
   const clients: WireClient[] = [];
@@ -167,7 +169,7 @@ describe('who a client is', PATIENT, () => {
 
   const identity = (): TlsOptions => ({ ca, ...security.authority.issue({ name: ADMIN }) });
 
-  test('it is known by token, password and certificate, each over TLS', async ({ broker }) => {
+  test('a client authenticates over TLS by token, password or certificate', async ({ broker }) => {
     const known = [
       connect(
         broker,
@@ -204,7 +206,7 @@ describe('who a client is', PATIENT, () => {
     }
   });
 
-  test('it stays connected over the ends of its OAuth2 tokens', async ({ broker }) => {
+  test('a client stays connected when its OAuth2 tokens expire', async ({ broker }) => {
     const server = await TokenServer.start(() => {
       // The token outlives `expires_in`, so that it is still valid when a slow broker checks it.
       const body = { access_token: security.token(ADMIN, nowSeconds() + 9), expires_in: 1 };
@@ -225,16 +227,19 @@ describe('who a client is', PATIENT, () => {
   });
 
   test.for([
-    ['with a token that has run out', () => tokenAuthentication(security.token(ADMIN, nowSeconds() - 10))],
-    ['with a token of somebody else', () => tokenAuthentication(`${security.token(ADMIN).slice(0, -4)}AAAA`)],
+    ['with an expired token', () => tokenAuthentication(security.token(ADMIN, nowSeconds() - 10))],
+    ['with an invalid token signature', () => tokenAuthentication(`${security.token(ADMIN).slice(0, -4)}AAAA`)],
     ['with a wrong password', () => basicAuthentication({ username: ADMIN, password: 'a guess' })],
-  ] as const)('%s it is refused for good', async ([, authentication], { broker }) => {
-    const expected = { code: 'AUTHENTICATION_FAILED', retriable: false };
+  ] as const)(
+    'a client %s fails with a non-retriable AUTHENTICATION_FAILED',
+    async ([, authentication], { broker }) => {
+      const expected = { code: 'AUTHENTICATION_FAILED', retriable: false };
 
-    await expect(failureOf(connect(broker, authentication()))).resolves.toMatchObject(expected);
-  });
+      await expect(failureOf(connect(broker, authentication()))).resolves.toMatchObject(expected);
+    },
+  );
 
-  test('it may do only what its role may', async ({ broker }) => {
+  test('an operation that the role may not perform fails with NOT_ALLOWED', async ({ broker }) => {
     const forbidden = { code: 'NOT_ALLOWED', retriable: false };
     const byToken = connect(broker, tokenAuthentication(security.token('nobody')));
     const subscribing = byToken.subscribe({ topics: ['forbidden'], subscription: 's' });
@@ -245,7 +250,7 @@ describe('who a client is', PATIENT, () => {
     await expect(failureOf(connect(broker, tlsAuthentication(), { tls: nobody }))).resolves.toMatchObject(forbidden);
   });
 
-  test('doctor tells a missing permission from rejected credentials', async ({ broker }) => {
+  test('doctor distinguishes a missing permission from rejected credentials', async ({ broker }) => {
     const handlers = [defineHandler({ name: 'h', source: 'checked', subscription: 's', handle: () => success() })];
     const config = { handlers, connection: { tls: { ca }, operationTimeoutMs: 60_000 } };
     const doctor = (token: string) =>
@@ -272,7 +277,7 @@ describe('who a client is', PATIENT, () => {
     });
   });
 
-  test('its certificate must be of an authority that the broker knows, and not have run out', async ({ broker }) => {
+  test('a client certificate is rejected when it is expired or from an unknown authority', async ({ broker }) => {
     const stranger = new TestAuthority();
     const identities = [stranger.issue({ name: ADMIN }), security.authority.issue({ name: ADMIN, days: -1 })];
     stranger.remove();
@@ -282,7 +287,7 @@ describe('who a client is', PATIENT, () => {
     }
   });
 
-  test("the broker's own certificate must be trusted and name the broker", async ({ broker }) => {
+  test("the broker's certificate must be trusted and match the host name", async ({ broker }) => {
     const unknown = connect(broker, undefined, { tls: {} });
     const misnamed = connect(broker, undefined, { serviceUrl: security.tlsUrl.replace('127.0.0.1', 'localhost') });
 
@@ -292,7 +297,7 @@ describe('who a client is', PATIENT, () => {
 });
 
 describe('the harness', PATIENT, () => {
-  test('a frozen broker answers once it goes on', async ({ broker, java }) => {
+  test('a frozen broker answers only after it resumes', async ({ broker, java }) => {
     broker.freeze();
     const sending = java.produce(broker.serviceUrl, 'frozen-briefly', [{ value: 'a' }]);
     const first = await Promise.race([sending.then(() => 'answer'), broker.freezeFor(1_000).then(() => 'going on')]);
@@ -301,13 +306,13 @@ describe('the harness', PATIENT, () => {
     await expect(sending).resolves.toHaveLength(1);
   });
 
-  test('a broker that cannot start says why', async ({ startBroker }) => {
+  test('startBroker() reports the exit code and log of a broker that cannot start', async ({ startBroker }) => {
     await expect(startBroker({ settings: { brokerServicePort: 'not a number' } })).rejects.toThrow(
       /the broker ended \(exit code \d+\); its log ended with:[\s\S]*not a number/,
     );
   });
 
-  test('a broker that is stopped leaves neither process nor data', async ({ broker }) => {
+  test('a stopped broker leaves neither its process nor its data', async ({ broker }) => {
     const { pid, folder } = broker;
 
     await broker.stop();

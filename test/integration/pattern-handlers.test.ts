@@ -6,7 +6,7 @@ import { expect } from 'vitest';
 import { PATIENCE_MS, textOf } from '../support/received.js';
 import { test } from '../support/servers/real-pulsar/integration-test.js';
 
-test('a handler gets what comes on the topics of its pattern, new ones too; a dead letter goes to that of its topic (S-42)', async ({
+test('a pattern handler consumes existing and new topics, and dead-letters to the dead letter topic of each source (S-42)', async ({
   pulsar,
 }) => {
   const transport = wire({ serviceUrl: pulsar.serviceUrl });

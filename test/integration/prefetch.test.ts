@@ -47,7 +47,7 @@ test.for([
   { partitions: 8, options: { concurrency: 1, prefetch: 1 }, held: 2 },
   { partitions: 8, options: { concurrency: 1 }, held: 2 },
   { partitions: 1, options: {}, held: 32 },
-])('a busy worker with $options on $partitions partitions holds at most $held', async (row, { pulsar }) => {
+])('a busy worker with $options on $partitions partitions holds at most $held messages', async (row, { pulsar }) => {
   const { publish, startWorker, attempts } = await setUp(pulsar, row.partitions);
   const busy = await startWorker(row.options, true);
   await publish(80);
@@ -59,7 +59,7 @@ test.for([
   expect([...attempts]).toEqual([1]);
 });
 
-test('a lone worker gets the messages that it returned, once each', async ({ pulsar }) => {
+test('a single worker receives the prefetched messages that it released, once each', async ({ pulsar }) => {
   const { name, publish, startWorker, attempts } = await setUp(pulsar, 4);
   const worker = await startWorker({ concurrency: 1, prefetch: 1 }, true);
   await publish(20);
@@ -74,7 +74,7 @@ test('a lone worker gets the messages that it returned, once each', async ({ pul
   expect([...attempts]).toEqual([1]);
 });
 
-test('a fast consumer that pauses returns its enlarged queue', async ({ pulsar }) => {
+test('a fast consumer releases its enlarged receive queue to other consumers when it pauses', async ({ pulsar }) => {
   const { name, client, publish, startWorker, attempts } = await setUp(pulsar, 1);
   const consumer = await client.subscribe({ topics: [name], subscription: 's', prefetch: 4, adaptivePrefetch: true });
   await publish(1_000);

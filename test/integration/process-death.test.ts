@@ -25,7 +25,7 @@ for (const { kind, how, death } of [
   },
 ]) {
   test.concurrent(
-    `a payload that ${how} is a dead letter after maxDeliveries + 1 deaths at most; its neighbours are handled`,
+    `a message whose handler ${how} is dead-lettered after at most maxDeliveries + 1 crashes, and the other messages are handled`,
     { timeout: LIMIT_MS },
     async ({ pulsar, onTestFinished }) => {
       const jobs = jobsAround(kind);
@@ -48,7 +48,7 @@ for (const { kind, how, death } of [
 }
 
 test.concurrent(
-  'without an AttemptStore such a payload comes again as attempt 1, however often it killed its process',
+  'without an AttemptStore, a message that crashes the process is always redelivered as attempt 1',
   { timeout: LIMIT_MS },
   async ({ pulsar, onTestFinished }) => {
     const jobs = [{ id: 'killer', kind: 'exits', takesMs: 0 }];

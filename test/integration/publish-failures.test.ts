@@ -97,7 +97,7 @@ test.for([{ topicType: 'non-partitioned' }, { topicType: 'partitioned', defaultN
   string,
   Json
 >[])(
-  'a topic that the broker would create as $topicType is not missing, and the check does not create it',
+  'a topic that the broker would auto-create as $topicType is not reported missing, and the check does not create it',
   async (policy, { pulsar }) => {
     const { namespace, full } = await namespaceWith(pulsar, {
       autoTopicCreation: { allowAutoTopicCreation: true, ...policy },
@@ -110,7 +110,7 @@ test.for([{ topicType: 'non-partitioned' }, { topicType: 'partitioned', defaultN
   },
 );
 
-test('an existing topic is not missing', async ({ pulsar }) => {
+test('isTopicMissing() is false for existing topics and true for an absent one', async ({ pulsar }) => {
   const { full } = await namespaceWith(pulsar, NO_AUTO_CREATION);
   await pulsar.admin.createTopic(full('plain'));
   await pulsar.admin.createPartitionedTopic(full('split'), 2);
@@ -148,7 +148,7 @@ test.for(['producer_request_hold', 'producer_exception'])(
   },
 );
 
-test('the dead letters and retry letters of a non-persistent topic are stored', async ({ pulsar }) => {
+test('the dead letters and retry messages of a non-persistent topic are stored', async ({ pulsar }) => {
   const { namespace, start, read } = await namespaceWith(pulsar);
   const handle = (value: unknown): Outcome => (value === 1 ? poison('invalid') : retryAfter(hours(1), 'later'));
   const { input } = await start(handle, { retryTopic: true }, topic(`non-persistent://${namespace}/ticks`));

@@ -54,7 +54,7 @@ async function publishEncrypted(module: Addon, { serviceUrl }: SharedPulsar, top
   await producer.close();
 }
 
-test('a message is redelivered although the rest of its batch arrives after the request', async ({
+test('a message is redelivered although the rest of its batch arrives after the redelivery request', async ({
   module,
   pulsar,
 }) => {
@@ -184,7 +184,10 @@ test("a message that is below the broker's limit only when compressed is deliver
   expect((await take(subscription, 1))[0]!.payload?.length).toBe(6_000_000);
 });
 
-test('a supplied client causes one warning that it does not encrypt', async ({ module, pulsar }) => {
+test('a user-supplied client causes one warning that end-to-end encryption is not enabled', async ({
+  module,
+  pulsar,
+}) => {
   const client = closedAfterTest(new module.Client({ serviceUrl: pulsar.serviceUrl }));
   const { transport, linesWith } = observedTransport({ module, client });
   const topic = pulsar.newTopic();

@@ -6,7 +6,7 @@ import { SILENT, message, numbers, publishAll, specOf, takeUntilQuiet } from '..
 import { recorded } from '../support/pulsar-client/recorded-addon.js';
 import { test } from '../support/pulsar-client/addon-test.js';
 
-test('never more than one receive() is under way, nothing is asked back that need not be, and options are as they must be (R2, R3, R9)', async ({
+test('the adapter keeps at most one receive() pending, sends no needless nacks and passes the expected options (R2, R3, R9)', async ({
   module,
   pulsar,
 }) => {
@@ -45,10 +45,7 @@ test('never more than one receive() is under way, nothing is asked back that nee
   });
 });
 
-test('retries on Shared are asked back in bursts, and those in place are not asked for at all (R4, R10)', async ({
-  module,
-  pulsar,
-}) => {
+test('a retry sends one nack on Shared and none on ordered Key_Shared (R4, R10)', async ({ module, pulsar }) => {
   const addon = recorded(module);
   for (const [type, asked] of [
     ['shared', 1],
@@ -84,7 +81,7 @@ test('retries on Shared are asked back in bursts, and those in place are not ask
   }
 });
 
-test('a failing token supplier and a throwing logger stay in this process (R11)', async ({ module, pulsar }) => {
+test('a failing token supplier and a throwing logger do not crash the process (R11)', async ({ module, pulsar }) => {
   const lines: string[] = [];
   const logger = {
     ...SILENT,

@@ -37,7 +37,7 @@ function watched(addon: Addon) {
   return { module: { ...addon, Client }, clients };
 }
 
-test('an unreferenced client, consumer and producer stay open, and the first client is never collected (R1, R11)', async ({
+test('an unreferenced client, consumer and producer stay open, and the first client is never garbage-collected (R1, R11)', async ({
   module: addon,
   pulsar,
 }) => {
@@ -61,7 +61,7 @@ test('an unreferenced client, consumer and producer stay open, and the first cli
   await clients.at(-1)!.deref()!.close();
 });
 
-test('collecting a consumer that was closed during a receive does not crash the process (R1)', async ({
+test('garbage-collecting a consumer that was closed during a receive does not crash the process (R1)', async ({
   module,
   pulsar,
 }) => {
@@ -76,7 +76,7 @@ test('collecting a consumer that was closed during a receive does not crash the 
   expect((await pulsar.admin.stats(topic)).subscriptions['s']?.consumers).toEqual([]);
 });
 
-test('what is closed goes, but no consumer before its last receive() has ended (R1)', async () => {
+test('closed objects are garbage-collected, but a consumer only after its last receive() has ended (R1)', async () => {
   const client = new ScriptedClient();
   const made = await (async () => {
     const transport = pulsarTransport({ client, module: moduleMaking(client) });

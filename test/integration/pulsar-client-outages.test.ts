@@ -18,7 +18,7 @@ const AUTHORIZATION_ERROR = 4;
 const SERVICE_NOT_READY = 6;
 const QUOTA_EXCEEDED = 7;
 
-test('an unreachable broker degrades health and is logged by the runtime with the cause', async ({ module }) => {
+test('an unreachable broker degrades health, and the runtime logs the cause', async ({ module }) => {
   const server = await WireServer.start();
   const lines: string[] = [];
   const write = (line: string): void => void lines.push(line);
@@ -43,7 +43,7 @@ test("transports with different module objects all receive the client's log", as
   for (const { linesWith } of both) await expect.poll(() => linesWith('Connection refused'), PATIENT).not.toEqual([]);
 });
 
-test('a silent broker is reported until it answers again', async ({ module, pulsar, proxy }) => {
+test('an unresponsive broker is reported until it answers again', async ({ module, pulsar, proxy }) => {
   const { transport, stalls } = observedTransport({ module, serviceUrl: proxy.serviceUrl });
   await transport.subscribe(specOf(pulsar.newTopic()));
   proxy.freeze();

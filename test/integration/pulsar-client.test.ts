@@ -9,7 +9,7 @@ import { eventually, textOf } from '../support/received.js';
 import { test } from '../support/pulsar-client/addon-test.js';
 
 describe.concurrent('the adapter on the real addon', () => {
-  test('messages come in order, however many are ready at once (R2)', async ({ module, pulsar }) => {
+  test('messages arrive in order when many are available at once (R2)', async ({ module, pulsar }) => {
     const transport = pulsarTransport({ module, serviceUrl: pulsar.serviceUrl });
     const topic = pulsar.newTopic();
     const subscription = await transport.subscribe(specOf(topic));
@@ -21,7 +21,7 @@ describe.concurrent('the adapter on the real addon', () => {
     await transport.close();
   });
 
-  test('acknowledgements are sent before a close has ended, 500 of them (R1)', async ({ module, pulsar }) => {
+  test('close() waits for 500 pending acknowledgements (R1)', async ({ module, pulsar }) => {
     const transport = pulsarTransport({ module, serviceUrl: pulsar.serviceUrl });
     const topic = pulsar.newTopic();
     const subscription = await transport.subscribe(specOf(topic));
@@ -35,7 +35,7 @@ describe.concurrent('the adapter on the real addon', () => {
     expect(await leftOn(pulsar, topic, 0)).toEqual([]);
   });
 
-  test('a publisher that closes waits for every receipt (R1)', async ({ module, pulsar }) => {
+  test('closing a publisher waits for every receipt (R1)', async ({ module, pulsar }) => {
     const transport = pulsarTransport({ module, serviceUrl: pulsar.serviceUrl });
     const topic = pulsar.newTopic();
     await (await transport.subscribe(specOf(topic))).close();
@@ -50,7 +50,7 @@ describe.concurrent('the adapter on the real addon', () => {
     await transport.close();
   });
 
-  test('more messages than the queue of the client takes are published in order (R3)', async ({ module, pulsar }) => {
+  test('messages are published in order when they exceed maxPendingMessages (R3)', async ({ module, pulsar }) => {
     const { serviceUrl } = pulsar;
     const transport = pulsarTransport({ module, serviceUrl, maxPendingMessages: 10 });
     const topic = pulsar.newTopic();
@@ -66,10 +66,7 @@ describe.concurrent('the adapter on the real addon', () => {
     await transport.close();
   });
 
-  test('a stream of redelivery requests closer together than the tick starves none (R4)', async ({
-    module,
-    pulsar,
-  }) => {
+  test('frequent redelivery requests do not postpone earlier ones (R4)', async ({ module, pulsar }) => {
     const transport = pulsarTransport({ module, serviceUrl: pulsar.serviceUrl });
     const topic = pulsar.newTopic();
     const subscription = await transport.subscribe(specOf(topic));
@@ -95,7 +92,7 @@ describe.concurrent('the adapter on the real addon', () => {
     await transport.close();
   });
 
-  test('properties are read whatever they are called, and what cannot be read is said (R11)', async ({
+  test('properties with unusual names are read, and unreadable properties are reported (R11)', async ({
     module,
     pulsar,
   }) => {
@@ -121,7 +118,7 @@ describe.concurrent('the adapter on the real addon', () => {
     await transport.close();
   });
 
-  test('a message whose properties cannot be read becomes a dead letter, and its neighbours go on (R11)', async ({
+  test('a message with unreadable properties is dead-lettered, and other messages are handled (R11)', async ({
     module,
     pulsar,
   }) => {
@@ -153,10 +150,7 @@ describe.concurrent('the adapter on the real addon', () => {
     expect(await leftOn(pulsar, topic, 0)).toEqual([]);
   });
 
-  test('a dead letter has a producer of its own, and its message stays until the receipt has come (R6)', async ({
-    module,
-    pulsar,
-  }) => {
+  test('a message stays unacknowledged until its dead letter has a receipt (R6)', async ({ module, pulsar }) => {
     const transport = pulsarTransport({ module, serviceUrl: pulsar.serviceUrl });
     const other = wire({ serviceUrl: pulsar.serviceUrl });
     const topic = pulsar.newTopic();
@@ -184,7 +178,7 @@ describe.concurrent('the adapter on the real addon', () => {
     expect(await leftOn(pulsar, topic, 0)).toEqual([]);
   });
 
-  test('a delivery time arrives too, and no trace of how it travelled (R4)', async ({ module, pulsar }) => {
+  test('a received message has its deliverAtMs and no internal properties (R4)', async ({ module, pulsar }) => {
     const transport = pulsarTransport({ module, serviceUrl: pulsar.serviceUrl });
     const topic = pulsar.newTopic();
     const subscription = await transport.subscribe(specOf(topic, { type: 'exclusive' }));
@@ -195,7 +189,7 @@ describe.concurrent('the adapter on the real addon', () => {
     await transport.close();
   });
 
-  test('a subscription that is named when a publisher opens gets what is published, also when it is there and busy', async ({
+  test('initialSubscription receives published messages, also when it already exists and has an Exclusive consumer', async ({
     module,
     pulsar,
   }) => {
@@ -209,7 +203,7 @@ describe.concurrent('the adapter on the real addon', () => {
     await transport.close();
   });
 
-  test('acknowledging one message keeps its batch, and a message of an unknown batch is rejected (R8)', async ({
+  test('acknowledging one message leaves its batch in the backlog, and an id from an unknown batch is rejected (R8)', async ({
     module,
     pulsar,
     java,
@@ -229,7 +223,7 @@ describe.concurrent('the adapter on the real addon', () => {
   });
 
   for (const type of ['key-shared', 'exclusive'] as const) {
-    test(`${type}: a failing key waits in this process, and the client is asked for nothing (R9, R10)`, async ({
+    test(`${type}: a failing key is retried in memory, without redelivery requests (R9, R10)`, async ({
       module,
       pulsar,
     }) => {
@@ -271,7 +265,7 @@ describe.concurrent('the adapter on the real addon', () => {
   }
 });
 
-test('a loss of the connection is told, and what is unsettled comes again over the next one (R7)', async ({
+test('a lost connection is reported, and unacknowledged messages are redelivered on the next one (R7)', async ({
   module,
   pulsar,
   proxy,

@@ -3,7 +3,7 @@ import { expect } from 'vitest';
 import { test } from '../support/servers/real-pulsar/integration-test.js';
 import { earlyOrMissing, redeliveryDelays } from '../campaign/redelivery-delay/redelivery-delay.js';
 
-test('what failed is asked for again once for each step of the backoff, never early', async ({ pulsar }) => {
+test('a failed message is redelivered once per backoff step, never early', async ({ pulsar }) => {
   const delays = await redeliveryDelays(pulsar.serviceUrl, pulsar.newTopic(), { jobs: 30, gapMs: 5 });
 
   expect(earlyOrMissing(delays)).toEqual([]);

@@ -50,7 +50,9 @@ test.for([
   await expect.poll(() => [done.size, runtime.health()[0]?.state], WAIT).toEqual([MESSAGES, 'running']);
 });
 
-test('without adminUrl, the subscription limit is logged as a suspicion', async ({ pulsar }) => {
+test('without adminUrl, maxUnackedMessagesPerSubscription is logged as a possible cause of the stall', async ({
+  pulsar,
+}) => {
   const { problems } = await blockedWorker(pulsar, 'maxUnackedMessagesPerSubscription');
 
   await expect.poll(problems, WAIT).toContain('may have reached maxUnackedMessagesPerSubscription');

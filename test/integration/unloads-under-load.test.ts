@@ -65,12 +65,12 @@ async function runWithUnloads(pulsar: SharedPulsar, transport: Transport): Promi
   expect(await backlog()).toBe(0);
 }
 
-describe.concurrent('600 messages with 4 unloads are all handled, and nothing is left', () => {
-  test('over the wire', async ({ pulsar }) => {
+describe.concurrent('600 messages are all handled and acknowledged across 4 topic unloads', () => {
+  test('with the wire client', async ({ pulsar }) => {
     await runWithUnloads(pulsar, wire({ serviceUrl: pulsar.serviceUrl }));
   });
 
-  test('over the official client (R7)', async ({ module, pulsar }) => {
+  test('with the official client (R7)', async ({ module, pulsar }) => {
     await runWithUnloads(pulsar, pulsarTransport({ module, serviceUrl: pulsar.serviceUrl }));
   });
 });

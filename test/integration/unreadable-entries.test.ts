@@ -99,15 +99,18 @@ test('messages above the broker limit after decompression are handled in key ord
 test.for([
   ['DLQ', poison('bad')],
   ['RETRY', retryAfter(minutes(60))],
-] as const)('such a message reaches the %s topic whole', async ([suffix, outcome], { pulsar }) => {
-  const name = await topicWith(pulsar, [LARGE]);
-  await work(pulsar.serviceUrl, name, { retryTopic: true }, () => outcome);
-  await untilSettled(pulsar, name);
-  const letter = await firstOf(pulsar, `${name}-s-${suffix}`);
+] as const)(
+  'a message above the broker limit after decompression reaches the %s topic whole',
+  async ([suffix, outcome], { pulsar }) => {
+    const name = await topicWith(pulsar, [LARGE]);
+    await work(pulsar.serviceUrl, name, { retryTopic: true }, () => outcome);
+    await untilSettled(pulsar, name);
+    const letter = await firstOf(pulsar, `${name}-s-${suffix}`);
 
-  expect(large.equals(letter.payload!)).toBe(true);
-  expect(letter.properties).toMatchObject({ origin: 'test', REAL_TOPIC: name, 'pulsework-attempt': '1' });
-});
+    expect(large.equals(letter.payload!)).toBe(true);
+    expect(letter.properties).toMatchObject({ origin: 'test', REAL_TOPIC: name, 'pulsework-attempt': '1' });
+  },
+);
 
 test('an incompressible chunked message passes through the retry topic to the dead letter topic', async ({
   pulsar,
@@ -169,7 +172,7 @@ test('with block-key, an unreadable entry blocks its key until the operator skip
   expect(textOf(await firstOf(pulsar, `${name}-s-DLQ`))).toBe('stored');
 });
 
-test('an entry damaged in transit is not overtaken on its key', async ({ pulsar, proxy }) => {
+test('an entry damaged in transit is not overtaken by later messages with its key', async ({ pulsar, proxy }) => {
   const name = await topicWith(pulsar, [['damaged'], ['second'], ['third']]);
   proxy.corrupt('to-client', 'damaged');
   const { seen } = await work(proxy.serviceUrl, name, ORDERED);

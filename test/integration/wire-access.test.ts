@@ -11,7 +11,7 @@ async function publisher({ serviceUrl }: SharedPulsar, topic: string, accessMode
 
 const publish = (to: WirePublisher) => to.publish({ payload: Buffer.from('one'), properties: {} }, to.nextSequenceId());
 
-test('who waits for exclusive access gets it when the one before has closed', async ({ pulsar }) => {
+test('a wait-for-exclusive producer opens after the previous producer closes', async ({ pulsar }) => {
   const topic = pulsar.newTopic();
   await pulsar.admin.createPartitionedTopic(topic, 2);
   const first = await publisher(pulsar, topic, 'wait-for-exclusive');
@@ -28,7 +28,7 @@ test('who waits for exclusive access gets it when the one before has closed', as
   await expect(publish(await waiting)).resolves.toMatchObject({ partition: expect.any(Number) as number });
 });
 
-test('fencing shuts out who had the topic, for good', async ({ pulsar }) => {
+test('a fencing producer permanently fences the previous exclusive producer', async ({ pulsar }) => {
   const topic = pulsar.newTopic();
   const first = await publisher(pulsar, topic, 'exclusive');
   await publish(first);

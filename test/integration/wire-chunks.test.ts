@@ -32,7 +32,7 @@ afterEach(async () => {
 });
 
 describe('a message in three chunks', () => {
-  test('is asked for again as one, comes again after an unload, and is sought as one', async ({ pulsar }) => {
+  test('is delivered whole after a redelivery request, an unload and a seek', async ({ pulsar }) => {
     const topic = pulsar.newTopic();
     // Keeps the acknowledged messages for the seek.
     await pulsar.admin.createSubscription(topic, 'keep');
@@ -59,7 +59,7 @@ describe('a message in three chunks', () => {
     expect(all.map((message) => message?.id)).toEqual([id, id, id, id]);
   });
 
-  test('goes to one of two consumers that share a subscription (G-10)', async ({ pulsar }) => {
+  test('goes to one of two consumers on a Shared subscription (G-10)', async ({ pulsar }) => {
     const topic = pulsar.newTopic();
     const consumers = await Promise.all([subscribeChunked(pulsar, topic), subscribeChunked(pulsar, topic)]);
     const payloads = Array.from({ length: 20 }, () => largeText(5_000));
@@ -87,7 +87,7 @@ describe('a message in three chunks', () => {
   });
 });
 
-describe('through the runtime', () => {
+describe('a chunked message in the runtime', () => {
   async function handle(pulsar: SharedPulsar, name: string, run: (delivery: Delivery<Uint8Array>) => Outcome) {
     const handler = defineHandler({
       name: 'kitchen',
@@ -103,7 +103,7 @@ describe('through the runtime', () => {
     return runtime;
   }
 
-  test('it is one delivery, run again as one, and settled with all of its entries', async ({ pulsar }) => {
+  test('is delivered and retried as one message, and all its entries are acknowledged', async ({ pulsar }) => {
     const name = pulsar.newTopic();
     const payload = largeText(5_000);
     const runs: (readonly [boolean, number])[] = [];
@@ -118,9 +118,7 @@ describe('through the runtime', () => {
     expect(runs).toEqual([1, 2, 3].map((attempt) => [true, attempt]));
   });
 
-  test('its dead letter is one message that names it, where it is not larger than an entry may be', async ({
-    pulsar,
-  }) => {
+  test('gets an unchunked dead letter with its origin id when it fits in one entry', async ({ pulsar }) => {
     const name = pulsar.newTopic();
     const payload = largeText(5_000);
     const letters = await openClient(pulsar.serviceUrl).subscribe({ topics: [`${name}-s-DLQ`], subscription: 'desk' });
@@ -135,7 +133,7 @@ describe('through the runtime', () => {
     expect(await backlogOf(pulsar, name, (entries) => entries === 0)).toBe(0);
   });
 
-  test('a dead letter above the broker limit is published whole', async ({ pulsar }) => {
+  test('gets a complete dead letter when it exceeds the broker limit', async ({ pulsar }) => {
     const name = pulsar.newTopic();
     const payload = largeText(SIX_MB);
     const letters = await subscribeChunked(pulsar, `${name}-s-DLQ`, { subscription: 'reader' });

@@ -20,7 +20,7 @@ function subscribe(
 const statsOf = async (pulsar: SharedPulsar, topic: string) => (await pulsar.admin.stats(topic)).subscriptions['s'];
 
 describe('acknowledgements', () => {
-  test('of all messages of a batch, one by one, leave no backlog', async ({ pulsar, java }) => {
+  test('acknowledging each message of a batch individually leaves no backlog', async ({ pulsar, java }) => {
     const topic = pulsar.newTopic();
     await java.produce(pulsar.serviceUrl, topic, numbered(100), { batching: 'on' });
     const subscription = await subscribe(pulsar, topic);
@@ -37,7 +37,7 @@ describe('acknowledgements', () => {
     ).toBe(0);
   });
 
-  test('cumulative ones take everything before, into a batch too', async ({ pulsar, java }) => {
+  test('a cumulative acknowledgement covers all earlier messages, also inside a batch', async ({ pulsar, java }) => {
     const topic = pulsar.newTopic();
     await java.produce(pulsar.serviceUrl, topic, numbered(10), { batching: 'on', batchSize: 5 });
     const subscription = await subscribe(pulsar, topic, { type: 'exclusive' });
@@ -48,7 +48,10 @@ describe('acknowledgements', () => {
     expect(texts(await receive(await subscribe(pulsar, topic, { type: 'exclusive' }), rest.length))).toEqual(rest);
   });
 
-  test('cumulative in the first batch of a topic takes only what it names', async ({ pulsar, java }) => {
+  test('a cumulative acknowledgement in the first batch of a topic does not cover later messages', async ({
+    pulsar,
+    java,
+  }) => {
     const topic = pulsar.newTopic();
     await java.produce(pulsar.serviceUrl, topic, numbered(5), { batching: 'on' });
     const subscription = await subscribe(pulsar, topic, { type: 'exclusive' });
@@ -61,7 +64,7 @@ describe('acknowledgements', () => {
 });
 
 describe('redelivery', () => {
-  test('is counted by the broker, for the messages asked for only', async ({ pulsar, java }) => {
+  test('only the requested messages are redelivered, with an increased redelivery count', async ({ pulsar, java }) => {
     const topic = pulsar.newTopic();
     await java.produce(pulsar.serviceUrl, topic, numbered(5));
     const subscription = await subscribe(pulsar, topic);
@@ -76,7 +79,7 @@ describe('redelivery', () => {
     expect(await receive(subscription, 1, 300)).toEqual([]);
   });
 
-  test('on Exclusive sends everything again in order', async ({ pulsar, java }) => {
+  test('on Exclusive, all unacknowledged messages are redelivered in order', async ({ pulsar, java }) => {
     const topic = pulsar.newTopic();
     await java.produce(pulsar.serviceUrl, topic, numbered(20));
     // All of them are here before the request: a rewind that meets a read under way passes over entries or repeats them.
@@ -91,7 +94,7 @@ describe('redelivery', () => {
 });
 
 describe('limits', () => {
-  test('a consumer at its limit of unacknowledged messages goes on when it acknowledges', async ({ pulsar, java }) => {
+  test('a consumer at its unacknowledged message limit resumes when it acknowledges', async ({ pulsar, java }) => {
     const topic = await pulsar.admin.newTopicWithPolicy('maxUnackedMessagesPerConsumer', 10);
     await java.produce(pulsar.serviceUrl, topic, numbered(40));
     const subscription = await subscribe(pulsar, topic);
@@ -109,7 +112,7 @@ describe('limits', () => {
     expect(texts(received)).toEqual(names(40));
   });
 
-  test('a paused subscription gets no more than it was granted', async ({ pulsar, java }) => {
+  test('a paused subscription receives only as many messages as it had permits for', async ({ pulsar, java }) => {
     const topic = pulsar.newTopic();
     const subscription = await subscribe(pulsar, topic, { prefetch: 5 });
     subscription.pause();
@@ -122,7 +125,7 @@ describe('limits', () => {
     expect([texts(whilePaused), texts(afterwards)]).toEqual([names(20).slice(0, 5), names(20).slice(5)]);
   });
 
-  test('with a prefetch of 0 no message lies here that nobody waits for', async ({ pulsar, java }) => {
+  test('with prefetch 0, a message is fetched only for a waiting receive()', async ({ pulsar, java }) => {
     const topic = pulsar.newTopic();
     await java.produce(pulsar.serviceUrl, topic, numbered(3));
     const subscription = await subscribe(pulsar, topic, { prefetch: 0 });
@@ -154,7 +157,7 @@ describe('seek', () => {
     expect([texts(inBatch), texts(wholeBatch)]).toEqual([names(10).slice(7), names(10).slice(5)]);
   });
 
-  test('to the ends of a topic', async ({ pulsar, java }) => {
+  test('to latest skips all messages, and to earliest replays them', async ({ pulsar, java }) => {
     const topic = pulsar.newTopic();
     await java.produce(pulsar.serviceUrl, topic, numbered(3));
     const subscription = await subscribe(pulsar, topic, { type: 'exclusive' });
@@ -167,7 +170,7 @@ describe('seek', () => {
     expect([nothing, texts(await receive(subscription, 3))]).toEqual([[], names(3)]);
   });
 
-  test('to a time, on all partitions', async ({ pulsar, java }) => {
+  test('to a time moves all partitions', async ({ pulsar, java }) => {
     const topic = pulsar.newTopic();
     await pulsar.admin.createPartitionedTopic(topic, 2);
     const keyed = (from: number) =>
@@ -187,7 +190,7 @@ describe('seek', () => {
     expect(texts(await receiveAll(subscription, 10)).toSorted()).toEqual([...names(20).slice(10)].sort());
   });
 
-  test('to a message moves its own partition only', async ({ pulsar, java }) => {
+  test('to a message moves only its own partition', async ({ pulsar, java }) => {
     const topic = pulsar.newTopic();
     await pulsar.admin.createPartitionedTopic(topic, 2);
     for (const partition of [0, 1])
@@ -207,8 +210,8 @@ describe('seek', () => {
   });
 });
 
-describe('what a broker tells', () => {
-  test('the last message of each topic', async ({ pulsar, java }) => {
+describe('consumer state from the broker', () => {
+  test('lastMessageIds() returns the last message id of each topic', async ({ pulsar, java }) => {
     const topic = pulsar.newTopic();
     const subscription = await subscribe(pulsar, topic);
     const before = await subscription.lastMessageIds();
@@ -219,7 +222,7 @@ describe('what a broker tells', () => {
     expect([before.get(topic), after.get(topic)]).toEqual([undefined, last?.id]);
   });
 
-  test('that a terminated topic has been read to its end', async ({ pulsar, java }) => {
+  test('hasReachedEnd() is true once a terminated topic is read and acknowledged', async ({ pulsar, java }) => {
     const topic = pulsar.newTopic();
     await java.produce(pulsar.serviceUrl, topic, numbered(1));
     const subscription = await subscribe(pulsar, topic);
@@ -233,7 +236,7 @@ describe('what a broker tells', () => {
     expect([before, after]).toEqual([false, true]);
   });
 
-  test('which of two Failover consumers is active; the other takes over what was not acknowledged', async ({
+  test('a Failover consumer reports whether it is active, and the standby takes over unacknowledged messages', async ({
     pulsar,
     java,
   }) => {
@@ -263,7 +266,7 @@ describe('what a broker tells', () => {
     expect(states.get(other)).toBe('active');
   });
 
-  test('that an Exclusive subscription is taken', async ({ pulsar }) => {
+  test('a second consumer on an Exclusive subscription fails with CONSUMER_BUSY', async ({ pulsar }) => {
     const topic = pulsar.newTopic();
     await subscribe(pulsar, topic, { type: 'exclusive' });
 

@@ -13,29 +13,36 @@ test.for([
   { cause: 'nack', values: ['bad'] },
   { cause: 'nack', values: ['good', 'bad'] },
   { cause: 'ack timeout', values: ['bad'] },
-])('dead-letters only the failed message of $values after its last $cause', async ({ cause, values }, { pulsar }) => {
-  const topic = pulsar.newTopic();
-  const client = closedAfterTest(new WireClient({ serviceUrl: pulsar.serviceUrl }));
-  const timing = cause === 'nack' ? { negativeAckRedeliveryDelayMs: 10 } : { ackTimeoutMs: 1_000 };
-  const consumer = await client.subscribe({ topics: [topic], subscription: 's', deadLetterPolicy, ...timing });
-  const letters = await client.subscribe({ topics: [`${topic}-s-DLQ`], subscription: 's' });
-  const publisher = await client.publisher(topic);
-  await Promise.all(values.map((key) => publisher.publish({ payload: Buffer.from(key), key, properties: { a: '1' } })));
+])(
+  'deadLetterPolicy dead-letters only the failed message of $values after its last $cause',
+  async ({ cause, values }, { pulsar }) => {
+    const topic = pulsar.newTopic();
+    const client = closedAfterTest(new WireClient({ serviceUrl: pulsar.serviceUrl }));
+    const timing = cause === 'nack' ? { negativeAckRedeliveryDelayMs: 10 } : { ackTimeoutMs: 1_000 };
+    const consumer = await client.subscribe({ topics: [topic], subscription: 's', deadLetterPolicy, ...timing });
+    const letters = await client.subscribe({ topics: [`${topic}-s-DLQ`], subscription: 's' });
+    const publisher = await client.publisher(topic);
+    await Promise.all(
+      values.map((key) => publisher.publish({ payload: Buffer.from(key), key, properties: { a: '1' } })),
+    );
 
-  for (let isLast = false; !isLast;) {
-    const message = (await receive(consumer, 1, WAIT_MS))[0]!;
-    if (textOf(message) === 'good') await consumer.acknowledge([message.id]);
-    else if (cause === 'nack') consumer.negativeAcknowledge(message);
-    isLast = textOf(message) === 'bad' && message.redeliveryCount >= 1;
-  }
+    for (let isLast = false; !isLast;) {
+      const message = (await receive(consumer, 1, WAIT_MS))[0]!;
+      if (textOf(message) === 'good') await consumer.acknowledge([message.id]);
+      else if (cause === 'nack') consumer.negativeAcknowledge(message);
+      isLast = textOf(message) === 'bad' && message.redeliveryCount >= 1;
+    }
 
-  expect(await receive(letters, 1, WAIT_MS)).toMatchObject([{ key: 'bad', properties: { a: '1', REAL_TOPIC: topic } }]);
-  await expect
-    .poll(async () => (await pulsar.admin.stats(topic)).subscriptions['s']?.msgBacklog, { timeout: WAIT_MS })
-    .toBe(0);
-});
+    expect(await receive(letters, 1, WAIT_MS)).toMatchObject([
+      { key: 'bad', properties: { a: '1', REAL_TOPIC: topic } },
+    ]);
+    await expect
+      .poll(async () => (await pulsar.admin.stats(topic)).subscriptions['s']?.msgBacklog, { timeout: WAIT_MS })
+      .toBe(0);
+  },
+);
 
-test('encrypts the dead letter of an encrypted message', async ({ pulsar }) => {
+test('deadLetterPolicy encrypts the dead letter of an encrypted message', async ({ pulsar }) => {
   const topic = pulsar.newTopic();
   const key = generateKeyPairSync('rsa', { modulusLength: 2048 }).privateKey.export({ type: 'pkcs8', format: 'pem' });
   const client = closedAfterTest(new WireClient({ serviceUrl: pulsar.serviceUrl, encryptionKeys: { key } }));
@@ -63,7 +70,7 @@ test.for([
   [{ deadLetterPolicy: { maxRedeliverCount: 0 } }, /"deadLetterPolicy.maxRedeliverCount" must be/],
   [{ deadLetterPolicy, type: 'failover' }, /needs the type "shared" or "key-shared"/],
   [{ topics: ['segment://public/default/t/0000-ffff-0'] }, /only the embedded broker/],
-] as const)('rejects %j', async ([options, reason], { pulsar }) => {
+] as const)('subscribe() rejects %j', async ([options, reason], { pulsar }) => {
   const client = closedAfterTest(new WireClient({ serviceUrl: pulsar.serviceUrl }));
   await expect(client.subscribe({ topics: [pulsar.newTopic()], subscription: 's', ...options })).rejects.toThrow(
     reason,

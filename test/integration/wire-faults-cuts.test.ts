@@ -7,7 +7,10 @@ import { test } from '../support/servers/real-pulsar/integration-test.js';
 /** About half a second each, three times as long on a busy machine. */
 const SEEDS = [1, 2, 3, 4, 5, 6];
 
-test('connections cut at random bytes, both ways, lose no message and keep the order', async ({ pulsar, proxy }) => {
+test('cutting connections at random bytes in both directions loses no message and keeps the order', async ({
+  pulsar,
+  proxy,
+}) => {
   const place = await CutsPlace.prepare(pulsar, proxy);
   const violations: string[] = [];
   for (const seed of SEEDS) {

@@ -19,7 +19,7 @@ test.for([
   ['single messages', false],
   ['batches', { maxMessages: 10 }],
 ] as const)(
-  '%s that are changed on their way to the consumer are dropped and come again as they were',
+  '%s that are corrupted on the way to the consumer are dropped and redelivered intact',
   async ([, batching], { pulsar, proxy }) => {
     const topic = pulsar.newTopic();
     const consumer = await consume(proxy.serviceUrl, topic);
@@ -37,7 +37,7 @@ test.for([
 );
 
 // Not in order: what was behind it on the way is stored first.
-test('what is changed on its way to the broker is refused there, sent again, and arrives as it was', async ({
+test('a message corrupted on the way to the broker is rejected, resent and arrives intact', async ({
   pulsar,
   proxy,
 }) => {
@@ -55,7 +55,7 @@ test('what is changed on its way to the broker is refused there, sent again, and
   expect(await backlogOf(pulsar, topic)).toBe(0);
 });
 
-test('a consumer at its limit of unacknowledged messages recovers, also when it loses its connection there', async ({
+test('a consumer at its unacknowledged message limit recovers, even when it loses its connection', async ({
   pulsar,
   proxy,
 }) => {

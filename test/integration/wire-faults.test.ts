@@ -44,7 +44,7 @@ test('10,000 messages arrive while their topic is unloaded 20 times', async ({ p
   expect(await stats(pulsar, topic, ({ backlog }) => backlog === 0)).toMatchObject({ backlog: 0 });
 }, 180_000);
 
-test('connections cut at random bytes lose nothing, and the permits are right afterwards', async ({
+test('cutting connections at random bytes loses nothing and leaves the correct number of permits', async ({
   pulsar,
   proxy,
   java,
@@ -81,7 +81,7 @@ test('connections cut at random bytes lose nothing, and the permits are right af
   expect(figures.permits?.[0]).toBeLessThanOrEqual(prefetch);
 });
 
-test('after each of ten pairs of reconnects within 50 ms the broker has one consumer with exactly its permits', async ({
+test('after two reconnects within 50 ms, the broker has one consumer with the correct number of permits', async ({
   pulsar,
   proxy,
   java,
@@ -108,7 +108,7 @@ test('after each of ten pairs of reconnects within 50 ms the broker has one cons
   expect(await stats(pulsar, topic, ({ backlog }) => backlog === 0)).toMatchObject({ backlog: 0 });
 });
 
-test('a peer that is silent for longer than the keep-alive is left, and nothing is lost', async ({
+test('a connection that is silent for longer than the keep-alive is replaced, and nothing is lost', async ({
   pulsar,
   proxy,
   java,
@@ -130,7 +130,7 @@ test('a peer that is silent for longer than the keep-alive is left, and nothing 
   expect(consumer.connections).toBeGreaterThan(before);
 });
 
-test('a connection that loses bytes is given up, and the messages come over the next', async ({
+test('a connection that loses bytes is closed, and the messages arrive on the next one', async ({
   pulsar,
   proxy,
   java,
@@ -146,7 +146,7 @@ test('a connection that loses bytes is given up, and the messages come over the 
   expect(consumer.missing(texts(0, 100))).toEqual([]);
 });
 
-test('a topic that is deleted and made again is consumed again', async ({ pulsar, java }) => {
+test('a consumer resumes after its topic is deleted and recreated', async ({ pulsar, java }) => {
   const topic = pulsar.newTopic();
   const consumer = await consume(pulsar.serviceUrl, topic);
   await java.produce(pulsar.serviceUrl, topic, asMessages(texts(0, 10)));

@@ -42,8 +42,8 @@ async function one(consumer: WireConsumer): Promise<ReceivedMessage> {
 /** What comes while nothing should. */
 const stray = (consumer: WireConsumer): Promise<ReceivedMessage[]> => receive(consumer, 1, QUIET_MS);
 
-describe('the delay', () => {
-  test('doubles over five negative acknowledgements, by the count of the broker (N-08)', async ({ pulsar }) => {
+describe('negative acknowledgement delay', () => {
+  test("the backoff doubles over five nacks, based on the broker's redelivery count (N-08)", async ({ pulsar }) => {
     const topic = pulsar.newTopic();
     await publish(pulsar.serviceUrl, topic, ['a']);
 
@@ -52,7 +52,7 @@ describe('the delay', () => {
     expect(offSchedule(schedule, SHORT_MIN_MS, Infinity)).toEqual([]);
   });
 
-  test('is the fixed one for an id, also beside a backoff (N-13)', async ({ pulsar }) => {
+  test('a nack by id uses the fixed delay even when a backoff is set (N-13)', async ({ pulsar }) => {
     const topic = pulsar.newTopic();
     await publish(pulsar.serviceUrl, topic, ['a']);
     const consumer = await subscribe(pulsar.serviceUrl, topic, {
@@ -68,7 +68,7 @@ describe('the delay', () => {
     expect(next.redeliveryCount).toBe(1);
   });
 
-  test('of 0 brings it at once, and once, although it waited for long (N-11)', async ({ pulsar }) => {
+  test('a delay of 0 redelivers at once and replaces an earlier, longer delay (N-11)', async ({ pulsar }) => {
     const topic = pulsar.newTopic();
     await publish(pulsar.serviceUrl, topic, ['a']);
     const consumer = await subscribe(pulsar.serviceUrl, topic, {
@@ -84,7 +84,7 @@ describe('the delay', () => {
     expect(await receive(consumer, 1, 2_000)).toEqual([]);
   });
 
-  test('counts per topic: partitions are asked each by its own consumer', async ({ pulsar }) => {
+  test('nacked messages of every partition are redelivered with redelivery count 1', async ({ pulsar }) => {
     const topic = pulsar.newTopic();
     await pulsar.admin.createPartitionedTopic(topic, 3);
     const values = Array.from({ length: 12 }, (_, index) => `${index}`);
@@ -98,7 +98,7 @@ describe('the delay', () => {
     expect(new Set(again.map(({ id }) => id.partition)).size).toBeGreaterThan(1);
   });
 
-  test('on Exclusive ends with everything unacknowledged, in order (N-31)', async ({ pulsar }) => {
+  test('on Exclusive, a nack redelivers all unacknowledged messages in order (N-31)', async ({ pulsar }) => {
     const topic = pulsar.newTopic();
     await publish(pulsar.serviceUrl, topic, ['a', 'b', 'c']);
     const consumer = await subscribe(pulsar.serviceUrl, topic, {
@@ -113,8 +113,8 @@ describe('the delay', () => {
   });
 });
 
-describe('an acknowledgement cancels it', () => {
-  test('of the message (N-27)', async ({ pulsar }) => {
+describe('acknowledgements and pending nacks', () => {
+  test('acknowledging a nacked message cancels its redelivery (N-27)', async ({ pulsar }) => {
     const topic = pulsar.newTopic();
     await publish(pulsar.serviceUrl, topic, ['a']);
     const consumer = await subscribe(pulsar.serviceUrl, topic, { negativeAckRedeliveryDelayMs: 300 });
@@ -125,7 +125,7 @@ describe('an acknowledgement cancels it', () => {
     expect(await stray(consumer)).toEqual([]);
   });
 
-  test('cumulatively, up to its id: what comes after it stays (N-28)', async ({ pulsar }) => {
+  test('a cumulative acknowledgement cancels pending nacks only up to its id (N-28)', async ({ pulsar }) => {
     const topic = pulsar.newTopic();
     await publish(pulsar.serviceUrl, topic, ['a', 'b', 'c']);
     const consumer = await subscribe(pulsar.serviceUrl, topic, {
@@ -142,7 +142,9 @@ describe('an acknowledgement cancels it', () => {
     expect(texts(await receiveAll(consumer, 1))).toEqual(['c']);
   });
 
-  test('of batch siblings leaves it, and they do not come again with it (N-27, N-22)', async ({ pulsar }) => {
+  test('acknowledging the rest of a batch keeps the nack, and only the nacked message is redelivered (N-27, N-22)', async ({
+    pulsar,
+  }) => {
     const topic = pulsar.newTopic();
     await publish(pulsar.serviceUrl, topic, ['a', 'b', 'c'], true);
     const consumer = await subscribe(pulsar.serviceUrl, topic, { negativeAckRedeliveryDelayMs: 300 });
@@ -154,9 +156,7 @@ describe('an acknowledgement cancels it', () => {
     expect(texts(await receiveAll(consumer, 1))).toEqual(['b']);
   });
 
-  test('that comes too late is harmless: the broker ignores a request for what is acknowledged (N-26)', async ({
-    pulsar,
-  }) => {
+  test('the broker ignores a redelivery request for an acknowledged message (N-26)', async ({ pulsar }) => {
     const topic = pulsar.newTopic();
     await publish(pulsar.serviceUrl, topic, ['a']);
     const consumer = await subscribe(pulsar.serviceUrl, topic);
@@ -168,8 +168,8 @@ describe('an acknowledgement cancels it', () => {
   });
 });
 
-describe('what waits', () => {
-  test('is given back by close at once, uncounted, to whoever is there (N-16)', async ({ pulsar }) => {
+describe('a nacked message that waits for its delay', () => {
+  test('goes to another consumer at once on close, with redelivery count 0 (N-16)', async ({ pulsar }) => {
     const topic = pulsar.newTopic();
     await publish(pulsar.serviceUrl, topic, ['a']);
     const first = await subscribe(pulsar.serviceUrl, topic, { prefetch: 1 });
@@ -181,7 +181,7 @@ describe('what waits', () => {
     expect([textOf(message), message.redeliveryCount]).toEqual(['a', 0]);
   });
 
-  test('comes at once after a lost connection, and is not asked for again (N-29)', async ({ pulsar, proxy }) => {
+  test('is redelivered at once after a lost connection, and not requested again (N-29)', async ({ pulsar, proxy }) => {
     const topic = pulsar.newTopic();
     await publish(pulsar.serviceUrl, topic, ['a']);
     const consumer = await subscribe(proxy.serviceUrl, topic, { negativeAckRedeliveryDelayMs: 2_000 });
@@ -196,7 +196,7 @@ describe('what waits', () => {
   });
 });
 
-test('the ack timeout asks for what is not settled in time (A-05)', async ({ pulsar }) => {
+test('the ack timeout redelivers a message that is not acknowledged in time (A-05)', async ({ pulsar }) => {
   const topic = pulsar.newTopic();
   await publish(pulsar.serviceUrl, topic, ['a', 'b']);
   const consumer = await subscribe(pulsar.serviceUrl, topic, { ackTimeoutMs: 1_000 });

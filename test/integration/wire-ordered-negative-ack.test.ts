@@ -28,8 +28,8 @@ const subscribe = (transport: WireTransport, topic: string, orderedNegativeAck: 
   return transport.subscribe(spec) as Promise<WireSubscription>;
 };
 
-describe('a broker without the feature', () => {
-  test('ends the connection at the command, so that nobody may send it there', async ({ pulsar }) => {
+describe('a broker without ordered negative acknowledgement (PIP-493)', () => {
+  test('closes the connection when it receives NEGATIVE_ACK', async ({ pulsar }) => {
     const sent = vi.spyOn(Connection.prototype, 'send');
     await subscribe(open(pulsar.serviceUrl), pulsar.newTopic(), 'best-effort');
     const connection = sent.mock.contexts.at(-1) as Connection;
@@ -39,7 +39,7 @@ describe('a broker without the feature', () => {
     await expect(connection.closed).resolves.toMatchObject({ code: 'CONNECTION_LOST' });
   });
 
-  test('is refused by who requires it, by the name of the partition', async ({ pulsar }) => {
+  test('makes a "required" subscription fail with an error that names the partition', async ({ pulsar }) => {
     const topic = pulsar.newTopic();
     await pulsar.admin.createPartitionedTopic(topic, 2);
 
@@ -51,7 +51,7 @@ describe('a broker without the feature', () => {
     });
   });
 
-  test('serves who takes it where it is: what failed comes when asked for, what is returned at once', async ({
+  test('serves a "best-effort" subscription with ordinary redelivery requests instead of NEGATIVE_ACK', async ({
     pulsar,
   }) => {
     const topic = pulsar.newTopic();

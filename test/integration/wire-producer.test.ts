@@ -17,10 +17,7 @@ const message = (text: string) => ({ payload: Buffer.from(text), properties: {} 
 const numbered = (count: number) => Array.from({ length: count }, (_, index) => `message ${index}`);
 const texts = (messages: readonly PeerReceived[]) => messages.map(({ value }) => String(value));
 
-test('batches by key are split among the consumers of a Key_Shared subscription, each key to one', async ({
-  pulsar,
-  java,
-}) => {
+test('key-based batches are split among Key_Shared consumers, each key to one consumer', async ({ pulsar, java }) => {
   const topic = pulsar.newTopic();
   const options = { subscription: 's', type: 'key-shared' } as const;
   const consumers = [
@@ -43,7 +40,7 @@ test('batches by key are split among the consumers of a Key_Shared subscription,
   expect(Math.max(...received.flat().map(({ batchIndex }) => batchIndex))).toBe(9);
 });
 
-test('a publisher of the transport that is awaited each time sends single messages', async ({ pulsar, java }) => {
+test('a transport publisher sends unbatched messages when each publish is awaited', async ({ pulsar, java }) => {
   const topic = pulsar.newTopic();
   const transport = closedAfterTest(wire({ serviceUrl: pulsar.serviceUrl }));
   const publisher = await transport.publisher(topic);
@@ -54,7 +51,7 @@ test('a publisher of the transport that is awaited each time sends single messag
   expect(received.map(({ batchIndex }) => batchIndex)).toEqual([-1, -1, -1]);
 });
 
-test('a broker that deduplicates drops repetitions and nothing else (G-01, G-02)', async ({ pulsar, java }) => {
+test('a deduplicating broker drops repeated sequence ids and nothing else (G-01, G-02)', async ({ pulsar, java }) => {
   const topic = pulsar.newTopic();
   await pulsar.admin.createTopic(topic);
   await pulsar.admin.topicPolicy(topic, 'deduplicationEnabled', true);
@@ -75,7 +72,7 @@ test('a broker that deduplicates drops repetitions and nothing else (G-01, G-02)
   expect(values.filter((id) => id >= start).sort((a, b) => a - b)).toEqual(expected);
 });
 
-test('publishing to a terminated topic fails for good', async ({ pulsar }) => {
+test('publishing to a terminated topic fails with a non-retriable TOPIC_TERMINATED', async ({ pulsar }) => {
   const topic = pulsar.newTopic();
   const publisher = await clientOf(pulsar).publisher(topic);
   await publisher.publish(message('before'), publisher.nextSequenceId());
@@ -88,7 +85,7 @@ test('publishing to a terminated topic fails for good', async ({ pulsar }) => {
   });
 });
 
-test('10,000 messages while their topic is unloaded 20 times: each is stored, in order', async ({ pulsar, java }) => {
+test('10,000 messages are stored in order while their topic is unloaded 20 times', async ({ pulsar, java }) => {
   const topic = pulsar.newTopic();
   // Without a subscription, the broker trims the ledgers that an unload closes.
   await pulsar.admin.createSubscription(topic, 'keep');

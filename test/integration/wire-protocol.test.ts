@@ -28,7 +28,7 @@ async function subscribe(raw: RawConnection, topic: string, more: Partial<Comman
 }
 
 describe('a connection', () => {
-  test('is answered with a version that was claimed, and with the largest message', async ({ pulsar }) => {
+  test('receives a supported protocol version and the maximum message size in CONNECTED', async ({ pulsar }) => {
     const raw = await open(pulsar);
 
     const { protocolVersion, maxMessageSize } = await raw.next('CONNECTED');
@@ -45,7 +45,7 @@ describe('a connection', () => {
     expect([...first.received, ...second.received].map(({ name }) => name)).toEqual(['CONNECTED']);
   });
 
-  test('is closed after a frame that is larger than a message and what stands around it', async ({ pulsar }) => {
+  test('is closed after a frame that exceeds the maximum message size plus padding', async ({ pulsar }) => {
     const raw = await open(pulsar);
     const head = Buffer.alloc(4);
     head.writeUInt32BE(5 * 1024 * 1024 + 10 * 1024 + 1);
@@ -54,7 +54,7 @@ describe('a connection', () => {
     await raw.closed;
   });
 
-  test('is closed after permits of 0', async ({ pulsar }) => {
+  test('is closed after a FLOW with 0 permits', async ({ pulsar }) => {
     const raw = await open(pulsar);
     await subscribe(raw, pulsar.newTopic());
     raw.send('FLOW', { consumerId: 1, messagePermits: 0 });
@@ -64,9 +64,7 @@ describe('a connection', () => {
 });
 
 describe('a topic', () => {
-  test('is told by the number of its partitions, and one that is missing is not made without being asked', async ({
-    pulsar,
-  }) => {
+  test('reports its partition count, and a missing topic or partition is not auto-created', async ({ pulsar }) => {
     const raw = await open(pulsar);
     const [missing, parts] = [fullTopicName(pulsar.newTopic()), fullTopicName(pulsar.newTopic())];
     await pulsar.admin.createPartitionedTopic(parts, 3);
@@ -87,7 +85,7 @@ describe('a topic', () => {
     ]);
   });
 
-  test('takes a producer once it was looked up', async ({ pulsar }) => {
+  test('accepts a producer only after a lookup', async ({ pulsar }) => {
     const raw = await open(pulsar);
     let requestId = 10;
     const producer = (topic: string) => raw.ask('PRODUCER', { topic, producerId: requestId, requestId: ++requestId });
@@ -113,7 +111,7 @@ describe('a topic', () => {
     ]);
   });
 
-  test('takes a producer name on one connection at a time', async ({ pulsar }) => {
+  test('accepts a producer name on one connection at a time', async ({ pulsar }) => {
     const [one, other] = [await open(pulsar), await open(pulsar)];
     const topic = fullTopicName(pulsar.newTopic());
     await one.ask('LOOKUP', { topic, requestId: 1 });
@@ -128,7 +126,7 @@ describe('a topic', () => {
 });
 
 describe('a subscription', () => {
-  test('shared: a cumulative acknowledgement is answered and takes nothing', async ({ pulsar, java }) => {
+  test('of type Shared confirms a cumulative acknowledgement but ignores it', async ({ pulsar, java }) => {
     const topic = pulsar.newTopic();
     const raw = await open(pulsar);
     await subscribe(raw, topic);
@@ -141,7 +139,7 @@ describe('a subscription', () => {
     expect((await pulsar.admin.stats(topic)).subscriptions['s']?.msgBacklog).toBe(3);
   });
 
-  test('a redelivered batch is counted, and has an ack set if the broker tracks batch indexes', async ({
+  test('redelivers a batch with an increased count, and with an ack set if the broker tracks batch indexes', async ({
     pulsar,
     java,
   }) => {
@@ -160,7 +158,7 @@ describe('a subscription', () => {
     expect(again.ackSet).toEqual((await brokerBehaviour(pulsar.admin)).batchIndexAck ? [21n] : undefined);
   });
 
-  test('key-shared by ranges: each key goes where its hash says, and ranges may not overlap', async ({ pulsar }) => {
+  test('of type Key_Shared routes each key by its hash range, and rejects overlapping ranges', async ({ pulsar }) => {
     const topic = pulsar.newTopic();
     const halves = [await open(pulsar), await open(pulsar)];
     const range = (start: number, end: number) => ({
@@ -187,7 +185,7 @@ describe('a subscription', () => {
     await client.close();
   });
 
-  test('is ended by its last consumer only', async ({ pulsar }) => {
+  test('can be unsubscribed only by its last consumer', async ({ pulsar }) => {
     const topic = pulsar.newTopic();
     const [one, other] = [await open(pulsar), await open(pulsar)];
     await subscribe(one, topic);

@@ -4,9 +4,7 @@ import { CountingPublisher, consume, texts } from '../support/fixtures/fault-cli
 import { PulsarProxy } from '../support/fakes/pulsar-proxy.js';
 import { test } from '../support/servers/real-pulsar/integration-test.js';
 
-test('everything goes through a Pulsar proxy, also after an unload and the loss of its connections', async ({
-  pulsar,
-}) => {
+test('all traffic goes through a Pulsar proxy, also after an unload and lost connections', async ({ pulsar }) => {
   const broker = new URL(pulsar.serviceUrl).host;
   const proxy = await PulsarProxy.start(broker);
   const topic = pulsar.newTopic();

@@ -38,8 +38,8 @@ async function rest(reader: WireReader): Promise<readonly string[]> {
   return read;
 }
 
-describe('a reader begins', () => {
-  test('at the first message, behind the last one, or with the last one', async ({ pulsar }) => {
+describe('a reader starts', () => {
+  test('at the first message, after the last message, or at the last message', async ({ pulsar }) => {
     const topic = pulsar.newTopic();
     await produce(pulsar, topic, names(4), 3);
     const [earliest, latest, last] = await Promise.all([
@@ -56,7 +56,7 @@ describe('a reader begins', () => {
     expect(await rest(latest)).toEqual(['later']);
   });
 
-  test('at the first message of a time', async ({ pulsar }) => {
+  test('at the first message published at or after a given time', async ({ pulsar }) => {
     const topic = pulsar.newTopic();
     await produce(pulsar, topic, names(3));
     const between = new Date(Date.now() + 50);
@@ -69,7 +69,7 @@ describe('a reader begins', () => {
     expect(await rest(await readerOf(pulsar, { topic, start: between }))).toEqual(['later']);
   });
 
-  test('at a time that nothing was published at or after, and has nothing to read until something is', async ({
+  test('with nothing to read when its start time is after the last message, and then reads new messages', async ({
     pulsar,
   }) => {
     const topic = pulsar.newTopic();
@@ -83,7 +83,7 @@ describe('a reader begins', () => {
   });
 });
 
-test('a reader goes on behind the last message it gave out when its topic is unloaded', async ({ pulsar }) => {
+test('a reader continues after the last message it returned when its topic is unloaded', async ({ pulsar }) => {
   const topic = pulsar.newTopic();
   // A reader retains nothing, and the broker trims the ledger that an unload closes.
   await pulsar.admin.createSubscription(topic, 'keep');
@@ -98,7 +98,7 @@ test('a reader goes on behind the last message it gave out when its topic is unl
   expect(read).toEqual(names(20));
 });
 
-test('a reader is moved to a message, to an end, and to a time', async ({ pulsar }) => {
+test('a reader seeks to a message, to earliest, to latest and to a time', async ({ pulsar }) => {
   const topic = pulsar.newTopic();
   const sent = await produce(pulsar, topic, names(5));
   const reader = await readerOf(pulsar, { topic, start: 'earliest' });
@@ -114,7 +114,7 @@ test('a reader is moved to a message, to an end, and to a time', async ({ pulsar
   expect(await rest(reader)).toEqual(names(5));
 });
 
-test('a reader of a partitioned topic reads all of it, and leaves no subscription', async ({ pulsar }) => {
+test('a reader of a partitioned topic reads all partitions and leaves no subscription', async ({ pulsar }) => {
   const topic = pulsar.newTopic();
   await pulsar.admin.createPartitionedTopic(topic, 3);
   await produce(pulsar, topic, names(12));

@@ -15,9 +15,7 @@ const ORDER = {
 const ORDERS: WireSchema = { type: 'json', schema: ORDER };
 const FIRST_VERSION = '0000000000000000';
 
-test('a JSON schema is registered by its first producer and is what the broker tells of the topic', async ({
-  pulsar,
-}) => {
+test('the first producer registers a JSON schema, and topicSchema() returns it', async ({ pulsar }) => {
   const client = openClient(pulsar.serviceUrl);
   const topic = pulsar.newTopic();
   const before = await client.topicSchema(topic);
@@ -29,7 +27,7 @@ test('a JSON schema is registered by its first producer and is what the broker t
   expect(Buffer.from(schema?.version ?? []).toString('hex')).toBe(FIRST_VERSION);
 });
 
-test('a schema that does not fit is refused for good, to producers and to consumers', async ({ pulsar }) => {
+test('an incompatible schema is permanently rejected for producers and consumers', async ({ pulsar }) => {
   const client = openClient(pulsar.serviceUrl);
   const topic = pulsar.newTopic();
   await client.publisher(topic, { schema: ORDERS });

@@ -38,7 +38,7 @@ async function publishToEach(client: WireClient, topics: readonly string[], text
   await Promise.all(Array.from({ length: 40 }, work));
 }
 
-test('a pattern reads 1,000 topics, and 50 that are made while it does', async ({ startBroker }) => {
+test('a pattern consumer reads 1,000 existing topics and 50 that are created later', async ({ startBroker }) => {
   // On the shared broker, this load would delay the requests of other tests by many seconds.
   const pulsar = new SharedPulsar(await startBroker({ proxies: 0 }));
   const namespace = await newNamespace(pulsar);
@@ -68,7 +68,7 @@ test('a pattern reads 1,000 topics, and 50 that are made while it does', async (
   await publishing.close();
 }, 600_000);
 
-test('a pattern that is longer than the broker takes finds new topics all the same', async ({ pulsar }) => {
+test("a pattern that exceeds the broker's length limit still finds new topics", async ({ pulsar }) => {
   const namespace = await newNamespace(pulsar);
   const name = 'a-name-that-alone-is-longer-than-fifty-characters-of-a-pattern';
   const topics = [0, 1].map((index) => `persistent://${namespace}/${name}-${index}`);

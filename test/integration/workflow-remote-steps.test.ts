@@ -16,7 +16,7 @@ import { test } from '../support/servers/real-pulsar/integration-test.js';
 
 const Item = z.object({ item: z.string() });
 
-test('a step is done, tried again and undone by a handler elsewhere', async ({ pulsar }) => {
+test('a remote step is run, retried and compensated by a handler in another runtime', async ({ pulsar }) => {
   const base = pulsar.newTopic().replace('persistent://public/default/', '');
   const charges = topic(`${base}-charges`, { payload: Item });
   const refunds = topic(`${base}-refunds`, { payload: Item });

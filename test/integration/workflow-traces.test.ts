@@ -19,32 +19,35 @@ afterEach(async () => {
   cleanUp = async () => undefined;
 });
 
-test.for(Object.entries(PROMPT_WORKFLOWS))('the trace of a workflow: %s', async ([name, run], { pulsar }) => {
-  const sdk = new OtelSdk();
-  sdk.register();
-  const namespace = `public/workflow-traces-${randomUUID()}`;
-  await pulsar.admin.createNamespace(namespace);
-  const { definitions, handlers } = SURROUNDINGS;
-  const logger = consoleLogger({ level: 'silent' });
-  const transport = wire({ serviceUrl: pulsar.serviceUrl });
-  const runtime = await Runtime.start({ transport, telemetry: openTelemetry(), namespace, handlers, logger });
-  cleanUp = async () => {
-    await runtime.close();
-    await pulsar.admin.deleteNamespace(namespace);
-  };
-  const all = [defineJob('job', run), ...definitions];
-  const workflows = await Workflows.start({ runtime, store: memoryWorkflowStore(), definitions: all });
+test.for(Object.entries(PROMPT_WORKFLOWS))(
+  'the workflow trace matches its golden file: %s',
+  async ([name, run], { pulsar }) => {
+    const sdk = new OtelSdk();
+    sdk.register();
+    const namespace = `public/workflow-traces-${randomUUID()}`;
+    await pulsar.admin.createNamespace(namespace);
+    const { definitions, handlers } = SURROUNDINGS;
+    const logger = consoleLogger({ level: 'silent' });
+    const transport = wire({ serviceUrl: pulsar.serviceUrl });
+    const runtime = await Runtime.start({ transport, telemetry: openTelemetry(), namespace, handlers, logger });
+    cleanUp = async () => {
+      await runtime.close();
+      await pulsar.admin.deleteNamespace(namespace);
+    };
+    const all = [defineJob('job', run), ...definitions];
+    const workflows = await Workflows.start({ runtime, store: memoryWorkflowStore(), definitions: all });
 
-  await trace.getTracer('app').startActiveSpan('request', { kind: SpanKind.SERVER }, async (span) => {
-    const handle = await workflows.start('job', START);
-    await handle.result();
-    span.end();
-  });
-  await vi.waitUntil(() => sdk.spans.length === sdk.started, { timeout: 60_000, interval: 10 });
-  await runtime.drain();
+    await trace.getTracer('app').startActiveSpan('request', { kind: SpanKind.SERVER }, async (span) => {
+      const handle = await workflows.start('job', START);
+      await handle.result();
+      span.end();
+    });
+    await vi.waitUntil(() => sdk.spans.length === sdk.started, { timeout: 60_000, interval: 10 });
+    await runtime.drain();
 
-  const rename = (text: string): string => text.replaceAll(namespace, 'public/default');
-  const expected = new URL(`../scenario/telemetry/expected-workflows/${name}.txt`, import.meta.url);
-  expect(sdk.spans).toHaveLength(sdk.started);
-  expect(traceTree(sdk.spans, { startOrder: sdk.startOrder, rename })).toBe(readFileSync(expected, 'utf8'));
-});
+    const rename = (text: string): string => text.replaceAll(namespace, 'public/default');
+    const expected = new URL(`../scenario/telemetry/expected-workflows/${name}.txt`, import.meta.url);
+    expect(sdk.spans).toHaveLength(sdk.started);
+    expect(traceTree(sdk.spans, { startOrder: sdk.startOrder, rename })).toBe(readFileSync(expected, 'utf8'));
+  },
+);
