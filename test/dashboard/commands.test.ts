@@ -22,7 +22,7 @@ async function project() {
   return { cwd, broker, config, env: { PULSAR_URL: serviceUrl, PULSEWORK_LOG_LEVEL: 'info' } };
 }
 
-it('dashboard prints a link, opens no subscription and exits with 0 on a signal', async () => {
+it('`pulsework dashboard` prints a link, opens no subscription and exits with 0 on a signal', async () => {
   const setup = await project();
   await runCli(['publish', 'orders', '-d', '1'], setup);
   const command = await startCommand(['dashboard', '--port', '0', '--read-only'], setup);
@@ -34,7 +34,7 @@ it('dashboard prints a link, opens no subscription and exits with 0 on a signal'
   expect(await command.stop()).toBe(0);
 });
 
-it('dashboard uses the token from the environment and does not print it', async () => {
+it('`pulsework dashboard` uses the token from the environment and does not print it', async () => {
   const env = { ...(await project()).env, PULSEWORK_DASHBOARD_TOKEN: 'token-from-the-environment' };
   const command = await startCommand(['dashboard', '--port', '0'], { config, env });
 
@@ -44,21 +44,21 @@ it('dashboard uses the token from the environment and does not print it', async 
   ).toBe(200);
 });
 
-it('dashboard warns about --no-token', async () => {
+it('`pulsework dashboard` warns about --no-token', async () => {
   const command = await startCommand(['dashboard', '--port', '0', '--no-token'], await project());
 
   expect((await fetch(`${command.signInUrl}api/session`)).status).toBe(200);
   expect(command.output.stderr).toContain('anyone who can connect');
 });
 
-it('dashboard reports an invalid flag as a usage error', async () => {
+it('`pulsework dashboard` reports an invalid flag as a usage error', async () => {
   expect(await runCli(['dashboard', '--trace-url', 'jaeger'], { config })).toMatchObject({
     code: 2,
     stderr: expect.stringContaining('{traceId}'),
   });
 });
 
-it("dev's worker saves its link for the next start, and keeps the options in the config", async () => {
+it('the worker of `pulsework dev` reuses its dashboard token after a restart, and keeps the configured dashboard options', async () => {
   const setup = { ...(await project()), config: { ...config, plugins: [dashboard({ readOnly: true })] } };
   const args = ['run', '--no-health', '--dev-dashboard=0'];
   const file = join(setup.cwd, '.pulsework/dashboard.json');
@@ -73,7 +73,7 @@ it("dev's worker saves its link for the next start, and keeps the options in the
   expect((await callApi(second, 'session')).body).toMatchObject({ standalone: false, readOnly: true });
 });
 
-it('dashboard starts while the workflow store cannot open, and connects later', async () => {
+it('`pulsework dashboard` starts while the workflow store cannot be opened, and connects later', async () => {
   const setup = await project();
   const folder = join(setup.cwd, 'data');
   const ship = defineWorkflow({ name: 'ship', version: 1, input: z.unknown(), run: () => Promise.resolve() });

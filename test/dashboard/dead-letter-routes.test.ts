@@ -43,7 +43,7 @@ const users = jsonSchemaCodec(z.object({ id: z.int(), nick: z.string().optional(
 it.each([
   ['record', users, (id: number) => ({ id })],
   ['pair', keyValueCodec(stringCodec, users), (id: number) => ({ key: 'k', value: { id } })],
-])('shows and edits a JSON %s without adding null fields', async (_, codec: Codec, valueOf) => {
+])('a dead letter with a JSON %s is shown and edited without adding null fields', async (_, codec: Codec, valueOf) => {
   const source = topic(world.source, { codec });
   const view = await LetterDashboard.start(world, { handlers: [world.handler({ source })] });
   world.outcome = () => poison('declined');
@@ -57,7 +57,7 @@ it.each([
   expect(world.runs.at(-1)?.payload).toEqual(valueOf(2));
 });
 
-it('scans once and leaves no subscription behind', async () => {
+it('the dashboard scans a dead letter topic once and leaves no subscription behind', async () => {
   const transport = world.transport();
   const subscribe = vi.spyOn(transport, 'subscribe');
   const view = await LetterDashboard.start(world, { transport });
@@ -76,7 +76,7 @@ it('scans once and leaves no subscription behind', async () => {
   expect([...broker.stats(world.queue).subscriptions.keys()]).toEqual(['billing']);
 });
 
-it('notices a removal although the backlog has grown', async () => {
+it('the dashboard notices a removed dead letter although the backlog has grown', async () => {
   const view = await LetterDashboard.start(world);
   await world.store(2);
   await view.groups(2);
@@ -86,7 +86,7 @@ it('notices a removal although the backlog has grown', async () => {
   expect((await view.groups(3)).items.map(({ fingerprint }) => fingerprint)).toEqual(['unknown', 'even']);
 });
 
-it("redrives with the worker's instances and neither restarts nor closes them", async () => {
+it("a redrive uses the worker's plugin instances and neither restarts nor closes them", async () => {
   const hooks = () => ({ onStart: vi.fn(), onSettled: vi.fn(), onDrain: vi.fn(), onClose: vi.fn() });
   const [shared, attached, telemetry] = [hooks(), hooks(), hooks()];
   @Handler({ subscription: 'billing', plugins: [{ name: 'attached', ...attached }] })
@@ -116,7 +116,7 @@ it("redrives with the worker's instances and neither restarts nor closes them", 
   expect(logger.info).toHaveBeenCalledWith('dead letter redrive ended', expect.objectContaining({ completed: 1 }));
 });
 
-it('lets a running handler finish when the worker shuts down, and keeps the other letters', async () => {
+it('a shutdown during a redrive lets the running handler finish and keeps the other dead letters', async () => {
   const view = await LetterDashboard.start(world);
   await world.store(3);
   const group = (await view.groups(3)).items[0]?.id;
@@ -133,7 +133,7 @@ it('lets a running handler finish when the worker shuts down, and keeps the othe
   expect(numbersOf(await listAll(world.letters()))).toEqual([1, 2]);
 });
 
-it('keeps every digit of an edited JSON payload', async () => {
+it('a redrive keeps every digit of an edited JSON payload', async () => {
   const reader = world.handler({
     name: 'audit',
     subscription: 'audit',
@@ -161,7 +161,7 @@ it.each([
   ['redacted', Buffer.from('\xffsecret-1', 'latin1')],
   ['larger than', JSON.stringify('x'.repeat(70_000))],
   ['binary', Buffer.from([0xff, 0])],
-])('rejects an edit of a payload that is %s (%#)', async (reason, payload) => {
+])('a dead letter cannot be edited when the reason is "%s" (%#)', async (reason, payload) => {
   const view = await LetterDashboard.start(world, {
     handlers: [world.handler({ redact: [/secret-\d/, /"pin":\d+/] })],
   });
@@ -178,7 +178,7 @@ it.each([
   await expect(view.count({ action: 'redrive', id: letter.id, payload: '{}' })).rejects.toThrow(reason);
 });
 
-it('purges a group without a handler, and no other group', async () => {
+it('purging a dead letter group without a handler leaves the other groups', async () => {
   const view = await LetterDashboard.start(world);
   await storeLetter(world, 'ours', '{}');
   await storeLetter(world, 'foreign', '{}', { REAL_SUBSCRIPTION: 'other' });
@@ -189,7 +189,7 @@ it('purges a group without a handler, and no other group', async () => {
   expect(await listAll(world.letters())).toMatchObject([{ key: 'ours' }]);
 });
 
-it('rejects a change without a target, and a confirmation after a cancel', async () => {
+it('the API rejects a redrive or purge without a target, and a confirmation after a cancel', async () => {
   const view = await LetterDashboard.start(world);
   await world.store(1);
   const counted = await view.count({ action: 'redrive', id: (await view.find('k0')).id });
@@ -201,7 +201,7 @@ it('rejects a change without a target, and a confirmation after a cancel', async
   await expect(view.confirm(counted)).rejects.toThrow('409');
 });
 
-it('does not attach to a dead letter subscription that a handler consumes', async () => {
+it('the dashboard does not attach to a dead letter subscription that a handler consumes', async () => {
   const handlers = [world.handler(), world.handler({ name: 'alert', source: world.queue })];
   const view = await LetterDashboard.start(world, { handlers });
 
@@ -210,7 +210,7 @@ it('does not attach to a dead letter subscription that a handler consumes', asyn
   expect(status.problems).toEqual([expect.stringContaining('handler "alert" consumes its subscription')]);
 });
 
-it("starts a workflow in the worker's memory store from a corrected trigger", async () => {
+it("redriving a corrected trigger message starts a workflow in the worker's memory store", async () => {
   const view = await LetterDashboard.start(world);
   const workflows = await Workflows.start({
     runtime: view.runtime,
@@ -224,7 +224,7 @@ it("starts a workflow in the worker's memory store from a corrected trigger", as
   expect(await workflows.handle(checkout, 'A-1').result()).toBe('shipped A-1');
 });
 
-it('redrives without a worker, and leaves the workflow store open', async () => {
+it('a redrive works without a worker and leaves the workflow store open', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'pulsework-letters-'));
   onTestFinished(() => rmSync(folder, { recursive: true }));
   const store = sqliteWorkflowStore({ path: join(folder, 'workflows.db') });
@@ -249,7 +249,7 @@ it('redrives without a worker, and leaves the workflow store open', async () => 
   expect(close).not.toHaveBeenCalled();
 });
 
-it('keeps the known letters and reports the problem when the broker goes away', async () => {
+it('the dashboard keeps the known dead letters and reports the problem when the broker goes down', async () => {
   const server = await serveBroker(broker);
   onTestFinished(() => server.close());
   const view = await LetterDashboard.start(world, { transport: wire({ serviceUrl: server.serviceUrl }) });

@@ -45,7 +45,7 @@ async function start(handler: HandlerDefinition, world = new World()) {
   };
 }
 
-it('counts each outcome, and keeps 30 minutes of history', async () => {
+it('the handler view counts each outcome and keeps 30 minutes of history', async () => {
   const outcomes = [
     success(topic('receipts').message(1)),
     skip('old'),
@@ -76,7 +76,7 @@ it('counts each outcome, and keeps 30 minutes of history', async () => {
   expect(await detail()).toMatchObject({ status: { level: 'ok' }, activity: { length: 360 } });
 });
 
-it('measures latency percentiles to within 5%', async () => {
+it('latency percentiles are accurate to within 5%', async () => {
   const world = new World();
   const handler = defineHandler({
     ...base,
@@ -91,7 +91,7 @@ it('measures latency percentiles to within 5%', async () => {
   expect([p50Ms / 50, p99Ms / 99, maxMs]).toEqual([expect.closeTo(1, 1), expect.closeTo(1, 1), 900]);
 });
 
-it('separates the figures of one worker from those of a partitioned subscription', async () => {
+it("the handler view separates one worker's counts from those of the whole partitioned subscription", async () => {
   const world = new World();
   world.broker.createPartitionedTopic('orders-eu', 3);
   const handler = defineHandler({ ...base, source: { pattern: /orders-.*/ } });
@@ -114,7 +114,7 @@ it('separates the figures of one worker from those of a partitioned subscription
 it.each([
   ['delayed nacks', {}],
   ['in-memory retries', { type: 'exclusive' }],
-] as const)('lists the earliest %s', async (_, options) => {
+] as const)('the handler view lists the %s that are due first', async (_, options) => {
   const { world, detail } = await start(
     defineHandler({ ...base, ...options, redelivery, handle: () => retry('busy') }),
   );
@@ -130,7 +130,7 @@ it.each([
   );
 });
 
-it('skips only the displayed message of a blocked key, and redacts keys and errors', async () => {
+it('the skip action applies only to the displayed message of a blocked key, and keys and errors are redacted', async () => {
   const { world, detail, attention, act } = await start(
     defineHandler({
       ...base,
@@ -157,7 +157,7 @@ it('skips only the displayed message of a blocked key, and redacts keys and erro
   });
 });
 
-it('names the dependency that is down', async () => {
+it('the overview names the dependency that is down', async () => {
   const { world, attention } = await start(
     defineHandler({ ...base, handle: () => dependencyDown('bank', { reason: 'HTTP 503' }) }),
   );
@@ -167,7 +167,7 @@ it('names the dependency that is down', async () => {
   expect(await attention()).toMatchObject([{ level: 'error', cause: 'Waiting for bank to recover. Error: HTTP 503' }]);
 });
 
-it('reports a backlog that keeps growing, but not a single burst', async () => {
+it('the handler status reports a backlog that keeps growing, but not a single burst', async () => {
   const { world, detail } = await start(defineHandler({ ...base, handle: () => defer(120_000) }));
   const labels: string[] = [];
   for (const messages of [0, 0, 200, 60, 0]) {
@@ -179,7 +179,7 @@ it('reports a backlog that keeps growing, but not a single burst', async () => {
   expect(labels).toEqual(['Running', 'Running', 'Running', 'Falling behind', 'Running']);
 });
 
-it('notices from outside the worker that a subscription is stuck, and ignores delayed messages', async () => {
+it('a standalone dashboard detects a stuck subscription and ignores delayed messages', async () => {
   const handler = defineHandler(base);
   const { world, act } = await start(handler);
   const plan = planStart({ transport: embedded({ broker: world.broker }), clock: world.clock, handlers: [handler] });
@@ -202,7 +202,7 @@ it('notices from outside the worker that a subscription is stuck, and ignores de
   expect(await statusAfterAMinute()).toBe('No progress');
 });
 
-it('explains a denied admin request, and ends an unanswered one on close', async () => {
+it('the admin API reader explains a denied request, and aborts an unanswered one on close', async () => {
   const server = createServer(({ url }, response) => void (url?.includes('denied') && response.writeHead(403).end()));
   await once(server.listen(0, '127.0.0.1'), 'listening');
   const transport = wire({
@@ -218,7 +218,7 @@ it('explains a denied admin request, and ends an unanswered one on close', async
   await expect(read('persistent://a/b/silent')).rejects.toThrow('the admin API did not answer');
 });
 
-it('shares a remote read, and reports an error instead of an old value when the server is silent', async () => {
+it('CachedRead shares one read among callers, and returns an error instead of a stale value after a timeout', async () => {
   const clock = new FakeClock();
   let reads = 0;
   const cached = new CachedRead(

@@ -6,7 +6,7 @@ import { Previews } from '../../src/dashboard/http/previews.js';
 import { presentText, renderValue } from '../../src/dashboard/present.js';
 import { parseLossless } from '../../src/schemas/lossless-json-codec.js';
 
-it('prints plain JSON as JSON.stringify does', () => {
+it('renderValue prints plain JSON as JSON.stringify does', () => {
   fc.assert(
     fc.property(fc.array(fc.jsonValue({ maxDepth: 4 })), (value) => {
       expect(renderValue(value, [/never matches/])).toEqual({
@@ -27,13 +27,13 @@ it.each([
   ['an exact decimal', parseLossless('[0.10000000000000000001]', true), '[0.10000000000000000001]'],
   ['a Date', new Date(0), '"1970-01-01T00:00:00.000Z"'],
   ['a Map with string keys', new Map([['a', new Set([1])]]), '{"a":[1]}'],
-  ['another Map', new Map([[1, NaN]]), '[[1,"NaN"]]'],
+  ['a Map with non-string keys', new Map([[1, NaN]]), '[[1,"NaN"]]'],
   ['nested bytes', [Buffer.from([0, 255])], '[{"base64":"AP8="}]'],
   ['binary bytes', Uint8Array.of(0, 255), 'AP8='],
   ['readable bytes', Buffer.from('héllo'), 'héllo'],
   ['a cycle', circular, '["[circular]"]'],
   ['undefined', undefined, 'undefined'],
-])('renders %s', (_, value, text) => {
+])('renderValue renders %s', (_, value, text) => {
   expect(renderValue(value, undefined).text.replace(/\s/g, '')).toBe(text);
 });
 
@@ -47,7 +47,7 @@ it.each([
   [/Bearer \w+|"card":\{.*?\}/, { card: { cvc: 1, by: 'Bearer a' }, id: 1 }, { card: '[redacted]', id: 1 }],
   [/\w+@\w+/, { 'ann@example': 1 }, { '[redacted]': '[redacted]' }],
   [/secret/, [Buffer.from('\0secret')], [{ base64: btoa('\0[redacted]') }]],
-])('redacts %s and keeps the JSON valid', (pattern, value, expected) => {
+])('renderValue redacts %s and keeps the JSON valid', (pattern, value, expected) => {
   for (const redact of [[pattern], (text: string) => text.replace(new RegExp(pattern, 'g'), '[redacted]')]) {
     const { text, redacted } = renderValue(value, redact);
 
@@ -56,7 +56,7 @@ it.each([
   }
 });
 
-it('keeps the other fields if a rule matches its own replacement', () => {
+it('redaction keeps the other fields when a rule matches its own replacement', () => {
   const redact = (text: string): string => text.replace(/token=\S+/, 'token=***');
 
   expect(JSON.parse(renderValue({ call: { url: '/?token=abc', id: 1 } }, redact).text)).toEqual({
@@ -64,17 +64,17 @@ it('keeps the other fields if a rule matches its own replacement', () => {
   });
 });
 
-it('hides everything if the redact function throws', () => {
+it('renderValue hides everything when the redact function throws', () => {
   expect(renderValue({ secret: 4111 }, () => JSON.parse('') as string).text).not.toMatch(/secret|4111/);
 });
 
-it('renders a 5 MB string of escaped characters', () => {
+it('renderValue renders a 5 MB string of escaped characters', () => {
   const value = ['"'.repeat(2_500_000)];
 
   expect(renderValue(value, undefined).text).toHaveLength(JSON.stringify(value, null, 2).length);
 });
 
-it('redacts a large value again only if the value or the rule has changed', () => {
+it('a preview is redacted again only when the value or the rule has changed', () => {
   const previews = new Previews();
   const redact = vi.fn((text: string) => text);
   const value = Buffer.from('first value');
@@ -86,11 +86,11 @@ it('redacts a large value again only if the value or the rule has changed', () =
   expect(previews.of('link', value, [/first/], 5).text).toBe('[reda');
 });
 
-it('does not cut a character in half', () => {
+it('truncation does not split a surrogate pair', () => {
   expect(presentText('a😀b', undefined, 2)).toBe('a…');
 });
 
-it('formats durations, ages and sizes at the boundaries of their units', () => {
+it('durations, ages and sizes are formatted correctly at unit boundaries', () => {
   expect([0.25, 999.7, 59_900, 90_000, 86_400_000].map(formatDuration)).toEqual([
     '0.25 ms',
     '1 s',

@@ -55,7 +55,7 @@ it.each<[Record<string, string>, DashboardOptions, number]>([
   [{ host: 'localhost:9999', origin: 'http://localhost:3000' }, {}, 403],
   [{ origin: 'null' }, {}, 403],
   [{ 'sec-fetch-site': 'cross-site' }, {}, 403],
-])('answers headers %j under options %j with %d', async (headers, options, expected) => {
+])('the dashboard server answers headers %j under options %j with %d', async (headers, options, expected) => {
   const { status, removed } = await startServer(options);
 
   expect(await status('/api/item?id=1&download=payload', headers)).toBe(expected);
@@ -63,7 +63,7 @@ it.each<[Record<string, string>, DashboardOptions, number]>([
   expect(removed).toEqual(expected === 200 ? ['1'] : []);
 });
 
-it('serves its files with or without the path prefix, and no other files', async () => {
+it('the dashboard server serves its assets with or without the path prefix, and no other files', async () => {
   const { status } = await startServer({ publicUrl });
 
   for (const path of ['/', '/pulsework/', '/pulsework/app.js', '/pulsework/api/item?id=1'])
@@ -72,7 +72,7 @@ it('serves its files with or without the path prefix, and no other files', async
   expect(await status('/pulsework')).toBe(307);
 });
 
-it('changes nothing for a GET or an invalid body', async () => {
+it('a GET request or an invalid body changes nothing', async () => {
   const { status, removed, lines } = await startServer();
 
   expect(await status('/api/remove?id=1')).toBe(404);
@@ -84,7 +84,7 @@ it('changes nothing for a GET or an invalid body', async () => {
   expect(JSON.stringify(lines)).not.toContain('private');
 });
 
-it('logs a change without the token or the body', async () => {
+it('the dashboard server logs a change without the token or the body', async () => {
   const server = await startServer();
 
   await callApi(server, 'remove', { id: '7', payload: 'private' });
@@ -101,7 +101,7 @@ it('logs a change without the token or the body', async () => {
   ]);
 });
 
-it('rejects and logs a change in read-only mode', async () => {
+it('the dashboard server rejects and logs a change in read-only mode', async () => {
   const server = await startServer({ readOnly: true });
 
   expect(await callApi(server, 'remove', { id: '7' })).toEqual({
@@ -113,7 +113,7 @@ it('rejects and logs a change in read-only mode', async () => {
   expect(await server.status('/api/item?id=1')).toBe(200);
 });
 
-it('redacts a value before truncating it, and redacts its download', async () => {
+it('a value is redacted before it is truncated, and its download is redacted too', async () => {
   const server = await startServer();
 
   const { body } = await callApi<PresentedValue>(server, 'item?id=%26');
@@ -122,7 +122,7 @@ it('redacts a value before truncating it, and redacts its download', async () =>
   expect((await callApi(server, body.download)).body).toBe(`${'x'.repeat(16_380)} [redacted] end&`);
 });
 
-it('starts several workers on loopback with default options, each with its own token', async () => {
+it('several workers start dashboards on loopback with default options, each with its own token', async () => {
   const first = await startWorker({ port: undefined });
   const second = await startWorker({ port: undefined });
   const { url, signInUrl } = second.plugin;
@@ -135,7 +135,7 @@ it('starts several workers on loopback with default options, each with its own t
   expect((await callApi({ signInUrl: signInUrl!.replace(url!, first.plugin.url!) }, 'session')).status).toBe(401);
 });
 
-it('keeps a configured token out of the log, and sets a strict content security policy', async () => {
+it('the dashboard keeps a configured token out of the log and sets a strict content security policy', async () => {
   const { plugin, lines } = await startWorker({ token: 'configured-secret-token' });
 
   const { headers } = await fetch(plugin.url!);
@@ -148,19 +148,19 @@ it('keeps a configured token out of the log, and sets a strict content security 
   expect(headers.get('referrer-policy')).toBe('no-referrer');
 });
 
-it('fails to start if a chosen port is in use', async () => {
+it('the dashboard fails to start when its configured port is in use', async () => {
   const port = Number(new URL((await startWorker()).plugin.url!).port);
 
   await expect(startWorker({ port })).rejects.toThrow('the port is in use');
 });
 
-it('reports all invalid options together', () => {
+it('dashboard() reports all invalid options together', () => {
   const options = { port: -1, token: '', publicUrl: 'ops', traceUrl: 'javascript:{traceId}', readonly: true };
 
   expect(() => dashboard(options)).toThrow(/readonly.*"port".*"token".*"publicUrl".*"traceUrl"/s);
 });
 
-it('drains without waiting for an unfinished request', async () => {
+it('a drain does not wait for an unfinished dashboard request', async () => {
   const { plugin, runtime } = await startWorker();
   const socket = connect(Number(new URL(plugin.url!).port), '127.0.0.1').on('error', () => undefined);
   const closed = new Promise((resolve) => socket.on('close', resolve));
@@ -172,7 +172,7 @@ it('drains without waiting for an unfinished request', async () => {
   expect(plugin.url).toBeUndefined();
 });
 
-it('is not loaded by any other entry point or by the command', async () => {
+it('no other entry point, including the CLI, loads the dashboard code', async () => {
   const entryPoints = filesUnder('src', 'decorators').filter((path) => /^\w+\/(cli\/bin|[\w-]+)\.ts$/.test(path));
   const { metafile } = await build({
     absWorkingDir: ROOT,

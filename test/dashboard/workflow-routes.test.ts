@@ -32,7 +32,7 @@ async function timeline({ board }: Shop, name: string): Promise<string[]> {
   );
 }
 
-test('the timeline has children, attempts and compensations', async (context) => {
+test('the workflow timeline shows children, attempts and compensations', async (context) => {
   const shop = await openShop(context);
   await failOrder(shop, 'tea');
   expect(await timeline(shop, 'order')).toEqual([
@@ -43,7 +43,7 @@ test('the timeline has children, attempts and compensations', async (context) =>
   ]);
 });
 
-test('the timeline tells lost, expired and pending waits apart', async (context) => {
+test('the workflow timeline distinguishes abandoned, expired and pending waits', async (context) => {
   const waits = defineWorkflow({
     name: 'waits',
     version: 1,
@@ -71,7 +71,7 @@ test('the timeline tells lost, expired and pending waits apart', async (context)
   ]);
 });
 
-test('redacts every read and download, and truncates large values', async (context) => {
+test('the workflow routes redact every read and download, and truncate large values', async (context) => {
   const shop = await openShop(context, { redact: [/secret/, /"pin":"\w+"/] });
   await failOrder(shop, 'secret');
   for (const path of READS) {
@@ -86,7 +86,7 @@ test('redacts every read and download, and truncates large values', async (conte
   expect((await callApi(shop.board, input!.download)).body).toBe(`${filler}[redacted]`);
 });
 
-test('reads work while the broker is down', async (context) => {
+test('the workflow routes can read while the broker is down', async (context) => {
   const broker = await startDevBroker();
   const shop = await openShop(context, { transport: wire({ serviceUrl: broker.serviceUrl }) });
   await failOrder(shop, 'tea');
@@ -94,7 +94,7 @@ test('reads work while the broker is down', async (context) => {
   for (const path of READS) expect(JSON.stringify((await callApi(shop.board, path)).body)).toContain('tea');
 });
 
-test('rejects changes that cannot apply, and logs changes without payloads', async (context) => {
+test('the workflow routes reject inapplicable actions, and log actions without payloads', async (context) => {
   const shop = await openShop(context);
   await failOrder(shop, 'tea');
   await shop.workflows.start('approval', { id: 'a', input: 'go' });
@@ -110,7 +110,7 @@ test('rejects changes that cannot apply, and logs changes without payloads', asy
   expect(shop.logs.join('\n')).not.toContain('private');
 });
 
-test('summarizes the workflows that need attention, with capped counts', async (context) => {
+test('the overview summarizes the workflows that need attention, with capped counts', async (context) => {
   const { runtime, store } = await openShop(context, { redact: [/secret/] });
   const failed = { status: 'failed', error: { name: 'Error', message: 'bad secret' } } as const;
   for (let n = 0; n < 40; n++)
@@ -121,7 +121,7 @@ test('summarizes the workflows that need attention, with capped counts', async (
   ]);
 });
 
-test('polls share a read for 50 times its duration, or until a change', async () => {
+test('SharedReads reuses a result for 50 times the duration of the read, or until it is cleared', async () => {
   const clock = new FakeClock();
   const reads = new SharedReads(clock);
   let count = 0;
