@@ -4,11 +4,11 @@ import { defineHandler, on, poison, skip, success } from 'pulsework';
 import { testRuntime } from 'pulsework/testing';
 import { orders, runBilling } from './billing';
 
-it('retries a message under fake timers', async () => {
+it('a handler retries a message under Jest fake timers', async () => {
   expect(await runBilling()).toBe('retry success');
 });
 
-it('loads every entry point whose peers are installed', () => {
+it('Jest loads every entry point whose peer dependencies are installed', () => {
   const entries = Object.keys(require('pulsework/package.json').exports).map((entry) => `pulsework${entry.slice(1)}`);
   const failures = entries.flatMap((entry) => {
     try {
@@ -21,7 +21,7 @@ it('loads every entry point whose peers are installed', () => {
   expect(failures).toEqual([]);
 });
 
-it('applies error rules to errors from Node itself', async () => {
+it('error rules match errors thrown by Node itself under Jest', async () => {
   const missing: unknown = await readFile('missing').catch((error: unknown) => error);
   const handler = defineHandler({
     name: 'read',
