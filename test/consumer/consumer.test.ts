@@ -9,7 +9,7 @@ beforeAll(() => (lab = new ConsumerLab()).prepare(), TIMEOUT_MS);
 afterAll(() => lab.remove(), TIMEOUT_MS);
 
 it.each(SETUPS.map((setup) => [setup.title, setup] as const))(
-  'retries a message: %s',
+  'the packed package retries a message: %s',
   { timeout: TIMEOUT_MS },
   async (_, setup) => {
     expect(await lab.run(setup)).toMatch(setup.output);
@@ -17,7 +17,7 @@ it.each(SETUPS.map((setup) => [setup.title, setup] as const))(
 );
 
 it.each(['import', 'commonjs', 'esm-bundle', 'cjs-bundle'])(
-  'serves the dashboard with its licence notices: %s',
+  'the packed package serves the dashboard with its licence notices: %s',
   { timeout: TIMEOUT_MS },
   async (loader) => {
     expect(await lab.run({ project: 'esm', args: ['dashboard.mjs', loader] })).toBe('served');
