@@ -107,7 +107,7 @@ const INSTALLS: Record<string, (project: string) => Promise<string>> = {
 };
 
 it.each(Object.entries(INSTALLS))(
-  'installed by %s, runs a released program with its own transport, codec and stores',
+  'the package installed by %s runs a released program with its own transport, codec and stores',
   { timeout },
   async (_, install) => {
     const project = newProject();
