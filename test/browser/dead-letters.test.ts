@@ -34,12 +34,12 @@ async function inspect(page: Page, visible: string, name: string): Promise<void>
   await screenshots(page, `letters-${name}`);
 }
 
-it('finds a letter, redrives it and sees it succeed', async (context) => {
+it('an operator finds a dead letter, redrives it and sees it succeed', async (context) => {
   const view = await LetterDashboard.start(world);
   await findAndRedrive(world, view, await browser.open(context, view.plugin, '/dead-letters'));
 });
 
-it('shows a group redrive after a reload, cancels it and purges the rest', async (context) => {
+it('a group redrive is still shown after a reload and can be cancelled, and the rest can be purged', async (context) => {
   await world.store(55, { properties: FAILURE });
   const { plugin } = await LetterDashboard.start(world);
   const page = await browser.open(context, plugin, '/dead-letters?handler=charge');
@@ -67,7 +67,7 @@ it('shows a group redrive after a reload, cancels it and purges the rest', async
   expect((await world.letters().groups()).groups).toMatchObject([{ fingerprint: 'odd', count: 27 }]);
 });
 
-it('links the trace, keeps a rejected edit, and reports a letter that fails again', async (context) => {
+it('the dead letter view links the trace, keeps a rejected edit and reports a redrive that fails again', async (context) => {
   await world.store(1, { properties: FAILURE });
   const view = await LetterDashboard.start(world, {}, { traceUrl: 'http://localhost/trace/{traceId}' });
   const page = await browser.open(context, view.plugin, `/dead-letters/letters/${(await view.find('k0')).id}`);
@@ -91,7 +91,7 @@ it('links the trace, keeps a rejected edit, and reports a letter that fails agai
   expect(await listAll(world.letters())).toMatchObject([{ payload: { n: 7 }, reason: 'still declined' }]);
 });
 
-it('shows markup in every field as text', async (context) => {
+it('the dead letter view shows markup in every field as text', async (context) => {
   const recorded = ['handler', 'subscription', 'cause', 'fingerprint', 'reason', 'stack', 'cause-chain'].map(
     (name) => `pulsework-${name}`,
   );
@@ -118,7 +118,7 @@ it('shows markup in every field as text', async (context) => {
   await page.getByRole('listitem').getByText(`reason ${MARKUP}`).waitFor();
 });
 
-it('offers a redacted download but no change in read-only mode', async (context) => {
+it('the read-only dead letter view offers a redacted download but no actions', async (context) => {
   const padding = 'x'.repeat(100_000);
   await storeLetter(world, 'large', JSON.stringify([padding, 'secret']));
   const view = await LetterDashboard.start(
@@ -139,7 +139,7 @@ it('offers a redacted download but no change in read-only mode', async (context)
   await expect(view.count({ action: 'purge', id })).rejects.toThrow('403');
 });
 
-it('explains that the topic is in use, and recovers', async (context) => {
+it('the dead letter view explains that the topic is in use, and recovers', async (context) => {
   await world.store(2);
   const listing = world.letters().list();
   await listing.next();
@@ -155,7 +155,7 @@ it('explains that the topic is in use, and recovers', async (context) => {
   expect(await page.locator(':focus').inputValue()).toBe('unsent');
 });
 
-it('shows the remedy if the transport cannot browse', async (context) => {
+it('the dead letter view shows a remedy when the transport cannot browse dead letters', async (context) => {
   const inner = world.transport();
   const transport: Transport = {
     name: 'custom',

@@ -11,7 +11,7 @@ import { switchableBroker } from '../dashboard/switchable-broker.js';
 const browser = useBrowser();
 const heading = (page: Page, name: string): Promise<void> => page.getByRole('heading', { name, level: 1 }).waitFor();
 
-it('asks for a missing token, rejects a wrong one, and then opens the requested page in every tab', async (context) => {
+it('the dashboard asks for a missing token, rejects a wrong one, and then opens the requested page in every tab', async (context) => {
   const { plugin } = await startWorker({ token: TOKEN });
   const page = await browser.open(context, { signInUrl: plugin.url }, '/handlers/charge');
   await heading(page, 'Sign in');
@@ -33,7 +33,7 @@ it('asks for a missing token, rejects a wrong one, and then opens the requested 
   expect(await page.evaluate('localStorage.length')).toBe(0);
 });
 
-it('signs in from a link under a path prefix, removes the token from the address and navigates by keyboard', async (context) => {
+it('the dashboard signs in from a link under a path prefix, removes the token from the URL and supports keyboard navigation', async (context) => {
   const { plugin } = await startWorker({ token: TOKEN, publicUrl: 'http://localhost/ops/' });
   const page = await browser.open(context, { signInUrl: `${plugin.url!}ops` }, new URL(plugin.signInUrl!).hash);
   await heading(page, 'Overview');
@@ -48,7 +48,7 @@ it('signs in from a link under a path prefix, removes the token from the address
   await heading(page, 'Page not found');
 });
 
-it('marks its data as stale while the server is unreachable, and recovers', async (context) => {
+it('the dashboard marks its data as stale while the server is unreachable, and recovers', async (context) => {
   const page = await browser.open(context, (await startWorker()).plugin);
   const handler = page.getByRole('link', { name: 'charge' }).first();
   await handler.waitFor();
@@ -63,7 +63,7 @@ it('marks its data as stale while the server is unreachable, and recovers', asyn
   await page.getByText('Showing data from').first().waitFor({ state: 'hidden' });
 });
 
-it('the command starts while the broker is down, and follows it as it returns and goes away', async (context) => {
+it('`pulsework dashboard` starts while the broker is down, and shows when it comes up and goes down again', async (context) => {
   const broker = await switchableBroker();
   const { serviceUrl } = broker;
   const setup = { env: { PULSAR_URL: serviceUrl }, config: { handlers: [charge] } };

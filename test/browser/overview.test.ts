@@ -43,7 +43,7 @@ async function confirm(page: Page, key: string, name: string): Promise<void> {
   await page.getByRole('dialog').waitFor({ state: 'hidden' });
 }
 
-it('finds blocked keys, then releases, skips, pauses and resumes by keyboard', async (context) => {
+it('an operator finds blocked keys, then releases, skips, pauses and resumes by keyboard', async (context) => {
   const handled: unknown[] = [];
   let isBroken = true;
   const handler = defineHandler({
@@ -75,7 +75,7 @@ it('finds blocked keys, then releases, skips, pauses and resumes by keyboard', a
   await expect.poll(() => runtime.health()[0]?.pausedBy, WAIT).toEqual([]);
 });
 
-it('charts outcomes and latency, and shows the retry policy', async (context) => {
+it('the handler view charts outcomes and latency, and shows the retry policy', async (context) => {
   const world = new World();
   const plugin = dashboard({ port: 0 });
   const handler = defineHandler({
@@ -106,7 +106,7 @@ it('charts outcomes and latency, and shows the retry policy', async (context) =>
   await screenshots(page, 'handler');
 });
 
-it('draws 30 handlers without overlap, hides workflow event handlers, and filters', async (context) => {
+it('the overview draws 30 handlers without overlap, hides workflow event handlers, and can be filtered', async (context) => {
   const areas = ['orders', 'payments', 'shipments', 'returns', 'accounts', 'reviews'];
   const handlers = areas.flatMap((area) =>
     ['validate', 'audit', 'store', 'notify', 'index'].map((verb, i) =>
@@ -158,7 +158,7 @@ it('draws 30 handlers without overlap, hides workflow event handlers, and filter
   await screenshots(page, 'overview');
 });
 
-it('shows markup as text, and offers no controls when read-only', async (context) => {
+it('the handler view shows markup as text, and offers no controls when read-only', async (context) => {
   const handler = defineHandler({
     ...blocking,
     name: MARKUP,
@@ -187,7 +187,7 @@ it('shows markup as text, and offers no controls when read-only', async (context
   await screenshots(page, 'handler-markup');
 });
 
-it('has empty, loading and error states', async (context) => {
+it('the overview and the handler view show empty, loading and error states', async (context) => {
   const { plugin } = await start([]);
   const page = await browser.open(context, plugin, '/handlers/missing');
   await page.getByText('There is no handler "missing"').waitFor();
@@ -201,7 +201,7 @@ it('has empty, loading and error states', async (context) => {
   expect(await page.getByText('Add handlers').innerText()).toContain('pulsework.config.ts');
 });
 
-it('shows the backlog on the development broker, and reports when the broker goes away', async (context) => {
+it('the overview shows the backlog on the development broker, and reports a broker outage', async (context) => {
   const local = embedded();
   const server = await serveBroker(local.broker);
   onTestFinished(() => server.close().then(() => local.close()));

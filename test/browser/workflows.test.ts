@@ -13,12 +13,12 @@ import { storeWith } from '../support/workflow/store-with.js';
 const browser = useBrowser();
 const RARELY = { everyMs: days(10_000) };
 
-test('finds a failed workflow, retries it and sees it complete', async (context) => {
+test('an operator finds a failed workflow, retries it and sees it complete', async (context) => {
   const shop = await openShop(context);
   expect(await retryFailedOrder(shop, await browser.open(context, shop.board, '/workflows'))).toBe('shipped tea');
 });
 
-test('shows markup as text in every field, resumes a stuck workflow and retries it from a step', async (context) => {
+test('the workflow view shows markup as text, resumes a stuck workflow and retries it from a step', async (context) => {
   const { board, workflows, faults, reaches } = await openShop(context);
   faults.refunds = true;
   await workflows.start('order', { id: MARKUP, input: MARKUP, attributes: { [MARKUP]: MARKUP } });
@@ -47,7 +47,7 @@ test('shows markup as text in every field, resumes a stuck workflow and retries 
   await page.getByText(`shipped ${MARKUP}`).waitFor();
 });
 
-test('points to the parent before it retries a child', async (context) => {
+test('the retry dialog of a child workflow links to its parent', async (context) => {
   const child = defineWorkflow({
     name: 'child',
     version: 1,
@@ -70,7 +70,7 @@ test('points to the parent before it retries a child', async (context) => {
   expect(page.url()).toContain('/workflows/parent/p');
 });
 
-test('signals by keyboard, keeps the form while polling, cancels and terminates', async (context) => {
+test('the workflow view sends a signal by keyboard, keeps the form while polling, cancels and terminates', async (context) => {
   const { board, workflows } = await openShop(context);
   for (const id of ['a', 'Cancel', 'Terminate']) await workflows.start('approval', { id, input: MARKUP });
   const page = await browser.open(context, board, '/workflows/approval/a');
@@ -95,7 +95,7 @@ test('signals by keyboard, keeps the form while polling, cancels and terminates'
   }
 });
 
-test('shows the loading, error and empty states, then searches and pages', async (context) => {
+test('the workflow list shows loading, error and empty states, and supports search and paging', async (context) => {
   const inner = memoryWorkflowStore();
   let gate: Promise<void> | undefined;
   let fail!: (error: Error) => void;
@@ -125,7 +125,7 @@ test('shows the loading, error and empty states, then searches and pages', async
   await page.getByText('No workflows match').waitFor();
 });
 
-test('draws only the visible part of 5,000 steps, and offers no actions in read-only mode', async (context) => {
+test('the timeline draws only the visible part of 5,000 steps, and offers no actions in read-only mode', async (context) => {
   const { board, store } = await openShop(context, { readOnly: true });
   await store.restore!(longHistory(storedRecord('order', 1, { status: 'failed' }), 5_000));
   const page = await browser.open(context, board, '/workflows/order/w-1');
@@ -142,7 +142,7 @@ test('draws only the visible part of 5,000 steps, and offers no actions in read-
   expect(await page.getByRole('button', { name: 'Retry' }).count()).toBe(0);
 });
 
-test('pauses, triggers and resumes a schedule', async (context) => {
+test('the schedule view pauses, triggers and resumes a schedule', async (context) => {
   const { board, workflows } = await openShop(context);
   const page = await browser.open(context, board, '/schedules');
   await page.getByText('No schedules').waitFor();
@@ -160,7 +160,7 @@ test('pauses, triggers and resumes a schedule', async (context) => {
   await page.getByRole('row', { name: /manual.*completed/ }).waitFor();
 });
 
-test('shows markup as text in heartbeats, updates and schedule errors', async (context) => {
+test('markup in heartbeats, updates and schedule errors is shown as text', async (context) => {
   const upload = defineWorkflow({
     name: 'upload',
     version: 1,
