@@ -25,7 +25,7 @@ function linesWithRegExp(text: string): readonly number[] {
   return lines;
 }
 
-it('none compares a value with a regular expression', () => {
+it('no test passes a regular expression to toEqual or toMatchObject', () => {
   const found = filesUnder('test')
     .filter((path) => isTypeScript(path) && MAY_BE_REGEXP.test(textOf(path)))
     .flatMap((path) => linesWithRegExp(textOf(path)).map((line) => `${path}:${line}`));
@@ -33,7 +33,7 @@ it('none compares a value with a regular expression', () => {
   expect(found).toEqual([]);
 });
 
-it('one is found where it stands, and one that a matcher gets is not', () => {
+it('the check finds a bare regular expression and ignores one inside stringMatching', () => {
   const text = 'expect(a).toMatchObject({\n  b: [/x/],\n});\nexpect(a).toEqual(expect.stringMatching(/x/));';
 
   expect(linesWithRegExp(text)).toEqual([2]);

@@ -40,19 +40,19 @@ afterAll(() => {
   rmSync(folder, { recursive: true, force: true });
 });
 
-it('finds every TypeScript code block', () => {
+it('every TypeScript code block in the documentation is extracted', () => {
   expect(programs).toHaveLength(documents.flatMap((path) => textOf(path).match(/```(ts|typescript)\b/g) ?? []).length);
 });
 
-it('every program in the documents compiles', { timeout: 240_000 }, () => {
+it('every TypeScript sample in the documentation compiles', { timeout: 240_000 }, () => {
   expect(compile()).toBe('');
 });
 
-it('some programs in the documents say what they print', () => {
+it('some documentation samples state their expected output', () => {
   expect(printing).not.toEqual([]);
 });
 
-it.each(printing)('$name prints what the document says', async ({ name, prints }) => {
+it.each(printing)('the sample $name prints the documented output', async ({ name, prints }) => {
   const tsconfig = join(folder, 'tsconfig.json');
 
   expect(await runProgram(join(folder, name), { tsconfig })).toEqual({ stdout: prints, stderr: '', exit: 0 });

@@ -95,7 +95,7 @@ it.each<[string, string, object]>([
   ['wire-client', 'Batching', DEFAULT_BATCHING],
   ['wire-client', 'Consumer options', DEFAULT_WIRE_SUBSCRIPTION],
   ['wire-client', 'Building your own consumer', DEFAULT_NEGATIVE_ACK_TRACKER],
-])('%s.md has the right defaults under "%s"', (page, heading, defaults) => {
+])('%s.md documents the actual defaults under "%s"', (page, heading, defaults) => {
   expect(documentedDefaults(page, heading)).toMatchObject(defaults);
 });
 

@@ -16,7 +16,7 @@ function runEmbedded(program: string, options: ProgramOptions = {}): Promise<Pro
   return runProgram(program, { ...options, env: { PULSAR_URL: '' } });
 }
 
-it('each example has a number of its own', () => {
+it('each example has a unique number', () => {
   expect(new Set(names.map((name) => name.slice(0, 2))).size).toBe(names.length);
   expect(names.length).toBeGreaterThanOrEqual(6);
 });
@@ -24,20 +24,23 @@ it('each example has a number of its own', () => {
 /** test/postgres/examples.test.ts runs these. */
 const needsPostgres = (name: string): boolean => name.endsWith('-postgres');
 
-it.each(names.filter((name) => !needsPostgres(name)))('%s writes what it says it writes', async (name) => {
+it.each(names.filter((name) => !needsPostgres(name)))('example %s prints its expected output', async (name) => {
   const run = await runEmbedded(`examples/${name}/main.ts`);
 
   expect(run).toEqual({ stdout: textOf(`examples/${name}/expected-output.txt`), stderr: '', exit: 0 });
 });
 
-it.each(names.filter(needsPostgres))('%s says in one line what it needs', async (name) => {
-  const run = await runProgram(`examples/${name}/main.ts`, { env: { PULSAR_URL: '', POSTGRES_URL: '' } });
+it.each(names.filter(needsPostgres))(
+  'example %s exits with a one-line error when POSTGRES_URL is not set',
+  async (name) => {
+    const run = await runProgram(`examples/${name}/main.ts`, { env: { PULSAR_URL: '', POSTGRES_URL: '' } });
 
-  const stderr = expect.stringMatching(/^this example needs a PostgreSQL: set POSTGRES_URL, .*\n$/) as string;
-  expect(run).toEqual({ stdout: '', stderr, exit: 1 });
-});
+    const stderr = expect.stringMatching(/^this example needs a PostgreSQL: set POSTGRES_URL, .*\n$/) as string;
+    expect(run).toEqual({ stdout: '', stderr, exit: 1 });
+  },
+);
 
-it.each(names)('%s has a README that says how to run it and what to try next', (name) => {
+it.each(names)('example %s has a README that says how to run it and what to try next', (name) => {
   const text = textOf(`examples/${name}/README.md`);
 
   const command = name.startsWith('01') ? 'npm start' : `npx tsx examples/${name}/main.ts`;
@@ -47,7 +50,7 @@ it.each(names)('%s has a README that says how to run it and what to try next', (
   expect(text).toMatch(/^## Try next$/m);
 });
 
-it('the first example ships at least 200 orders, ASCII and not', () => {
+it('the first example includes at least 200 orders, both ASCII and non-ASCII', () => {
   // oxlint-disable-next-line no-control-regex -- all of ASCII
   const isAscii = (line: string): boolean => /^[\x00-\x7f]*$/.test(line);
 
@@ -56,7 +59,7 @@ it('the first example ships at least 200 orders, ASCII and not', () => {
   expect(orders.filter((line) => !isAscii(line)).length).toBeGreaterThan(50);
 });
 
-it('the first example takes standard input', async () => {
+it('the first example reads orders from standard input', async () => {
   const run = await runEmbedded(FIRST, { args: ['-'], input: `${orders.slice(0, 20).join('\n')}\n\nnot json` });
 
   expect(run.stdout).toContain('orders from standard input\n21 lines\n');
@@ -68,7 +71,7 @@ it('the first example takes standard input', async () => {
 it.each([
   ['SIGINT', 130],
   ['SIGTERM', 143],
-] as const)('the first example drains on %s, also while it waits for input', async (name, exit) => {
+] as const)('the first example drains on %s, even while it waits for input', async (name, exit) => {
   const run = await runEmbedded(FIRST, {
     args: ['-'],
     inputStaysOpen: true,
@@ -80,7 +83,7 @@ it.each([
   expect(run).toMatchObject({ stderr: '', exit });
 });
 
-it('examples say in one line that the broker cannot be used, and which', async () => {
+it('every example reports a failed start in one line that names the broker URL', async () => {
   const PULSAR_URL = 'pulsar://127.0.0.1:1';
   const folder = mkdtempSync(join(tmpdir(), 'pulsework-broker-'));
   const program = join(folder, 'main.mts');
@@ -108,12 +111,12 @@ it('examples say in one line that the broker cannot be used, and which', async (
 
 it.each([
   {
-    what: 'a file that is not there',
+    what: 'a missing file',
     path: 'no-such-file.ndjson',
     says: /^cannot read no-such-file\.ndjson: ENOENT.*\n$/,
   },
   { what: 'a folder', path: 'examples', says: /^cannot read examples: it is not a file\n$/ },
-])('the first example refuses $what in one line', async ({ path, says }) => {
+])('the first example rejects $what with a one-line error', async ({ path, says }) => {
   const run = await runEmbedded(FIRST, { args: [path] });
 
   expect(run.stderr).toMatch(says);

@@ -13,19 +13,19 @@ it('file names are kebab-case', () => {
   expect(odd).toEqual([]);
 });
 
-it('no file or folder has a name that says nothing', () => {
+it('no file or folder has a vague name such as utils or helpers', () => {
   const vague = code.filter((path) => /(^|[/-])(utils?|helpers?|common|manager|misc)([/.-]|$)/.test(path));
 
   expect(vague).toEqual([]);
 });
 
-it('index.ts is the name of entry points only', () => {
+it('only entry points are named index.ts', () => {
   const barrels = code.filter((path) => basename(path) === 'index.ts');
 
   expect(barrels).toEqual(['decorators/index.ts', 'src/index.ts']);
 });
 
-it('each source file starts by saying what it owns', () => {
+it('each source file starts with a comment', () => {
   const sources = code.filter((path) => !path.startsWith('test/'));
   const silent = sources.filter((path) => !/^(#!.*\n)?(\/\/|\/\*\*) \S/.test(textOf(path)));
 

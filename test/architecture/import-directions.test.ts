@@ -167,13 +167,13 @@ function mayImport(part: string, imported: string): boolean {
 
 const sources = filesUnder('src', 'decorators', 'examples').filter(isTypeScript);
 
-it('every source file belongs to a part that the table knows', () => {
+it('every source file is in a folder that has import rules', () => {
   const unknown = sources.filter((path) => RULES[partOf(path)] === undefined);
 
   expect(unknown).toEqual([]);
 });
 
-it.each(Object.keys(RULES))('%s imports only what the table allows', (part) => {
+it.each(Object.keys(RULES))('%s imports only what its import rules allow', (part) => {
   const files = sources.filter((path) => partOf(path) === part);
   const forbidden = files.flatMap((path) =>
     importsOf(path)
@@ -184,7 +184,7 @@ it.each(Object.keys(RULES))('%s imports only what the table allows', (part) => {
   expect(forbidden).toEqual([]);
 });
 
-it('the table would refuse a wrong direction, another adapter and a stray package', () => {
+it('the import rules reject a wrong direction, another adapter and an unlisted package', () => {
   expect(mayImport('src/core', 'src/runtime/runtime.ts')).toBe(false);
   expect(mayImport('src/runtime', 'src/transports/embedded/embedded-transport.ts')).toBe(false);
   expect(mayImport('src/transports/embedded', 'src/transports/wire/wire-transport.ts')).toBe(false);
@@ -193,7 +193,7 @@ it('the table would refuse a wrong direction, another adapter and a stray packag
   expect(mayImport('decorators', 'inversify')).toBe(false);
 });
 
-it('the search finds every kind of import, and nothing in texts', () => {
+it('the import scanner finds every kind of import and ignores string contents', () => {
   const text = `
     import a from './a.js';
     import type { B } from '../b.js';

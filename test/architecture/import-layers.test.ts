@@ -66,13 +66,13 @@ it.each(Object.entries(LAYERS))('the sub-folders of %s import only lower layers'
   expect(layerViolations(sources, folder, layers)).toEqual([]);
 });
 
-it('detects a cycle, but accepts a shared dependency', () => {
+it('the cycle check detects a cycle but accepts a shared dependency', () => {
   const graph = new Map(Object.entries({ a: ['b', 'c', 'e'], b: ['c', 'e'], c: ['d'], d: ['b'] }));
 
   expect(cyclesIn(graph)).toEqual(['b -> c -> d -> b']);
 });
 
-it('detects upward imports and unlisted folders', () => {
+it('the layer check detects upward imports and unlisted folders', () => {
   const graph = new Map(
     Object.entries({ 'x/high/a': ['x/low/b', 'y/c'], 'x/low/b': ['x/high/a', 'x/main'], 'x/new/d': [] }),
   );

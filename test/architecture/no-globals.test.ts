@@ -51,7 +51,7 @@ function isReference(node: ts.Identifier): boolean {
 
 const files = filesUnder('src', 'decorators').filter((path) => isTypeScript(path) && !path.startsWith('src/system/'));
 
-it('no file outside src/system uses a global that ports stand for', () => {
+it('only src/system uses the globals for time, randomness, the process and the console', () => {
   const uses = files.flatMap((path) =>
     globalsIn(syntaxOf(path))
       // The fake clock lets promises settle between two timers, and that takes a turn of the real event loop.
@@ -64,7 +64,7 @@ it('no file outside src/system uses a global that ports stand for', () => {
   expect(uses).toEqual([]);
 });
 
-it('the search finds each global and leaves members of the same name alone', () => {
+it('the globals scanner finds each global and ignores members with the same name', () => {
   const found = (text: string) => globalsIn(parse(text));
 
   expect(found('const a = Date.now();\nnew Date();')).toEqual(['Date.now (line 1)', 'new Date() (line 2)']);

@@ -20,11 +20,11 @@ it('no file names the host of a package registry', () => {
   expect(placesOf(/registry\.[a-z0-9-]+\.[a-z]{2,}|npm(mirror|pkg)\.\w+|artifactor[y]|\/repository\/npm/i)).toEqual([]);
 });
 
-it('the lock file names no download address', () => {
+it('the lock file contains no download URLs', () => {
   expect(placesOf(/"resolved"\s*:/)).toEqual([]);
 });
 
-it('no file holds an absolute path of a machine', () => {
+it('no file contains a machine-specific absolute path', () => {
   const here = ROOT.replace(/\/$/, '');
   const own = [homedir(), here].filter((path) => path.split('/').length > 2).map(escaped);
   const places = [...own, '/(home|Users|root|work)'].join('|');

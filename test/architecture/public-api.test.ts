@@ -38,7 +38,7 @@ function declaredExport(statement: ts.Statement): string[] {
   throw new Error(`an export of a kind that this test does not know: ${statement.getText().slice(0, 60)}`);
 }
 
-it('exports the names that are written down', async () => {
+it('the exported names match public-api.txt', async () => {
   const listed = entryPoints
     .filter(({ source }) => repositoryFiles.includes(source))
     .map(
@@ -53,11 +53,11 @@ it('exports the names that are written down', async () => {
   await expect(listed).toMatchFileSnapshot('./public-api.txt');
 });
 
-it.each(entryPoints)('$name is built from a file that exists', ({ source }) => {
+it.each(entryPoints)('entry point $name is built from an existing file', ({ source }) => {
   expect(repositoryFiles).toContain(source);
 });
 
-it.each(entryPoints)('$name loads, and has the values it lists', async ({ name, source }) => {
+it.each(entryPoints)('entry point $name loads and exports its declared values', async ({ name, source }) => {
   const loaded = (await import(name)) as object;
   const values = exportedNames(source).filter((name) => !name.startsWith('type '));
 

@@ -42,7 +42,7 @@ it.each(
     dependencyDown: dependencyDown('bank'),
     fatal: fatal('stop'),
   }),
-)('the handlers guide says whether %s counts as an attempt', (name, outcome) => {
+)('the handlers guide states correctly whether %s counts as an attempt', (name, outcome) => {
   const row = new RegExp(`^\\| \`${name}\\(.*\\| (yes|no) \\|$`, 'm').exec(textOf('docs/guides/handlers.md'));
   const settlement = settlementFor(outcome, settlementFacts({ attempt: 1 }));
 
