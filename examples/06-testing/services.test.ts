@@ -16,7 +16,7 @@ async function start(book: Carrier['book']): Promise<{ service: TestRuntime; tol
   return { service: await testRuntime({ handlers: [Shipping, Notices], resolve }), told };
 }
 
-it('books a parcel and notifies the customer', async () => {
+it('the service books a parcel and notifies the customer', async () => {
   const { service, told } = await start(async ({ id }) => `T-${id}`);
   await service.publish(orders, { id: 'A-1', address: 'Oslo' });
   await service.settled();
@@ -26,7 +26,7 @@ it('books a parcel and notifies the customer', async () => {
   await service.close();
 });
 
-it('retries a busy carrier only after the requested delay', async () => {
+it('the service retries a busy carrier only after the requested delay', async () => {
   let asked = 0;
   const { service } = await start(async () => {
     asked += 1;
@@ -47,7 +47,7 @@ it('retries a busy carrier only after the requested delay', async () => {
   await service.close();
 });
 
-it('dead-letters an unknown address immediately', async () => {
+it('the service dead-letters an order with an unknown address immediately', async () => {
   const { service } = await start(async ({ address }) => {
     throw new AddressUnknown(`unknown address ${address}`);
   });
@@ -60,7 +60,7 @@ it('dead-letters an unknown address immediately', async () => {
   await service.close();
 });
 
-it('notifies each customer once despite broker faults', async () => {
+it('the service notifies each customer once despite broker faults', async () => {
   const { service, told } = await start(async ({ id }) => `T-${id}`);
   const faults = service.broker.inject({
     seed: 1,

@@ -12,7 +12,7 @@ async function start() {
   return { ledger, kit, book };
 }
 
-it('keeps a failing account in order while other accounts continue', async () => {
+it('a failing account keeps its order while other accounts continue', async () => {
   const { ledger, kit, book } = await start();
   for (const number of [1, 2]) for (const account of ['alice', 'bob']) await book(account, number);
   await kit.settled();
@@ -23,7 +23,7 @@ it('keeps a failing account in order while other accounts continue', async () =>
   await kit.close();
 });
 
-it('blocks an account until an operator skips its booking', async () => {
+it('a failed booking blocks its account until an operator skips it', async () => {
   const { ledger, kit, book } = await start();
   await book('carol', 1, 'nowhere');
   await book('carol', 2);

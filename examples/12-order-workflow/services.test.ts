@@ -22,7 +22,7 @@ function shop() {
   return { log, resolve: () => new FulfilOrder(payments, stock) };
 }
 
-it('sends the receipt two weeks after the order was packed', async () => {
+it('the workflow sends the receipt two weeks after the order was packed', async () => {
   const { log, resolve } = shop();
   await using test = await testWorkflow(FulfilOrder, { resolve });
   await test.start(FulfilOrder, START);
@@ -36,7 +36,7 @@ it('sends the receipt two weeks after the order was packed', async () => {
   expect(log).toEqual(['charged A-1', 'reserved lamp']);
 });
 
-it('compensates an order that is not packed within two days', async () => {
+it('the workflow compensates an order that is not packed within two days', async () => {
   const { log, resolve } = shop();
   await using test = await testWorkflow(FulfilOrder, { resolve });
   await test.start(FulfilOrder, START);
@@ -46,7 +46,7 @@ it('compensates an order that is not packed within two days', async () => {
   expect(log).toEqual(['charged A-1', 'reserved lamp', 'released A-1', 'refunded ch-A-1']);
 });
 
-it('resumes after a restart', async () => {
+it('the workflow resumes after a restart', async () => {
   const { log, resolve } = shop();
   await using test = await testWorkflow(FulfilOrder, { resolve });
   await test.start(FulfilOrder, START);
@@ -58,7 +58,7 @@ it('resumes after a restart', async () => {
   expect(log).toEqual(['charged A-1', 'reserved lamp']);
 });
 
-it('compensates all steps after a crash', async () => {
+it('the workflow compensates all steps after a crash', async () => {
   const events = [{ afterMs: 1_000, workflow: FulfilOrder, id: 'A-1', start: ORDER }];
   const scenario = (): CrashScenario & { readonly log: string[] } => {
     const { log, resolve } = shop();
@@ -73,7 +73,7 @@ it('compensates all steps after a crash', async () => {
   }
 });
 
-it('replays a recorded history against the current code', async () => {
+it('a recorded history replays against the current code', async () => {
   const { resolve } = shop();
   await using test = await testWorkflow(FulfilOrder, { resolve });
   await test.start(FulfilOrder, START);

@@ -22,7 +22,7 @@ function office() {
   return { log, approval: expenseApproval(own, days(1)) };
 }
 
-it('is paid out when the manager approves', async () => {
+it('an expense is paid when the manager approves', async () => {
   const { log, approval } = office();
   await using test = await testWorkflow(approval);
   await test.start(approval, START);
@@ -33,7 +33,7 @@ it('is paid out when the manager approves', async () => {
   expect(log).toEqual(['held', 'asked manager', 'paid']);
 });
 
-it('escalates after a reminder and still accepts a late answer', async () => {
+it('an approval escalates after a reminder and still accepts a late answer', async () => {
   const { log, approval } = office();
   await using test = await testWorkflow(approval);
   await test.start(approval, START);
@@ -49,7 +49,7 @@ it('escalates after a reminder and still accepts a late answer', async () => {
   expect(log).toEqual(['held', 'asked manager', 'reminded manager', 'asked director', 'paid']);
 });
 
-it('releases the money on rejection or timeout', async () => {
+it('the held money is released on rejection or timeout', async () => {
   const { log, approval } = office();
   await using test = await testWorkflow(approval);
   await test.start(approval, START);
@@ -64,7 +64,7 @@ it('releases the money on rejection or timeout', async () => {
   expect(log).not.toContain('paid');
 });
 
-it('holds and pays once despite a crash at any call', async () => {
+it('an expense is held and paid once despite a crash at any call', async () => {
   const scenario = (): CrashScenario & { readonly log: readonly string[] } => {
     const { log, approval } = office();
     const decision = { signal: 'decision', payload: { by: 'manager', approved: true } };
@@ -97,7 +97,7 @@ function changed(approval: WorkflowDefinition, isPatched: boolean): WorkflowDefi
   });
 }
 
-it('detects an incompatible change in replay and at runtime, and accepts a patched change', async () => {
+it('an incompatible code change is detected in replay and at runtime, and a patched change is accepted', async () => {
   const { log, approval } = office();
   const [incompatible, patched] = [changed(approval, false), changed(approval, true)];
   const differs = /the history has step "hold", but the code requested step "check budget" \(command 0\)/;

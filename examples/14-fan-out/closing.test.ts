@@ -23,7 +23,7 @@ function started(accounts: readonly string[]) {
   return { id: 'm', input: { month: 'm', accounts: [...accounts] } };
 }
 
-it('adds up two hundred accounts, each once', { timeout: 60_000 }, async () => {
+it('the closing adds up 200 accounts, each once', { timeout: 60_000 }, async () => {
   const { log, statement, closing } = books();
   await using test = await testWorkflow([closing, statement]);
   await test.start(closing, started(accountsOf(200)));
@@ -33,7 +33,7 @@ it('adds up two hundred accounts, each once', { timeout: 60_000 }, async () => {
   expect(await test.published('closings')).toEqual([{ month: 'm', total: 19_900, failed: [] }]);
 });
 
-it('names the accounts that cannot be closed', async () => {
+it('the closing names the accounts that cannot be closed', async () => {
   const { statement, closing } = books(['acc-1', 'acc-4']);
   await using test = await testWorkflow([closing, statement]);
   await test.start(closing, started(accountsOf(6)));
@@ -41,7 +41,7 @@ it('names the accounts that cannot be closed', async () => {
   expect(await test.result(closing, 'm')).toEqual({ month: 'm', total: 10, failed: ['acc-1', 'acc-4'] });
 });
 
-it('leaves the month open when most of them cannot be closed', async () => {
+it('the month stays open when most accounts cannot be closed', async () => {
   const { log, statement, closing } = books(['acc-0', 'acc-1']);
   await using test = await testWorkflow([closing, statement]);
   await test.start(closing, started(accountsOf(3)));
@@ -50,7 +50,7 @@ it('leaves the month open when most of them cannot be closed', async () => {
   expect(log).toEqual(['lock m', 'write acc-2', 'unlock m']);
 });
 
-it('cancels its children and unlocks the month when cancelled', async () => {
+it('a cancelled closing cancels its children and unlocks the month', async () => {
   const { log, statement, closing } = books();
   await using test = await testWorkflow([closing, statement], { steps: { add: () => new Promise(() => undefined) } });
   await test.start(closing, started(accountsOf(3)));
@@ -60,7 +60,7 @@ it('cancels its children and unlocks the month when cancelled', async () => {
   expect(log).toEqual(['lock m', 'unlock m']);
 });
 
-it('closes the month once despite a crash at any call', { timeout: 60_000 }, async () => {
+it('the month is closed once despite a crash at any call', { timeout: 60_000 }, async () => {
   const scenario = (): CrashScenario & { readonly log: readonly string[] } => {
     const { log, statement, closing } = books();
     const { id, input: start } = started(accountsOf(2));
