@@ -89,8 +89,8 @@ export function postgresEffects(options: PostgresStoreOptions): EffectStore<Post
  * Stores workflows in PostgreSQL, so that any process sharing the schema can resume them. Durability follows the
  * connection's `synchronous_commit`; by default, writes survive a server crash.
  *
- * Leases use the workers' clocks, so keep them within about a second. More skew can repeat steps, but never allows two
- * writers. `Workflows.start` opens the store and closes it with the runtime. The pool stays open.
+ * Leases, timers and schedules follow the server's clock. `Workflows.start` opens the store and closes it with the
+ * runtime. The pool stays open.
  * @throws ConfigurationError if an option is invalid or unknown.
  * @example
  * const store = postgresWorkflowStore({ pool });

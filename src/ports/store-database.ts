@@ -16,6 +16,30 @@ export interface StoreDatabase {
   migrate(role: string | undefined): Promise<boolean>;
   /** Returns a repeatable script with the effect of `migrate`, without connecting. */
   migrationScript(role: string | undefined): string;
+  /** Changes nothing. @throws PulseworkError STORE_*, NOT_SUPPORTED */
+  inspect(): Promise<DatabaseFacts>;
+}
+
+export interface DatabaseFacts {
+  /** The role that the pool connects as. */
+  readonly role: string;
+  /** The server's major version. */
+  readonly version: number;
+  readonly isReadOnly: boolean;
+  readonly maxConnections: number;
+  readonly mayMigrate: boolean;
+  readonly lacksTableRights: boolean;
+  readonly lacksSequenceRights: boolean;
+  /** The store cannot open without a migration. */
+  readonly lacksTables: boolean;
+  readonly lacksIndexes: boolean;
+  /** How far the local clock is ahead of the server's. Zero within the tolerance. */
+  readonly skewMs: number;
+  /** Whether the pool connects through a pooler in transaction mode. */
+  readonly sharesSessions: boolean;
+  /** Undefined for a driver other than `pg`. */
+  readonly poolSize: number | undefined;
+  readonly lacksErrorListener: boolean;
 }
 
 /** Returns undefined for a store without a database server, and for a user's own store. */

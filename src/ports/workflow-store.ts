@@ -274,6 +274,11 @@ export interface WorkflowStore {
   open(): Promise<void>;
   /** Extra calls are allowed. */
   close(): Promise<void>;
+  /**
+   * The store's time in epoch milliseconds. Workers read it every few seconds, and base leases, timers and schedules on
+   * it. Without this method, each worker uses its own clock.
+   */
+  now?(): Promise<number>;
 
   /**
    * Creates a workflow that is due immediately and receives any signals buffered for its key. Returns false and changes

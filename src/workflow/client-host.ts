@@ -30,13 +30,15 @@ export async function connectClientHost(
   store: WorkflowStore,
   declared: readonly DeclaredWorkflow[],
 ): Promise<ClientHost> {
-  await openStore(runtime, store);
+  const withStoreTime = await openStore(runtime, store);
   const { extend } = internalsOf(runtime);
   let host: ClientMachine | undefined;
-  await extend((context) => (host = new ClientMachine(store, declared, context))).catch(async (error: unknown) => {
-    if (host === undefined) await Promise.allSettled([store.close()]);
-    throw error;
-  });
+  await extend((context) => (host = new ClientMachine(store, declared, withStoreTime(context)))).catch(
+    async (error: unknown) => {
+      if (host === undefined) await Promise.allSettled([store.close()]);
+      throw error;
+    },
+  );
   return host as ClientMachine;
 }
 

@@ -1,23 +1,36 @@
 // Opens a workflow store under the runtime's call timeout. A drain cancels the wait.
 import { PulseworkError } from '../core/base/errors.js';
+import type { Clock } from '../ports/clock.js';
 import type { WorkflowStore } from '../ports/workflow-store.js';
 import { PortCalls } from '../runtime/base/port-calls.js';
+import { followStoreTime } from '../runtime/base/store-clock.js';
+import type { ExtensionContext } from '../runtime/extension.js';
 import { internalsOf, type Runtime } from '../runtime/runtime.js';
 
-/** @throws PulseworkError CALL_TIMED_OUT, ILLEGAL_STATE, or the store's error */
-export async function openStore(runtime: Runtime, store: WorkflowStore): Promise<void> {
+/**
+ * @returns a function that gives an extension the store's time in place of the runtime's clock
+ * @throws PulseworkError CALL_TIMED_OUT, ILLEGAL_STATE, or the store's error
+ */
+export async function openStore(
+  runtime: Runtime,
+  store: WorkflowStore,
+): Promise<(context: ExtensionContext) => ExtensionContext> {
   let calls: PortCalls | undefined;
+  let options!: ExtensionContext['options'];
   const cancel = (): void => calls?.close();
   const opening = store.open();
   opening.catch(() => undefined);
   try {
     // An extension without handlers provides the runtime's clock and reports its shutdown.
-    await internalsOf(runtime).extend(({ options, stalls }) => {
-      calls = new PortCalls(options.clock, options.callTimeoutMs, stalls);
+    await internalsOf(runtime).extend((context) => {
+      options = context.options;
+      calls = new PortCalls(options.clock, options.callTimeoutMs, context.stalls);
       const stop = async (): Promise<void> => cancel();
       return { handlers: [], start: () => undefined, drain: stop, close: stop, interrupt: cancel, destroy: cancel };
     });
-    await calls?.run(`opening the workflow store "${store.name}"`, () => opening);
+    const open = (): Promise<Clock> => opening.then(() => followStoreTime(store, options.clock, options.logger));
+    const clock = await (calls as PortCalls).run(`opening the workflow store "${store.name}"`, open);
+    return (context) => ({ ...context, options: { ...context.options, clock } });
   } catch (error) {
     // The store may still open later.
     opening.then(() => store.close()).catch(() => undefined);

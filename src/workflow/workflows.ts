@@ -31,11 +31,11 @@ export class Workflows extends WorkflowClient {
     let opened: { close(): Promise<void> }[] = [resolver];
     try {
       const bound = await bindWorkflows(resolved.unbound, resolver);
-      await openStore(resolved.runtime, resolved.store);
+      const withStoreTime = await openStore(resolved.runtime, resolved.store);
       opened.push(resolved.store);
       let machine!: WorkflowMachine;
       await extend((context) => {
-        machine = new WorkflowMachine(resolved, bound, context);
+        machine = new WorkflowMachine(resolved, bound, withStoreTime(context));
         opened = [];
         return machine;
       });

@@ -119,11 +119,11 @@ test('a locked workflow row or key does not block other workflows', async ({ pos
 test('hanging connections delay only their own calls', async ({ postgres: { pool, schema } }) => {
   const network = gate();
   let toHang = 0;
-  const query: PostgresPool['query'] = async (text, values) => {
+  const connect: PostgresPool['connect'] = async () => {
     if (toHang-- > 0) await network.opened;
-    return pool.query(text, values);
+    return pool.connect();
   };
-  const store = await leased({ query, connect: () => pool.connect() }, schema);
+  const store = await leased({ connect, query: (text, values) => pool.query(text, values) }, schema);
   const hanging = [];
   for (const key of [A, B]) {
     toHang = 1;

@@ -7,6 +7,7 @@ import { HttpStatusError } from '../../transports/wire/network/broker-http.js';
 import type { WireTransport } from '../../transports/wire/wire-transport.js';
 import { planApplication } from '../application-plan.js';
 import { deployedTopic, runtimeOptionsOf, type PulseworkConfig } from '../config.js';
+import { databaseFindings } from './database-findings.js';
 import { finding, type Finding } from './finding.js';
 import { inactiveDeletionFinding, retentionFindings } from './retention-checks.js';
 import { schemaFinding } from './schema-findings.js';
@@ -21,18 +22,18 @@ import {
   type TopicUse,
 } from './topic-uses.js';
 
-const PASSED: Readonly<Record<Finding['check'], string>> = {
+const PASSED = {
   connection: 'the brokers are reachable',
   permissions: 'the broker denied no request',
   topics: 'every topic exists or is created on first use',
   schemas: 'no codec conflicts with a registered schema',
   transactions: 'no handler needs transactions that the cluster lacks',
   retention: 'no policy deletes retries, dead letters or idle topics',
-};
+} as const;
 
 /**
- * Checks the connection, permissions, topics, schemas, transactions and retention. Policies need the transport's
- * `adminUrl`. If the connection fails, that is the only finding.
+ * Checks the connection, permissions, topics, schemas, transactions, retention and PostgreSQL stores. Policies need
+ * the transport's `adminUrl`. If the connection fails, that is the only finding.
  * @param onTopic called before each topic is checked.
  * @throws ConfigurationError listing every problem with the config.
  * @example
@@ -66,7 +67,7 @@ export async function diagnose(
     onTopic?.(use.topic);
     await doctor.checkTopic(use);
   }
-  return doctor.report();
+  return [...doctor.report(), ...(await databaseFindings(config, plans))];
 }
 
 class Doctor {
@@ -83,7 +84,7 @@ class Doctor {
   }
 
   report(): Finding[] {
-    return (Object.keys(PASSED) as Finding['check'][]).flatMap((check) => {
+    return (Object.keys(PASSED) as (keyof typeof PASSED)[]).flatMap((check) => {
       const found = [...this.#findings.values()].filter((each) => each.check === check);
       return found.length > 0 ? found : [{ check, status: 'ok', message: PASSED[check] }];
     });

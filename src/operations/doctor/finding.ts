@@ -1,7 +1,16 @@
 // The result of one check of `diagnose`.
 
 export interface Finding {
-  readonly check: 'connection' | 'permissions' | 'topics' | 'schemas' | 'transactions' | 'retention';
+  readonly check:
+    | 'connection'
+    | 'permissions'
+    | 'topics'
+    | 'schemas'
+    | 'transactions'
+    | 'retention'
+    | 'database'
+    | 'pool'
+    | 'clock';
   /** `skipped` means that the check could not be done. */
   readonly status: 'ok' | 'skipped' | 'warning' | 'error';
   readonly message: string;

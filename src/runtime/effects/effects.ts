@@ -91,6 +91,7 @@ export class Effects<Tx extends object = object, P = unknown> {
   /** The topics that `key` supports. Undefined means any topic. */
   readonly topics: readonly string[] | undefined;
   readonly #options: EffectsOptions<Tx, P>;
+  readonly #lockedKeys: WeakMap<object, string> = new WeakMap();
   #running = new WeakMap<object, Tx>();
 
   constructor(options: EffectsOptions<Tx, P>, topics?: readonly string[]) {
@@ -136,6 +137,7 @@ export class Effects<Tx extends object = object, P = unknown> {
     context.run.limit(false);
     const answer = await this.#begin(key, context).catch(toError);
     if (isError(answer)) return storeOutage(this.#options.store, answer, context);
+    this.#reportLock(key, answer.kind === 'busy' && answer.remainingMs > 0, context);
     if (answer.kind === 'recorded') return this.#replayOutcome(answer.outcome, context);
     if (answer.kind === 'busy')
       return defer(
@@ -150,6 +152,19 @@ export class Effects<Tx extends object = object, P = unknown> {
     } catch (error) {
       await this.#rollBack(transaction, context);
       throw error;
+    }
+  }
+
+  /** Reports one stall per handler, until the key that was last found locked is free. */
+  #reportLock(key: string, isLocked: boolean, { storeStalls }: GuardContext): void {
+    if (storeStalls === undefined) return;
+    if (isLocked) {
+      this.#lockedKeys.set(storeStalls, key);
+      const rule = 'a message waits for another transaction that holds its idempotency key';
+      storeStalls.failed('locked', new PulseworkError('STORE_LOCKED', `store "${this.store.name}": ${rule}`));
+    } else if (this.#lockedKeys.get(storeStalls) === key) {
+      this.#lockedKeys.delete(storeStalls);
+      storeStalls.clear('locked');
     }
   }
 

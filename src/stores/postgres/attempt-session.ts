@@ -1,48 +1,48 @@
 // The attempt store's dedicated connection. Other workers consider this process alive while it is open. If it breaks, a
 // new connection immediately takes over the running attempts.
-import type { Clock, Timer } from '../../ports/clock.js';
-import { PulseworkError } from '../../core/base/errors.js';
+import { RemoteTime } from '../../core/base/remote-time.js';
+import type { Timer } from '../../ports/clock.js';
 import type { AttemptStatements } from './attempt-statements.js';
-import type { PostgresClient } from './postgres-client.js';
+import { serverTime } from './database-facts.js';
+import { HEARTBEAT_MS, HEARTBEAT_TIMEOUT_MS, limitSession, type PostgresConnection } from './postgres-connection.js';
 import type { PostgresDatabase } from './postgres-database.js';
 
-/** Drop an unresponsive connection after this long, because the server may be gone. */
-const ANSWER_TIMEOUT_MS = 20_000;
 /** Delay between reconnection attempts. */
 const RETRY_MS = 1_000;
 
-/**
- * Records must survive a worker crash but not a server crash, so commits are asynchronous. Keepalives let the server
- * detect a dead worker host within 30 seconds. The idle timeout is disabled.
- */
+/** Records must survive a worker crash but not a server crash, so commits are asynchronous. */
 const SETTINGS = `
   SET SESSION CHARACTERISTICS AS TRANSACTION ISOLATION LEVEL READ COMMITTED, READ WRITE;
   SET synchronous_commit = off;
-  SELECT set_config(name, value, false) FROM pg_catalog.pg_settings JOIN (VALUES ('tcp_keepalives_idle', '10'),
-    ('tcp_keepalives_interval', '5'), ('tcp_keepalives_count', '3'), ('idle_session_timeout', '0')) AS wanted (name, value) USING (name)`;
+  SELECT ${limitSession(HEARTBEAT_TIMEOUT_MS)}`;
 
 /** A connection and the process number that it holds. */
-interface Connection {
-  readonly client: PostgresClient;
+interface Session {
+  readonly connection: PostgresConnection;
   readonly processNumber: number;
-  isLost: boolean;
 }
 
 export class AttemptSession {
   readonly #database: PostgresDatabase;
   readonly #statements: AttemptStatements;
-  readonly #clock: Clock;
-  #connection: Connection | undefined;
-  #connecting: Promise<Connection> | undefined;
-  /** The previous connection's process number. */
-  #previousNumber: number | undefined;
-  #reconnectTimer: Timer | undefined;
+  /** Each heartbeat reads the server's clock. */
+  readonly #serverTime: RemoteTime;
+  /** The latest session, which may be lost. */
+  #session: Session | undefined;
+  #connecting: Promise<Session> | undefined;
+  /** Sends the next heartbeat, or reconnects. */
+  #timer: Timer | undefined;
   #isClosed = false;
 
-  constructor(database: PostgresDatabase, statements: AttemptStatements, clock: Clock) {
+  constructor(database: PostgresDatabase, statements: AttemptStatements) {
     this.#database = database;
     this.#statements = statements;
-    this.#clock = clock;
+    this.#serverTime = new RemoteTime(database.clock);
+  }
+
+  /** How far this worker's clock is ahead of the times in the table. */
+  get skewMs(): number {
+    return this.#database.followsServerTime ? this.#serverTime.skewMs : 0;
   }
 
   /** @throws PulseworkError STORE_* */
@@ -53,93 +53,65 @@ export class AttemptSession {
   }
 
   /** Calls `act`, and retries once if the connection broke. @throws PulseworkError STORE_* */
-  async run<T>(doing: string, act: (client: PostgresClient, processNumber: number) => Promise<T>): Promise<T> {
-    this.#database.capacity.checkWaiting();
+  async run<T>(doing: string, act: (connection: PostgresConnection, processNumber: number) => Promise<T>): Promise<T> {
+    this.#database.connections.checkWaiting();
     for (let tries = 1; ; tries++) {
-      const connection = await this.#ensureConnected();
+      const { connection, processNumber } = await this.#ensureConnected();
       try {
-        return await this.#withTimeout(connection, () => act(connection.client, connection.processNumber));
+        return await act(connection, processNumber);
       } catch (error) {
-        const failed = this.#database.failed(doing, error);
-        // A server that is shutting down reports an error before the connection breaks.
-        if (failed.code === 'STORE_UNREACHABLE') this.#lost(connection);
-        if (!connection.isLost || tries > 1) throw failed;
+        if (connection.isOpen || tries > 1) throw this.#database.failed(doing, error);
       }
     }
   }
 
   close(): void {
     this.#isClosed = true;
-    this.#reconnectTimer?.cancel();
-    if (this.#connection !== undefined) this.#discard(this.#connection);
+    this.#timer?.cancel();
+    this.#session?.connection.close();
   }
 
-  #ensureConnected(): Promise<Connection> {
-    if (this.#connection !== undefined) return Promise.resolve(this.#connection);
+  #ensureConnected(): Promise<Session> {
+    if (this.#session?.connection.isOpen === true) return Promise.resolve(this.#session);
     this.#connecting ??= this.#connect().finally(() => (this.#connecting = undefined));
     return this.#connecting;
   }
 
-  async #connect(): Promise<Connection> {
-    const client = await this.#database.connect('connecting');
-    this.#database.capacity.held.add(client);
-    const connection: Connection = { client, processNumber: 0, isLost: false };
-    client.on('error', () => this.#lost(connection));
+  async #connect(): Promise<Session> {
+    const connection = await this.#database.connect('connecting');
+    this.#database.connections.hold(connection);
     try {
-      const processNumber = await this.#withTimeout(connection, async () => {
-        await client.query(SETTINGS);
-        const number = await this.#statements.newProcess(client);
-        if (this.#previousNumber !== undefined)
-          await this.#statements.moveRunning(client, this.#previousNumber, number);
-        return number;
-      });
-      this.#previousNumber = processNumber;
-      this.#connection = Object.assign(connection, { processNumber });
+      await connection.query(SETTINGS);
+      const processNumber = await this.#statements.newProcess(connection);
+      if (this.#session !== undefined)
+        await this.#statements.moveRunning(connection, this.#session.processNumber, processNumber);
+      this.#session = { connection, processNumber };
+      await this.#serverTime.sync(() => serverTime(connection));
     } catch (error) {
-      this.#discard(connection);
+      connection.close();
       throw this.#database.failed('connecting', error);
     }
-    if (this.#isClosed) this.#discard(connection);
-    return connection;
+    // Reconnects eagerly, so that long-running attempts are not mistaken for crashed ones.
+    connection.onLost = () => void this.#beat();
+    if (this.#isClosed) connection.close();
+    this.#beatAfter(HEARTBEAT_MS);
+    return this.#session;
   }
 
-  /** Reconnects eagerly, so that long-running attempts are not mistaken for crashed ones. */
-  #lost(connection: Connection): void {
-    if (connection.isLost) return;
-    this.#discard(connection);
-    this.#reconnect();
-  }
-
-  #reconnect(): void {
-    if (this.#isClosed || this.#previousNumber === undefined) return;
-    this.#ensureConnected().catch(() => {
-      this.#reconnectTimer?.cancel();
-      this.#reconnectTimer = this.#clock.setTimer(RETRY_MS, () => this.#reconnect());
-    });
-  }
-
-  /** Destroys the connection, so that its settings and locks do not leak into the pool. */
-  #discard(connection: Connection): void {
-    if (connection.isLost) return;
-    connection.isLost = true;
-    if (this.#connection === connection) this.#connection = undefined;
-    this.#database.capacity.held.delete(connection.client);
-    connection.client.release(true);
-  }
-
-  async #withTimeout<T>(connection: Connection, act: () => Promise<T>): Promise<T> {
-    let timer: Timer | undefined;
-    const silent = new Promise<never>((_resolve, reject) => {
-      timer = this.#clock.setTimer(ANSWER_TIMEOUT_MS, () => {
-        this.#lost(connection);
-        const rule = `the server did not respond within ${ANSWER_TIMEOUT_MS} ms`;
-        reject(new PulseworkError('STORE_UNREACHABLE', `store "${this.#database.name}": ${rule}`));
-      });
-    });
+  async #beat(): Promise<void> {
+    if (this.#isClosed) return;
     try {
-      return await Promise.race([act(), silent]);
-    } finally {
-      timer?.cancel();
+      const { connection } = await this.#ensureConnected();
+      await this.#serverTime.sync(() => serverTime(connection));
+      this.#beatAfter(HEARTBEAT_MS);
+    } catch {
+      // The next call of the store reports the failure.
+      this.#beatAfter(RETRY_MS);
     }
+  }
+
+  #beatAfter(delayMs: number): void {
+    this.#timer?.cancel();
+    if (!this.#isClosed) this.#timer = this.#database.clock.setTimer(delayMs, () => void this.#beat());
   }
 }

@@ -2,6 +2,7 @@
 // processes.
 import type { AttemptState } from '../../core/records/attempt-records.js';
 import type { PostgresQuerier, PostgresRow } from './postgres-client.js';
+import type { PostgresConnection } from './postgres-connection.js';
 import { quotedName } from './postgres-format.js';
 
 /** An update to a record. Other fields are derived from the stored row. */
@@ -75,9 +76,8 @@ export class AttemptStatements {
   }
 
   /** Marks the running attempts of dead processes as suspect. Serialized, so that a waiting process sees the result. */
-  async markCrashedAttempts(client: PostgresQuerier, processNumber: number): Promise<void> {
-    await client.query('BEGIN');
-    try {
+  async markCrashedAttempts(client: PostgresConnection, processNumber: number): Promise<void> {
+    await client.transaction(async () => {
       await client.query(`SELECT pg_advisory_xact_lock(${this.#lock}, 0)`);
       await client.query(
         `WITH gone AS MATERIALIZED (
@@ -88,11 +88,7 @@ export class AttemptStatements {
          FROM gone WHERE known.process = gone.process AND ${RUNNING}`,
         [processNumber],
       );
-      await client.query('COMMIT');
-    } catch (error) {
-      await client.query('ROLLBACK').catch(() => undefined);
-      throw error;
-    }
+    });
   }
 
   /** Moves running attempts to a new process number after a reconnect, and reverts any crash marks made meanwhile. */

@@ -79,8 +79,8 @@ export class OutboxStatements {
         FROM ${outbox} head WHERE head.id = $1
           AND o.id = ANY ($1::bigint || ARRAY(SELECT id FROM ${outbox} WHERE number IS NOT NULL))
           AND (o.id = head.id OR o.topic = head.topic AND o.ordered_by = head.ordered_by AND o.number > head.number)`,
-      summary: `SELECT (SELECT extract(epoch FROM added) * 1000 FROM ${outbox} WHERE refused IS NULL ORDER BY id LIMIT 1)
-          AS oldest_ms, (SELECT count(*) FROM ${outbox} WHERE refused IS NOT NULL) AS refused,
+      summary: `SELECT (SELECT extract(epoch FROM clock_timestamp() - added) * 1000 FROM ${outbox} WHERE refused IS NULL ORDER BY id LIMIT 1)
+          AS age_ms, (SELECT count(*) FROM ${outbox} WHERE refused IS NOT NULL) AS refused,
           (SELECT count(*) FROM (SELECT 1 FROM ${outbox} WHERE number IS NULL AND refused IS NULL
             LIMIT ${MAX_WAITING_COUNTED}) AS counted) AS waiting,
           (SELECT count(*) FROM ${outbox} WHERE number IS NOT NULL) AS claimed`,
@@ -131,12 +131,13 @@ export class OutboxStatements {
     await run('recording a rejected message', this.#sql.refuse, [id, storedText(reason)]);
   }
 
-  async summary(run: RunStatement): Promise<OutboxSummary> {
+  /** @param nowMs the caller's time, which may differ from the server's */
+  async summary(run: RunStatement, nowMs: number): Promise<OutboxSummary> {
     const { rows } = await run('reading', this.#sql.summary, []);
-    const { oldest_ms: oldestMs, refused, waiting, claimed } = rows[0] ?? {};
+    const { age_ms: ageMs, refused, waiting, claimed } = rows[0] ?? {};
     return {
       waiting: Math.min(Number(waiting) + Number(claimed), MAX_WAITING_COUNTED),
-      oldestMs: oldestMs === null ? undefined : Number(oldestMs),
+      oldestMs: ageMs === null ? undefined : nowMs - Number(ageMs),
       refused: Number(refused),
     };
   }

@@ -4,12 +4,12 @@ import type { AttemptEnd, AttemptStart } from '../../core/records/attempt-record
 import { SharedOpening } from '../../core/records/shared-opening.js';
 import { attemptOfRow } from '../../ports/attempt-row.js';
 import type { AttemptRecord, AttemptStore, AttemptStoreSummary } from '../../ports/attempt-store.js';
-import type { Clock } from '../../ports/clock.js';
 import { STORE_DATABASE, type StoreDatabase } from '../../ports/store-database.js';
 import { AttemptSession } from './attempt-session.js';
 import { AttemptStatements, type AttemptPut } from './attempt-statements.js';
 import { keyColumn } from './key-column.js';
-import type { PostgresClient, PostgresRow } from './postgres-client.js';
+import type { PostgresRow } from './postgres-client.js';
+import type { PostgresConnection } from './postgres-connection.js';
 import type { PostgresDatabase } from './postgres-database.js';
 
 /** Maximum keys per statement. */
@@ -30,7 +30,6 @@ export interface PostgresAttemptStoreOptions {
   readonly database: PostgresDatabase;
   readonly schema: string;
   readonly maxRecords: number;
-  readonly clock: Clock;
 }
 
 export class PostgresAttemptStore implements AttemptStore {
@@ -66,8 +65,9 @@ export class PostgresAttemptStore implements AttemptStore {
     );
   }
 
-  find(key: string): Promise<AttemptRecord | undefined> {
-    return this.#enqueue(key, undefined);
+  async find(key: string): Promise<AttemptRecord | undefined> {
+    const found = await this.#enqueue(key, undefined);
+    return found && { ...found, notBeforeMs: this.#convertTime(found.notBeforeMs, 'local') };
   }
 
   async begin(key: string, { attempt, alone }: AttemptStart): Promise<void> {
@@ -76,7 +76,8 @@ export class PostgresAttemptStore implements AttemptStore {
   }
 
   async end(key: string, { attempts, notBeforeMs }: AttemptEnd): Promise<void> {
-    await this.#enqueue(key, { key: keyColumn(key), state: 'closed', attempts, notBeforeMs });
+    const serverMs = this.#convertTime(notBeforeMs, 'server');
+    await this.#enqueue(key, { key: keyColumn(key), state: 'closed', attempts, notBeforeMs: serverMs });
   }
 
   async delete(key: string): Promise<void> {
@@ -88,8 +89,7 @@ export class PostgresAttemptStore implements AttemptStore {
   }
 
   async #openSession(): Promise<void> {
-    const { database, clock } = this.#options;
-    const session = new AttemptSession(database, this.#statements, clock);
+    const session = new AttemptSession(this.#options.database, this.#statements);
     try {
       await session.open();
       this.#summary = await session.run('opening', async (client, processNumber) => {
@@ -164,7 +164,7 @@ export class PostgresAttemptStore implements AttemptStore {
     steps: readonly QueuedCall[],
     doing: string,
     act: (
-      client: PostgresClient,
+      client: PostgresConnection,
       processNumber: number,
       steps: readonly QueuedCall[],
     ) => Promise<ReadonlyMap<string, AttemptRecord>>,
@@ -181,7 +181,7 @@ export class PostgresAttemptStore implements AttemptStore {
   }
 
   async #find(
-    client: PostgresClient,
+    client: PostgresConnection,
     processNumber: number,
     steps: readonly QueuedCall[],
   ): Promise<ReadonlyMap<string, AttemptRecord>> {
@@ -195,7 +195,7 @@ export class PostgresAttemptStore implements AttemptStore {
   }
 
   async #put(
-    client: PostgresClient,
+    client: PostgresConnection,
     processNumber: number,
     steps: readonly QueuedCall[],
   ): Promise<ReadonlyMap<string, AttemptRecord>> {
@@ -205,7 +205,7 @@ export class PostgresAttemptStore implements AttemptStore {
     return NO_RECORDS;
   }
 
-  async #delete(client: PostgresClient, steps: readonly QueuedCall[]): Promise<ReadonlyMap<string, AttemptRecord>> {
+  async #delete(client: PostgresConnection, steps: readonly QueuedCall[]): Promise<ReadonlyMap<string, AttemptRecord>> {
     await this.#statements.delete(
       client,
       steps.map(({ key }) => key),
@@ -225,6 +225,12 @@ export class PostgresAttemptStore implements AttemptStore {
     } catch {
       return;
     }
+  }
+
+  /** The table holds the server's time, so that a retry delay is the same on every worker. */
+  #convertTime(timeMs: number | undefined, to: 'local' | 'server'): number | undefined {
+    const skewMs = this.#session?.skewMs ?? 0;
+    return timeMs === undefined ? undefined : timeMs + (to === 'local' ? skewMs : -skewMs);
   }
 
   #checkOpen(): void {

@@ -1,11 +1,15 @@
 // Runs statements on the user's pool. Migrates the Pulsework schema before first use, and retries statements that
 // conflict with another transaction.
 import { PulseworkError } from '../../core/base/errors.js';
+import { sleep } from '../../core/base/waits.js';
 import type { Clock } from '../../ports/clock.js';
-import type { StoreDatabase } from '../../ports/store-database.js';
-import { PoolCapacity } from './pool-capacity.js';
+import type { DatabaseFacts, StoreDatabase } from '../../ports/store-database.js';
+import { ConnectionSource } from './connection-source.js';
+import { readDatabaseFacts } from './database-facts.js';
+import type { PgPool } from './pg-driver.js';
 import { sharesSessions } from './pooler-detection.js';
-import type { PostgresClient, PostgresPool, PostgresQuerier, PostgresResult } from './postgres-client.js';
+import type { PostgresPool, PostgresQuerier, PostgresResult } from './postgres-client.js';
+import type { PostgresConnection } from './postgres-connection.js';
 import { isConflict, postgresError } from './postgres-errors.js';
 import { grantStatements, migrate, migrationScript, MIGRATIONS } from './postgres-format.js';
 import { PreparedStatements } from './prepared-statements.js';
@@ -19,6 +23,8 @@ export interface PostgresDatabaseOptions {
   readonly pool: PostgresPool;
   readonly schema: string;
   readonly clock: Clock;
+  /** Whether times follow the server's clock. False if the user chose `clock`. @default false */
+  readonly followsServerTime?: boolean | undefined;
   /** Overrides the migrations in tests. */
   readonly migrations?: readonly string[] | undefined;
 }
@@ -26,7 +32,8 @@ export interface PostgresDatabaseOptions {
 export class PostgresDatabase implements StoreDatabase {
   /** Names the store in errors. */
   readonly name: string;
-  readonly capacity: PoolCapacity;
+  readonly connections: ConnectionSource;
+  readonly followsServerTime: boolean;
   readonly #options: PostgresDatabaseOptions;
   readonly #prepared: PreparedStatements;
   #ready: Promise<void> | undefined;
@@ -34,7 +41,8 @@ export class PostgresDatabase implements StoreDatabase {
 
   constructor(options: PostgresDatabaseOptions) {
     this.name = `postgres ${options.schema}`;
-    this.capacity = new PoolCapacity(options.pool, this.name);
+    this.connections = new ConnectionSource(options.pool, this.name, options.clock);
+    this.followsServerTime = options.followsServerTime === true;
     this.#options = options;
     this.#prepared = new PreparedStatements(options.clock);
   }
@@ -50,10 +58,10 @@ export class PostgresDatabase implements StoreDatabase {
   async migrate(role: string | undefined): Promise<boolean> {
     const { schema } = this.#options;
     try {
-      return await this.#withClient(async (client) => {
-        const result = await migrate(client, schema, this.name);
+      return await this.#withConnection(async (connection) => {
+        const result = await migrate(connection, schema, this.name);
         if (result instanceof Error) throw result;
-        if (role !== undefined) await client.query(grantStatements(schema, role));
+        if (role !== undefined) await connection.query(grantStatements(schema, role));
         return result;
       });
     } catch (error) {
@@ -63,6 +71,23 @@ export class PostgresDatabase implements StoreDatabase {
 
   migrationScript(role: string | undefined): string {
     return migrationScript(this.#options.schema, role);
+  }
+
+  async inspect(): Promise<DatabaseFacts> {
+    const { schema, clock } = this.#options;
+    const pool: PgPool = this.pool;
+    try {
+      return {
+        ...(await this.#withConnection((connection) =>
+          readDatabaseFacts(connection, { schema, name: this.name, clock }),
+        )),
+        sharesSessions: await this.sharesSessions(),
+        poolSize: pool.options?.max,
+        lacksErrorListener: pool.listenerCount?.('error') === 0,
+      };
+    } catch (error) {
+      throw this.failed('inspecting', error);
+    }
   }
 
   /** Resolves once the schema is migrated. After a failure, the next call retries. @throws PulseworkError STORE_* */
@@ -79,7 +104,7 @@ export class PostgresDatabase implements StoreDatabase {
    * @throws PulseworkError STORE_*; if the connection was lost, the statement may have committed
    */
   query(doing: string, text: string, values?: unknown[]): Promise<PostgresResult> {
-    return this.#withRetries(doing, () => this.#pool().query(text, values));
+    return this.#withRetries(doing, (connection) => connection.query(text, values));
   }
 
   /** Lets `preparedQuery` prepare statements, unless the driver or a pooler rules that out. */
@@ -92,26 +117,26 @@ export class PostgresDatabase implements StoreDatabase {
    * @param begin the SQL that starts a transaction around the statement
    */
   preparedQuery(doing: string, text: string, values: unknown[], begin?: string): Promise<PostgresResult> {
-    const act = (client: PostgresQuerier): Promise<PostgresResult> => this.#prepared.query(client, text, values);
-    if (begin !== undefined) return this.transaction(doing, act, begin);
-    if (!this.#prepared.isEnabled) return this.query(doing, text, values);
-    return this.#withRetries(doing, () => this.#withClient(act, true));
+    return this.#withRetries(doing, (connection) => {
+      const act = (): Promise<PostgresResult> => this.#prepared.query(connection, text, values);
+      return begin === undefined ? act() : connection.transaction(act, begin);
+    });
   }
 
   /**
-   * Runs `act` in a transaction, possibly more than once.
+   * Runs `act` in a short transaction, possibly more than once.
    * @param begin the SQL that starts the transaction
    * @throws the same errors as `query`, or errors from `act`
    */
-  transaction<T>(doing: string, act: (client: PostgresQuerier) => Promise<T>, begin = 'BEGIN'): Promise<T> {
-    return this.#withRetries(doing, () => this.#withClient((client) => inTransaction(client, begin, act)));
+  transaction<T>(doing: string, act: (client: PostgresQuerier) => Promise<T>, begin?: string): Promise<T> {
+    return this.#withRetries(doing, (connection) => connection.transaction(() => act(connection), begin));
   }
 
-  /** Checks out a connection. The caller must listen for errors and release it. @throws PulseworkError STORE_* */
-  async connect(doing: string): Promise<PostgresClient> {
+  /** Checks out a connection. The caller must release or close it. @throws PulseworkError STORE_* */
+  async connect(doing: string): Promise<PostgresConnection> {
     try {
       await this.ready();
-      return await this.#pool().connect();
+      return await this.connections.connect();
     } catch (error) {
       throw this.failed(doing, error);
     }
@@ -119,8 +144,7 @@ export class PostgresDatabase implements StoreDatabase {
 
   /** Whether a pooler shares server sessions between clients. The answer is cached. @throws PulseworkError STORE_* */
   sharesSessions(): Promise<boolean> {
-    const { pool, clock } = this.#options;
-    this.#sharesSessions ??= this.#withClient((client) => sharesSessions(pool, client, clock)).catch(
+    this.#sharesSessions ??= this.#withConnection((connection) => sharesSessions(this.connections, connection)).catch(
       (error: unknown) => {
         this.#sharesSessions = undefined;
         throw this.failed('connecting', error);
@@ -147,75 +171,34 @@ export class PostgresDatabase implements StoreDatabase {
     return postgresError(this.name, doing, thrown);
   }
 
-  #pool(): PostgresPool {
-    this.capacity.check();
-    return this.#options.pool;
-  }
-
   async #migrate(): Promise<void> {
     const { schema, migrations = MIGRATIONS } = this.#options;
     try {
-      await this.#withClient((client) => migrate(client, schema, this.name, migrations));
+      await this.#withConnection((connection) => migrate(connection, schema, this.name, migrations));
     } catch (error) {
       throw this.failed('opening', error);
     }
   }
 
-  async #withRetries<T>(doing: string, act: () => Promise<T>): Promise<T> {
+  async #withRetries<T>(doing: string, act: (connection: PostgresConnection) => Promise<T>): Promise<T> {
     await this.ready();
     for (let tries = 1; ; tries++) {
       try {
-        return await act();
+        return await this.#withConnection(act);
       } catch (error) {
         const mayRetry = isConflict(error) || this.#prepared.disableAfter(error);
         if (!mayRetry || tries === MAX_TRIES) throw postgresError(this.name, doing, error, tries);
-        const { clock } = this.#options;
-        await new Promise<void>((resolve) => void clock.setTimer(tries * RETRY_MS, resolve));
+        await sleep(this.clock, tries * RETRY_MS);
       }
     }
   }
 
-  /** @param closesOnError closes the connection as `pool.query` does, because it may be dying or still busy */
-  async #withClient<T>(act: (client: PostgresClient) => Promise<T>, closesOnError: boolean = false): Promise<T> {
-    const client = await this.#pool().connect();
-    let isLost = false;
-    // Pending queries also reject, so the error is not lost.
-    const lost = (): void => void (isLost = true);
-    client.on('error', lost);
+  async #withConnection<T>(act: (connection: PostgresConnection) => Promise<T>): Promise<T> {
+    const connection = await this.connections.connect();
     try {
-      checkTextResults(client, this.name);
-      return await act(client);
-    } catch (error) {
-      if (closesOnError) lost();
-      throw error;
+      return await act(connection);
     } finally {
-      client.off('error', lost);
-      client.release(isLost);
+      connection.release();
     }
-  }
-}
-
-/** `pg` decodes binary results as UTF-8, which corrupts numbers and payloads. */
-function checkTextResults(client: PostgresClient, store: string): void {
-  if (!('binary' in client) || client.binary !== true) return;
-  throw new PulseworkError(
-    'NOT_SUPPORTED',
-    `store "${store}": the "binary" pool option corrupts query results; give the store a pool without it`,
-  );
-}
-
-async function inTransaction<T>(
-  client: PostgresClient,
-  begin: string,
-  act: (client: PostgresQuerier) => Promise<T>,
-): Promise<T> {
-  try {
-    await client.query(begin);
-    const result = await act(client);
-    await client.query('COMMIT');
-    return result;
-  } catch (error) {
-    await client.query('ROLLBACK').catch(() => undefined);
-    throw error;
   }
 }

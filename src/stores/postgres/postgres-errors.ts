@@ -5,6 +5,7 @@ import { PulseworkError, toError, type ErrorCode } from '../../core/base/errors.
 /** Keyed by SQLSTATE or its two-character class. */
 const CODES: Readonly<Record<string, ErrorCode>> = {
   '08': 'STORE_UNREACHABLE', // connection exceptions
+  '25P03': 'STORE_UNREACHABLE', // idle in a transaction for too long
   '28': 'STORE_UNREACHABLE', // authentication failed
   '3D': 'STORE_UNREACHABLE', // no such database
   '53100': 'STORE_FULL', // disk full
@@ -29,7 +30,7 @@ const REMEDIES: Readonly<Partial<Record<ErrorCode, string>>> = {
 };
 
 /** The pool's error message when `connectionTimeoutMillis` expires. */
-const NO_FREE_CONNECTION = /timeout exceeded when trying to connect/;
+export const NO_FREE_CONNECTION = 'timeout exceeded when trying to connect';
 
 /** Matches connection strings and passwords in driver messages. */
 const SECRETS = /\b(postgres(?:ql)?:\/\/|password=)\S+/gi;
@@ -42,8 +43,7 @@ const SECRETS = /\b(postgres(?:ql)?:\/\/|password=)\S+/gi;
 export function postgresError(name: string, doing: string, thrown: unknown, tries = 1): PulseworkError {
   if (thrown instanceof PulseworkError) return thrown;
   const cause = withoutSecrets(toError(thrown));
-  const state = sqlState(thrown);
-  const code = state === undefined ? 'STORE_UNREACHABLE' : (CODES[state] ?? CODES[state.slice(0, 2)] ?? 'STORE_FAILED');
+  const code = codeOf(thrown);
   const message = `store "${name}": ${doing} failed${tries > 1 ? ` ${tries} times` : ''} with ${messageOf(cause)}`;
   const remedy = remedyOf(code, cause);
   return new PulseworkError(code, remedy === undefined ? message : `${message}; ${remedy}`, { cause });
@@ -56,12 +56,30 @@ export function isConflict(error: unknown): boolean {
 
 /** Whether a failed COMMIT may have succeeded: the response was lost, or the server reports an unknown result. */
 export function isCommitUnknown(error: unknown): boolean {
-  const state = sqlState(error);
-  return state === '40003' || postgresError('', 'committing', error).code === 'STORE_UNREACHABLE';
+  return sqlState(error) === '40003' || isConnectionError(error);
+}
+
+/** Whether the connection is unusable. A server that is shutting down reports an error before it disconnects. */
+export function isConnectionError(error: unknown): boolean {
+  return codeOf(error) === 'STORE_UNREACHABLE';
+}
+
+export function isReadOnly(error: unknown): boolean {
+  return sqlState(error) === '25006';
+}
+
+/** Whether the pool's `query_timeout` expired. The statement is still running. */
+export function isQueryTimeout(error: Error): boolean {
+  return error.message === 'Query read timeout';
+}
+
+function codeOf(thrown: unknown): ErrorCode {
+  const state = sqlState(thrown);
+  return state === undefined ? 'STORE_UNREACHABLE' : (CODES[state] ?? CODES[state.slice(0, 2)] ?? 'STORE_FAILED');
 }
 
 /** Returns undefined for driver errors. */
-function sqlState(thrown: unknown): string | undefined {
+export function sqlState(thrown: unknown): string | undefined {
   const { code, severity } = toError(thrown) as Error & Readonly<Record<string, unknown>>;
   return typeof code === 'string' && severity !== undefined ? code : undefined;
 }
@@ -73,8 +91,10 @@ function messageOf(error: Error): string {
 }
 
 function remedyOf(code: ErrorCode, cause: Error): string | undefined {
-  if (code === 'STORE_UNREACHABLE' && NO_FREE_CONNECTION.test(cause.message))
+  if (code === 'STORE_UNREACHABLE' && cause.message.includes(NO_FREE_CONNECTION))
     return 'the connection pool is exhausted or the server is not responding; check the server or raise the "max" pool option';
+  if (isReadOnly(cause))
+    return 'the server is a standby or is read-only; the next attempt uses a new connection, which must lead to the primary';
   return REMEDIES[code];
 }
 

@@ -1,6 +1,7 @@
 // Detects, creates and migrates the Pulsework schema. Safe when several processes start at once.
 import { PulseworkError } from '../../core/base/errors.js';
 import type { PostgresQuerier } from './postgres-client.js';
+import { beginLong, type PostgresConnection } from './postgres-connection.js';
 import { postgresError } from './postgres-errors.js';
 
 /**
@@ -128,7 +129,7 @@ export const ADDITIONS: readonly string[] = [
 ];
 
 /** How many migrations and additions a schema has. */
-interface Format {
+export interface Format {
   readonly version: number;
   readonly additions: number;
 }
@@ -146,7 +147,7 @@ const ADD_ADDITIONS = 'ALTER TABLE format ADD COLUMN IF NOT EXISTS additions int
  * @throws PulseworkError STORE_FORMAT_UNKNOWN, or a PostgreSQL error
  */
 export async function migrate(
-  client: PostgresQuerier,
+  client: PostgresQuerier & Partial<Pick<PostgresConnection, 'keepTransactionAlive'>>,
   schema: string,
   name: string,
   migrations: readonly string[] = MIGRATIONS,
@@ -154,10 +155,13 @@ export async function migrate(
 ): Promise<boolean | PulseworkError> {
   const seen = await checkedFormat(client, schema, name, migrations);
   if (seen.version === migrations.length && seen.additions >= additions.length) return false;
-  // Statements must see what other processes committed while this one waited for the lock.
-  await client.query('BEGIN ISOLATION LEVEL READ COMMITTED READ WRITE');
   try {
-    await client.query(`SET LOCAL lock_timeout = '${LOCK_TIMEOUT}'`);
+    // Statements must see what other processes committed while this one waited for the lock.
+    await client.query(
+      `${beginLong('ISOLATION LEVEL READ COMMITTED READ WRITE')} SET LOCAL lock_timeout = '${LOCK_TIMEOUT}'`,
+    );
+    const { rows } = await client.query('SELECT txid_current()::text AS id');
+    client.keepTransactionAlive?.(String(rows[0]?.['id']));
     await client.query('SELECT pg_advisory_xact_lock(hashtext($1))', [migrationLock(schema)]);
     const found = await checkedFormat(client, schema, name, migrations);
     if (found.version < migrations.length) await applyMigrations(client, schema, found.version, migrations);
@@ -263,7 +267,7 @@ async function applyAdditions(
 }
 
 /** Returns version 0 for an empty schema. Rejects another application's schema before any write. */
-async function checkedFormat(
+export async function checkedFormat(
   client: PostgresQuerier,
   schema: string,
   name: string,

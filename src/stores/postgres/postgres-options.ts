@@ -52,8 +52,7 @@ export function resolvePostgresOptions(
   systemClock: Clock,
 ): PostgresSettings {
   checkOptions(new OptionChecker(subject), options, []);
-  const { pool, schema = DEFAULT_SCHEMA, clock = systemClock } = options;
-  return { database: new PostgresDatabase({ pool, schema, clock }), schema, clock };
+  return settingsOf(options, systemClock);
 }
 
 /** @throws ConfigurationError listing every problem */
@@ -63,8 +62,7 @@ export function resolvePostgresAttemptOptions(
 ): PostgresSettings & { readonly maxRecords: number } {
   const check = new OptionChecker('postgresAttemptStore');
   checkOptions(check, options, ['maxRecords']);
-  const { pool, schema = DEFAULT_SCHEMA, clock = systemClock, maxRecords = DEFAULT_MAX_RECORDS } = options;
-  return { database: new PostgresDatabase({ pool, schema, clock }), schema, clock, maxRecords };
+  return { ...settingsOf(options, systemClock), maxRecords: options.maxRecords ?? DEFAULT_MAX_RECORDS };
 }
 
 /** @throws ConfigurationError listing every problem */
@@ -75,8 +73,13 @@ export function resolvePostgresOutboxOptions(
   const check = new OptionChecker('postgresOutbox');
   check.boolean('notify', (options as PostgresOutboxOptions | undefined)?.notify);
   checkOptions(check, options, ['notify']);
-  const { pool, schema = DEFAULT_SCHEMA, clock = systemClock, notify = true } = options;
-  return { database: new PostgresDatabase({ pool, schema, clock }), schema, clock, notifies: notify };
+  return { ...settingsOf(options, systemClock), notifies: options.notify ?? true };
+}
+
+function settingsOf(options: PostgresStoreOptions, systemClock: Clock): PostgresSettings {
+  const { pool, schema = DEFAULT_SCHEMA, clock = systemClock } = options;
+  const database = new PostgresDatabase({ pool, schema, clock, followsServerTime: clock === systemClock });
+  return { database, schema, clock };
 }
 
 function checkOptions(check: OptionChecker, options: PostgresAttemptOptions, more: readonly string[]): void {

@@ -6,16 +6,12 @@ import type { ClaimedRow, OutboxLead, OutboxStore, OutboxSummary, RefusedRow } f
 import { STORE_DATABASE, type StoreDatabase } from '../../ports/store-database.js';
 import type { RunStatement } from './idempotency-statements.js';
 import { OutboxStatements } from './outbox-statements.js';
-import type { PoolCapacity } from './pool-capacity.js';
-import type { PostgresClient, PostgresQuerier } from './postgres-client.js';
+import type { PostgresQuerier } from './postgres-client.js';
+import { limitSession, type PostgresConnection } from './postgres-connection.js';
 import type { PostgresDatabase } from './postgres-database.js';
-import { postgresError } from './postgres-errors.js';
 
-/**
- * Ends the session of a dead or stalled leader. A healthy relay queries every second. PostgreSQL before version 14
- * lacks this setting and relies on TCP keepalive.
- */
-const IDLE_TIMEOUT = `SELECT set_config(name, '15s', false) FROM pg_catalog.pg_settings WHERE name = 'idle_session_timeout'`;
+/** The server ends the session of a dead or stalled leader after this long. A healthy relay queries every second. */
+const IDLE_TIMEOUT_MS = 15_000;
 /**
  * Makes a claim, and with it the transaction that added the message, durable before publishing. Otherwise a server
  * crash could undo a transaction whose message was already published. Stricter settings are kept.
@@ -25,7 +21,9 @@ const DURABLE_COMMITS = `SELECT set_config(name, 'on', false) FROM pg_catalog.pg
 /** An outbox is usually empty when it is analysed. With those statistics, the planner would scan or sort a whole backlog. */
 const USE_INDEXES = `SET enable_seqscan = off; SET enable_bitmapscan = off; SET enable_sort = off;
   SET enable_hashjoin = off; SET enable_mergejoin = off; SET jit = off`;
-const LOCK = 'SELECT pg_try_advisory_lock(hashtextextended($1, 0)) AS taken';
+/** One statement, so that the lock is never held without its limit. A standby's session does not change. */
+const LOCK = `SELECT CASE WHEN pg_try_advisory_lock(hashtextextended($1, 0))
+  THEN ${limitSession(IDLE_TIMEOUT_MS)} >= 0 END AS taken`;
 
 export interface PostgresOutboxSettings {
   readonly database: PostgresDatabase;
@@ -73,22 +71,19 @@ export class PostgresOutboxStore implements OutboxStore<PostgresQuerier> {
   async lead(): Promise<OutboxLead | undefined> {
     await this.checkRelay();
     const doing = 'becoming the leader of the outbox';
-    const client = await this.#database.connect(doing);
-    const lead = new PostgresLead(client, this.#statements, this.#database);
+    const connection = await this.#database.connect(doing);
     try {
-      const { rows } = await client.query(LOCK, [this.#lock]);
+      const { rows } = await connection.query(LOCK, [this.#lock]);
       if (rows[0]?.['taken'] !== true) {
-        lead.giveBack();
+        connection.release();
         return undefined;
       }
-      await client.query(IDLE_TIMEOUT);
-      await client.query(DURABLE_COMMITS);
-      await client.query(USE_INDEXES);
-      await lead.listen();
-      return lead;
+      await connection.query(`${DURABLE_COMMITS}; ${USE_INDEXES}; LISTEN ${this.#statements.channel}`);
+      const outboxId = await this.#statements.outboxId((_doing, text, values) => connection.query(text, values));
+      return new PostgresLead(connection, outboxId, this.#statements, this.#database);
     } catch (error) {
-      await lead.end();
-      throw postgresError(this.name, doing, error);
+      connection.close();
+      throw this.#database.failed(doing, error);
     }
   }
 
@@ -106,45 +101,29 @@ export class PostgresOutboxStore implements OutboxStore<PostgresQuerier> {
 }
 
 class PostgresLead implements OutboxLead {
-  readonly #client: PostgresClient;
+  readonly outboxId: string;
+  readonly #connection: PostgresConnection;
   readonly #statements: OutboxStatements;
-  readonly #store: string;
-  readonly #capacity: PoolCapacity;
+  readonly #database: PostgresDatabase;
   readonly #run: RunStatement;
-  readonly #lost = (): void => {
-    this.#state = this.#state === 'leading' ? 'lost' : this.#state;
-    this.#report();
-  };
-  #outboxId = '';
   #report: () => void = () => undefined;
-  #state: 'leading' | 'lost' | 'ended' = 'leading';
+  #isEnded = false;
 
-  constructor(client: PostgresClient, statements: OutboxStatements, database: PostgresDatabase) {
-    this.#client = client;
+  /** @param connection holds the lock and listens for new rows */
+  constructor(
+    connection: PostgresConnection,
+    outboxId: string,
+    statements: OutboxStatements,
+    database: PostgresDatabase,
+  ) {
+    this.outboxId = outboxId;
+    this.#connection = connection;
     this.#statements = statements;
-    this.#store = database.name;
-    this.#capacity = database.capacity;
+    this.#database = database;
     this.#run = (doing, text, values) => this.#query(doing, text, values);
-    client.on('error', this.#lost);
-  }
-
-  get outboxId(): string {
-    return this.#outboxId;
-  }
-
-  /** Call after acquiring the lock. */
-  async listen(): Promise<void> {
-    this.#client.on('notification', () => this.#report());
-    await this.#client.query(`LISTEN ${this.#statements.channel}`);
-    this.#outboxId = await this.#statements.outboxId(this.#run);
-    this.#capacity.held.add(this.#client);
-  }
-
-  /** Returns the unmodified connection to the pool if the lock was not acquired. */
-  giveBack(): void {
-    this.#client.off('error', this.#lost);
-    this.#client.release(this.#state === 'lost');
-    this.#state = 'ended';
+    connection.onLost = () => this.#report();
+    connection.client.on('notification', () => this.#report());
+    database.connections.hold(connection);
   }
 
   claimed(): Promise<readonly ClaimedRow[]> {
@@ -165,8 +144,8 @@ class PostgresLead implements OutboxLead {
 
   async summary(): Promise<OutboxSummary> {
     // The error ends the leadership, which frees the connection for the waiting caller.
-    this.#capacity.checkWaiting();
-    return this.#statements.summary(this.#run);
+    this.#database.connections.checkWaiting();
+    return this.#statements.summary(this.#run, this.#database.clock.now());
   }
 
   onNews(report: () => void): void {
@@ -174,33 +153,25 @@ class PostgresLead implements OutboxLead {
   }
 
   async end(): Promise<void> {
-    const state = this.#state;
-    if (state === 'ended') return;
-    this.#state = 'ended';
+    this.#isEnded = true;
     this.#report = () => undefined;
-    this.#capacity.held.delete(this.#client);
-    try {
-      // Unlock explicitly, so that the next leader need not wait for the connection to close.
-      if (state === 'leading') await this.#client.query('SELECT pg_advisory_unlock_all()');
-    } catch {
-      // Closing the connection also releases the lock.
-    }
-    // Destroy the connection to discard its session settings.
-    this.#client.release(true);
+    // Unlock explicitly, so that the next leader need not wait. Closing also unlocks, and discards the session's settings.
+    await this.#connection.query('SELECT pg_advisory_unlock_all()').catch(() => undefined);
+    this.#connection.close();
   }
 
   async #query(doing: string, text: string, values: unknown[]): ReturnType<RunStatement> {
-    if (this.#state !== 'leading') throw this.#leadLost();
+    if (this.#isEnded || !this.#connection.isOpen) throw this.#leadLost();
     try {
-      return await this.#client.query(text, values);
+      return await this.#connection.query(text, values);
     } catch (error) {
-      const known = postgresError(this.#store, doing, error);
+      const known = this.#database.failed(doing, error);
       throw known.code === 'STORE_UNREACHABLE' ? this.#leadLost(known) : known;
     }
   }
 
   #leadLost(cause?: Error): PulseworkError {
     const rule = 'the connection holding the relay leader lock was lost; another process may take over';
-    return new PulseworkError('OUTBOX_LEAD_LOST', `outbox "${this.#store}": ${rule}`, { cause });
+    return new PulseworkError('OUTBOX_LEAD_LOST', `outbox "${this.#database.name}": ${rule}`, { cause });
   }
 }

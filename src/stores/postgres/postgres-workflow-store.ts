@@ -1,6 +1,6 @@
 // A PostgreSQL WorkflowStore shared by several processes. A workflow's row lock serializes its updates. Starts and
-// early signals have no row yet and use an advisory lock on the key. Leases use the callers' clocks, but writes are
-// fenced by epoch, not by time.
+// early signals have no row yet and use an advisory lock on the key. Callers pass the times, which they take
+// from `now`. Writes are fenced by epoch, not by time.
 import { toError } from '../../core/base/errors.js';
 import { SharedOpening } from '../../core/records/shared-opening.js';
 import { storedText } from '../../core/records/stored-text.js';
@@ -32,6 +32,7 @@ import type {
 } from '../../ports/workflow-store.js';
 import { isStill, newState } from '../../ports/workflow-state.js';
 import { STORE_DATABASE, type StoreDatabase } from '../../ports/store-database.js';
+import { serverTime } from './database-facts.js';
 import type { PostgresQuerier, PostgresRow } from './postgres-client.js';
 import type { PostgresDatabase } from './postgres-database.js';
 import { deleteStatement, restoreStatement } from './workflow-admin-statements.js';
@@ -58,6 +59,7 @@ export class PostgresWorkflowStore implements WorkflowStore {
   readonly [STORE_DATABASE]: StoreDatabase;
   readonly changes: WorkflowChanges;
   readonly capabilities: WorkflowStoreCapabilities = { updatesAttributes: true, listsNewestFirst: true };
+  readonly now?: () => Promise<number>;
   readonly #database: PostgresDatabase;
   readonly #schema: string;
   readonly #statements: WorkflowStatements;
@@ -71,6 +73,11 @@ export class PostgresWorkflowStore implements WorkflowStore {
     this.name = database.name;
     this[STORE_DATABASE] = database;
     this.#database = database;
+    if (database.followsServerTime)
+      this.now = async () => {
+        this.#requireOpen();
+        return serverTime({ query: (text) => database.query('reading the time', text) });
+      };
     this.#schema = schema;
     this.#statements = new WorkflowStatements(schema);
     this.#groups = new WorkflowGroups(database, schema, turn);

@@ -2,29 +2,22 @@
 import { createHash } from 'node:crypto';
 import { toError } from '../../core/base/errors.js';
 import type { Clock } from '../../ports/clock.js';
-import type { PostgresPool, PostgresQuerier, PostgresResult } from './postgres-client.js';
+import type { PostgresClient, PostgresPool, PostgresResult } from './postgres-client.js';
+import type { PostgresConnection } from './postgres-connection.js';
 
 /** A plan made for a small table scans it. PostgreSQL would keep that plan until the next ANALYZE, despite any growth. */
 const MAX_PLAN_AGE_MS = 1_000;
 /** The statement does not exist, or exists already: the session was reset or replaced. */
 const SESSION_CHANGED: readonly unknown[] = ['26000', '42P05'];
 
-interface NamedQuerier {
-  query(statement: { name: string; text: string; values: unknown[] }): Promise<PostgresResult>;
-}
-
 export class PreparedStatements {
   readonly #clock: Clock;
   readonly #names: Map<string, string> = new Map();
-  readonly #plannedMs: WeakMap<PostgresQuerier, number> = new WeakMap();
+  readonly #plannedMs: WeakMap<PostgresClient, number> = new WeakMap();
   #isEnabled = false;
 
   constructor(clock: Clock) {
     this.#clock = clock;
-  }
-
-  get isEnabled(): boolean {
-    return this.#isEnabled;
   }
 
   async enableIfSupported(pool: PostgresPool, sharesSessions: () => Promise<boolean>): Promise<void> {
@@ -40,15 +33,15 @@ export class PreparedStatements {
   }
 
   /** @param text one of a bounded set of statements, because connections never drop them */
-  async query(client: PostgresQuerier, text: string, values: unknown[]): Promise<PostgresResult> {
-    if (!this.#isEnabled) return client.query(text, values);
+  async query(connection: PostgresConnection, text: string, values: unknown[]): Promise<PostgresResult> {
+    if (!this.#isEnabled) return connection.query(text, values);
     const nowMs = this.#clock.elapsedMs();
-    const plannedMs = this.#plannedMs.get(client);
+    const plannedMs = this.#plannedMs.get(connection.client);
     if (plannedMs === undefined || nowMs - plannedMs > MAX_PLAN_AGE_MS) {
-      this.#plannedMs.set(client, nowMs);
-      if (plannedMs !== undefined) await client.query('DISCARD PLANS');
+      this.#plannedMs.set(connection.client, nowMs);
+      if (plannedMs !== undefined) await connection.query('DISCARD PLANS');
     }
-    return (client as PostgresQuerier & NamedQuerier).query({ name: this.#nameOf(text), text, values });
+    return connection.query({ name: this.#nameOf(text), text }, values);
   }
 
   /** A name always stands for the same SQL, even if another process prepared it. */

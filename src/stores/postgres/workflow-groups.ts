@@ -2,6 +2,7 @@
 import { createHash } from 'node:crypto';
 import { CallGroups } from './call-groups.js';
 import type { PostgresRow } from './postgres-client.js';
+import { BEGIN_SHORT } from './postgres-connection.js';
 import type { PostgresDatabase } from './postgres-database.js';
 import type { WorkflowCall } from './workflow-calls.js';
 import { WorkflowGroupStatements, type GroupOperation, type LockedRows } from './workflow-group-statements.js';
@@ -73,6 +74,6 @@ export function lockedBegin(schema: string, names: readonly string[], settings: 
   const locks = names
     .toSorted()
     .map((name) => createHash('sha256').update(`pulsework workflow of ${schema} ${name}`).digest().readBigInt64BE());
-  return `BEGIN ISOLATION LEVEL READ COMMITTED; ${settings}
+  return `${BEGIN_SHORT} ${settings}
     SELECT count(pg_advisory_xact_lock(n)) FROM unnest('{${locks.join()}}'::bigint[]) n`;
 }

@@ -1,0 +1,121 @@
+// Checks the PostgreSQL databases of an application, their pools, and their clocks.
+import { PulseworkError, toError } from '../../core/base/errors.js';
+import type { DatabaseFacts, StoreDatabase } from '../../ports/store-database.js';
+import type { HandlerPlan } from '../../runtime/plan/handler-plan.js';
+import { databaseUses, distinctDatabases, type DatabaseUse } from '../application-databases.js';
+import type { PulseworkConfig } from '../config.js';
+import { finding, type Finding } from './finding.js';
+
+const MIN_VERSION = 13;
+
+const PASSED = {
+  database: 'the database is writable, and the role can use or create its tables',
+  pool: 'each pool has enough connections of the right kind',
+  clock: "this machine's clock agrees with the database's",
+} as const;
+
+/** Returns nothing if the application has no PostgreSQL store. */
+export async function databaseFindings(config: PulseworkConfig, plans: readonly HandlerPlan[]): Promise<Finding[]> {
+  const uses = databaseUses(config, plans);
+  if (uses.length === 0) return [];
+  const found: Finding[] = [];
+  for (const database of distinctDatabases(uses)) {
+    const poolUses = uses.filter((use) => use.database.pool === database.pool);
+    try {
+      const facts = await database.inspect();
+      found.push(...serverFindings(database, facts, poolUses), ...poolFindings(facts, poolUses));
+    } catch (error) {
+      const isFormat = error instanceof PulseworkError && error.code === 'STORE_FORMAT_UNKNOWN';
+      const fix = isFormat
+        ? 'check the "schema" option and the version of Pulsework'
+        : "check the pool's options and that the server is running";
+      found.push(finding('database', 'error', toError(error).message, fix));
+      for (const check of ['pool', 'clock'] as const)
+        found.push(finding(check, 'skipped', 'a database could not be checked', 'fix the errors and run doctor again'));
+    }
+  }
+  const distinct = [...new Map(found.map((each) => [each.check + each.message, each])).values()];
+  return (Object.keys(PASSED) as (keyof typeof PASSED)[]).flatMap((check) => {
+    const own = distinct.filter((each) => each.check === check);
+    return own.length > 0 ? own : [{ check, status: 'ok', message: PASSED[check] }];
+  });
+}
+
+function* serverFindings(
+  { name }: StoreDatabase,
+  facts: DatabaseFacts,
+  uses: readonly DatabaseUse[],
+): Generator<Finding> {
+  const { role, version, skewMs } = facts;
+  const migrate = `run as an administrator: pulsework migrate --grant ${role}`;
+  const problem = (status: 'warning' | 'error', message: string, fix: string): Finding =>
+    finding('database', status, `store "${name}": ${message}`, fix);
+  if (version < MIN_VERSION)
+    yield problem('error', `PostgreSQL ${version} is not supported`, `upgrade to version ${MIN_VERSION} or newer`);
+  else if (version === MIN_VERSION && uses.some(holdsConnection))
+    yield problem(
+      'warning',
+      'PostgreSQL 13 cannot free the session locks of a frozen worker',
+      'upgrade to version 14 or newer',
+    );
+  if (facts.isReadOnly) yield problem('error', 'the server is read-only', 'connect to the primary');
+  if (facts.lacksTableRights || (facts.lacksSequenceRights && uses.some(({ feature }) => feature === 'attemptStore')))
+    yield problem('error', `the role ${role} lacks rights on the tables or sequences`, migrate);
+  else if (facts.lacksTables && !facts.mayMigrate)
+    yield problem('error', `the tables are missing or outdated, and the role ${role} may not migrate them`, migrate);
+  else if (facts.lacksIndexes && !facts.mayMigrate)
+    yield problem('warning', `indexes are missing, and the role ${role} may not create them`, migrate);
+  if (skewMs === 0) return;
+  const skew = `${Math.round(Math.abs(skewMs) / 1_000)} s ${skewMs > 0 ? 'ahead of' : 'behind'}`;
+  yield finding(
+    'clock',
+    'warning',
+    `this machine's clock is ${skew} the database of store "${name}"`,
+    'synchronise both clocks, for example with NTP',
+  );
+}
+
+function* poolFindings(facts: DatabaseFacts, uses: readonly DatabaseUse[]): Generator<Finding> {
+  const { poolSize, maxConnections } = facts;
+  const pool = `the pool of ${[...new Set(uses.map(({ feature }) => `"${feature}"`))].join(', ')}`;
+  const held = uses.filter(holdsConnection).length;
+  if (facts.sharesSessions && held > 0)
+    yield finding(
+      'pool',
+      'error',
+      `${pool} connects through a pooler in transaction mode, which cannot hold a session lock`,
+      'give the outbox and the attempt store a pool that connects directly or in session mode',
+    );
+  if (facts.lacksErrorListener)
+    yield finding(
+      'pool',
+      'warning',
+      `${pool} has no error listener, so losing an idle connection crashes the worker`,
+      "add pool.on('error', ...)",
+    );
+  if (poolSize === undefined) return;
+  const transactions = uses.reduce(
+    (sum, { feature, plan }) => sum + (feature === 'effects' ? (plan?.concurrency ?? 0) : 0),
+    0,
+  );
+  const calls = uses.some(({ feature }) => feature === 'workflows' || feature === 'idempotent') ? 1 : 0;
+  const needed = held + transactions + calls;
+  if (poolSize < needed)
+    yield finding(
+      'pool',
+      poolSize <= held ? 'error' : 'warning',
+      `${pool} allows ${poolSize} connections, but its stores can use ${needed} at once`,
+      `raise the "max" pool option to ${needed} or more`,
+    );
+  if (!facts.sharesSessions && poolSize > maxConnections)
+    yield finding(
+      'pool',
+      'warning',
+      `${pool} allows ${poolSize} connections, but the server accepts ${maxConnections} for all workers together`,
+      'lower the "max" pool option, or raise max_connections',
+    );
+}
+
+function holdsConnection({ feature }: DatabaseUse): boolean {
+  return feature === 'attemptStore' || feature === 'outbox';
+}

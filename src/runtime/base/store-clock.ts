@@ -1,0 +1,81 @@
+// A clock that follows a store's time, so that workers agree on leases and timers although their own clocks differ.
+import { seconds } from '../../core/base/options.js';
+import { RemoteTime } from '../../core/base/remote-time.js';
+import type { Clock, Timer } from '../../ports/clock.js';
+import type { Logger } from '../../ports/logger.js';
+import { systemClock, timeOfDay } from '../../system/system-clock.js';
+
+const SYNC_INTERVAL_MS = seconds(10);
+
+interface TimeSource {
+  readonly name: string;
+  now?(): Promise<number>;
+}
+
+/** Returns `clock` itself if the store cannot tell the time, or if the user chose the clock, as tests do. */
+export async function followStoreTime(store: TimeSource, clock: Clock, logger: Logger): Promise<Clock> {
+  if (store.now === undefined || clock !== systemClock) return clock;
+  const storeClock = new StoreClock(store as Required<TimeSource>, clock, logger);
+  await storeClock.sync();
+  return storeClock;
+}
+
+export class StoreClock implements Clock {
+  readonly #store: Required<TimeSource>;
+  readonly #local: Clock;
+  readonly #logger: Logger;
+  readonly #time: RemoteTime;
+  readonly #now: () => number;
+  #nextSyncMs = Infinity;
+  #isSkewed = false;
+
+  /** Call `sync` before `now`. */
+  constructor(store: Required<TimeSource>, local: Clock, logger: Logger) {
+    this.#store = store;
+    this.#local = local;
+    this.#logger = logger;
+    this.#time = new RemoteTime(local);
+    this.#now = timeOfDay(
+      () => this.#time.now(),
+      () => local.elapsedMs(),
+    );
+  }
+
+  /** Refreshes the estimate in the background, so the clock has no timer to close. */
+  now(): number {
+    // The store's other calls report an outage, and the estimate stays good meanwhile.
+    if (this.#local.elapsedMs() >= this.#nextSyncMs) this.sync().catch(() => undefined);
+    return this.#now();
+  }
+
+  elapsedMs(): number {
+    return this.#local.elapsedMs();
+  }
+
+  setTimer(delayMs: number, run: () => void): Timer {
+    return this.#local.setTimer(delayMs, run);
+  }
+
+  nextTurn(run: () => void): void {
+    this.#local.nextTurn(run);
+  }
+
+  async sync(): Promise<void> {
+    this.#nextSyncMs = Infinity;
+    try {
+      await this.#time.sync(() => this.#store.now());
+    } finally {
+      this.#nextSyncMs = this.#local.elapsedMs() + SYNC_INTERVAL_MS;
+    }
+    const { skewMs } = this.#time;
+    if (this.#isSkewed === (skewMs !== 0)) return;
+    this.#isSkewed = skewMs !== 0;
+    const fields = { store: this.#store.name, skewMs };
+    if (!this.#isSkewed) this.#logger.info('clock skew between this worker and the store has ended', fields);
+    else
+      this.#logger.warn(
+        "clock skew between this worker and the store; workflows follow the store's time; synchronise both clocks",
+        fields,
+      );
+  }
+}

@@ -1,0 +1,174 @@
+// Checks out connections from the user's pool within a timeout, and skips those from before a suspected failover.
+import { PulseworkError } from '../../core/base/errors.js';
+import { seconds } from '../../core/base/options.js';
+import { deferred, type Deferred } from '../../core/base/waits.js';
+import type { Clock } from '../../ports/clock.js';
+import { closeSocket, connectOutsidePool, type PgClient, type PgPool } from './pg-driver.js';
+import type { PostgresClient } from './postgres-client.js';
+import { PostgresConnection, type ConnectionOwner } from './postgres-connection.js';
+import { NO_FREE_CONNECTION, sqlState } from './postgres-errors.js';
+
+/** Leaves a workflow's lease time for a second attempt. The pool's `query_timeout` replaces it. */
+const STATEMENT_TIMEOUT_MS = seconds(15);
+/** Shorter than the runtime's call timeout, so that the caller learns the cause. `connectionTimeoutMillis` replaces it. */
+const CHECKOUT_TIMEOUT_MS = seconds(25);
+/** How often a waiting checkout looks for connection attempts that hang. */
+const SWEEP_MS = seconds(5);
+/** A connection attempt is aborted this long after a sweep first saw it. */
+const CONNECT_TIMEOUT_MS = seconds(10);
+/** `txid_status` does not know the id, so the server is a replica that never received the transaction. */
+const UNKNOWN_TRANSACTION = '22023';
+
+/** The state that all stores on one pool share. */
+class PoolState {
+  /** Connections that a store holds permanently. */
+  readonly held: Set<PostgresConnection> = new Set();
+  /** The generation in which each client connected. */
+  readonly generations: WeakMap<PostgresClient, number> = new WeakMap();
+  readonly connectingSinceMs: WeakMap<PostgresClient, number> = new WeakMap();
+  /** Requests whose caller timed out. The pool cannot withdraw them, so later callers take them over. */
+  readonly abandoned: Set<{ caller: Deferred<PgClient> }> = new Set();
+  /** Counts the suspected failovers. */
+  generation = 0;
+  /** Transaction checks run one at a time, so that they need only one extra connection. */
+  lastCheck: Promise<unknown> = Promise.resolve();
+
+  constructor(pool: PgPool) {
+    if (pool.Client !== undefined) pool.on?.('connect', (client) => this.generations.set(client, this.generation));
+  }
+}
+
+const POOL_STATES: WeakMap<PgPool, PoolState> = new WeakMap();
+
+export class ConnectionSource implements ConnectionOwner {
+  readonly clock: Clock;
+  readonly #pool: PgPool;
+  readonly #state: PoolState;
+  readonly #store: string;
+
+  constructor(pool: PgPool, store: string, clock: Clock) {
+    this.clock = clock;
+    this.#pool = pool;
+    this.#store = store;
+    this.#state = POOL_STATES.get(pool) ?? new PoolState(pool);
+    POOL_STATES.set(pool, this.#state);
+  }
+
+  get statementTimeoutMs(): number {
+    return this.#pool.options?.query_timeout || STATEMENT_TIMEOUT_MS;
+  }
+
+  /** The caller must release or close the connection. */
+  async connect(): Promise<PostgresConnection> {
+    this.#checkCapacity();
+    for (;;) {
+      const client = await this.#checkOut();
+      // `pg` decodes binary results as UTF-8, which corrupts numbers and payloads.
+      if (client.binary === true) {
+        client.release();
+        const rule = 'the "binary" pool option corrupts query results; give the store a pool without it';
+        throw new PulseworkError('NOT_SUPPORTED', `store "${this.#store}": ${rule}`);
+      }
+      if (this.#isCurrent(client)) return new PostgresConnection(client, this);
+      closeSocket(client);
+    }
+  }
+
+  /** Connects even if the pool is full, where the driver allows that. The caller must close the connection. */
+  async connectExtra(): Promise<PostgresConnection> {
+    const client = await connectOutsidePool(this.#pool, this.clock, CONNECT_TIMEOUT_MS);
+    return client === undefined ? this.connect() : new PostgresConnection(client, this);
+  }
+
+  /** Marks a connection as held until it closes. If such connections fill the pool, no other caller gets one. */
+  hold(connection: PostgresConnection): void {
+    this.#state.held.add(connection);
+    this.#dropClosed();
+  }
+
+  /** @throws PulseworkError STORE_UNREACHABLE if a caller waits although no connection can become free */
+  checkWaiting(): void {
+    if ((this.#pool.waitingCount ?? 0) > 0) this.#checkCapacity();
+  }
+
+  /** The other connections of that age probably lead to the same server, and each would cost another timeout. */
+  suspectFailover(client: PostgresClient): void {
+    if (this.#isCurrent(client)) this.#state.generation += 1;
+  }
+
+  hasTransactionEnded(id: string): Promise<boolean> {
+    const check = async (): Promise<boolean> => {
+      const connection = await this.connectExtra();
+      try {
+        const { rows } = await connection.query('SELECT txid_status($1::bigint) AS status', [id]);
+        return rows[0]?.['status'] !== 'in progress';
+      } finally {
+        connection.close();
+      }
+    };
+    const answer = this.#state.lastCheck.then(check).catch((error: unknown) => sqlState(error) === UNKNOWN_TRANSACTION);
+    this.#state.lastCheck = answer;
+    return answer;
+  }
+
+  #isCurrent(client: PostgresClient): boolean {
+    const { generations, generation } = this.#state;
+    // A pool from `pg` reports each new client, so an unknown one is older than the store.
+    if (!generations.has(client)) generations.set(client, this.#pool.Client === undefined ? generation : 0);
+    return generations.get(client) === generation;
+  }
+
+  #checkOut(): Promise<PgClient> {
+    const pool = this.#pool;
+    if (pool.options?.connectionTimeoutMillis) return pool.connect();
+    const { abandoned } = this.#state;
+    const caller = deferred<PgClient>();
+    // A pool with room has no queue, so its abandoned requests are connection attempts that may hang.
+    const [queued] = pool.waitingCount === 0 ? [] : abandoned;
+    const request = Object.assign(queued ?? {}, { caller });
+    if (queued !== undefined) abandoned.delete(queued);
+    else
+      pool.connect().then(
+        (client) => (abandoned.delete(request) ? client.release() : request.caller.resolve(client)),
+        (error: unknown) => abandoned.delete(request) || request.caller.reject(error),
+      );
+    let waitedMs = 0;
+    const sweep = (): void => {
+      waitedMs += SWEEP_MS;
+      this.#abortHangingAttempts();
+      if (waitedMs < CHECKOUT_TIMEOUT_MS) {
+        timer = this.clock.setTimer(SWEEP_MS, sweep);
+        return;
+      }
+      abandoned.add(request);
+      caller.reject(new Error(NO_FREE_CONNECTION));
+    };
+    let timer = this.clock.setTimer(SWEEP_MS, sweep);
+    return caller.promise.finally(() => timer.cancel());
+  }
+
+  /** By default, `pg` waits forever for a server that accepts a connection and then stays silent. */
+  #abortHangingAttempts(): void {
+    const { connectingSinceMs } = this.#state;
+    const nowMs = this.clock.elapsedMs();
+    for (const client of this.#pool._clients?.filter(({ _connecting }) => _connecting === true) ?? []) {
+      const sinceMs = connectingSinceMs.get(client) ?? nowMs;
+      connectingSinceMs.set(client, sinceMs);
+      if (nowMs - sinceMs >= CONNECT_TIMEOUT_MS) client.connection?.stream?.destroy();
+    }
+  }
+
+  #checkCapacity(): void {
+    const max = this.#pool.options?.max ?? Infinity;
+    this.#dropClosed();
+    if (this.#state.held.size < max) return;
+    throw new PulseworkError(
+      'STORE_UNREACHABLE',
+      `store "${this.#store}": the connection pool is too small; the outbox relay and the attempt store each hold one connection permanently, which leaves none for other queries; raise the "max" pool option above ${max}`,
+    );
+  }
+
+  #dropClosed(): void {
+    for (const connection of this.#state.held) if (!connection.isOpen) this.#state.held.delete(connection);
+  }
+}

@@ -1,0 +1,73 @@
+// Uses members of `pg` that `PostgresPool` does not declare. With another driver, each function does what it can.
+import { connect } from 'node:net';
+import type { Clock } from '../../ports/clock.js';
+import type { PostgresClient, PostgresPool } from './postgres-client.js';
+
+export interface PgClient extends PostgresClient {
+  readonly host?: string;
+  readonly port?: number;
+  readonly processID?: number | null;
+  readonly secretKey?: number | null;
+  readonly binary?: boolean;
+  readonly connection?: { readonly stream?: { readonly remoteAddress?: string | undefined; destroy(): void } };
+  readonly _connecting?: boolean;
+}
+
+export interface PgPool extends PostgresPool {
+  readonly options?: {
+    readonly max?: number;
+    readonly query_timeout?: number | undefined;
+    readonly connectionTimeoutMillis?: number | undefined;
+  };
+  readonly waitingCount?: number;
+  readonly Client?: new (options: unknown) => PgClient & { connect(): Promise<unknown>; end(): Promise<void> };
+  readonly _clients?: readonly PgClient[];
+  on?(event: 'connect', listener: (client: PgClient) => void): unknown;
+  listenerCount?(event: 'error'): number;
+}
+
+const CANCEL_REQUEST_CODE = 80_877_102;
+const CANCEL_TIMEOUT_MS = 1_000;
+
+/** The pool would wait for the server to close its side, and would serve no waiting caller until then. */
+export function closeSocket(client: PgClient): void {
+  client.release(true);
+  client.connection?.stream?.destroy();
+}
+
+/**
+ * Sends a cancel request for the client's running statement. PgBouncer forwards it only while the client is connected.
+ * @param done called once the request was processed, has failed or has timed out
+ */
+export function cancelStatement(client: PgClient, clock: Clock, done: () => void): void {
+  const { host = '', port = 0, processID, secretKey } = client;
+  // After a failover, the host name may lead to another server.
+  const address = client.connection?.stream?.remoteAddress;
+  const isUnixSocket = host.startsWith('/');
+  if (typeof processID !== 'number' || typeof secretKey !== 'number' || (address === undefined && !isUnixSocket))
+    return done();
+  const request = Buffer.alloc(16);
+  for (const [at, value] of [16, CANCEL_REQUEST_CODE, processID, secretKey].entries())
+    request.writeInt32BE(value, 4 * at);
+  const socket = isUnixSocket ? connect(`${host}/.s.PGSQL.${port}`) : connect(port, address);
+  const end = (): void => {
+    timer.cancel();
+    socket.destroy();
+    done();
+  };
+  const timer = clock.setTimer(CANCEL_TIMEOUT_MS, end);
+  socket.on('error', end).on('end', end).resume().write(request);
+}
+
+/** Opens a connection that does not count towards the pool's `max`. Returns undefined with another driver. */
+export function connectOutsidePool(pool: PgPool, clock: Clock, timeoutMs: number): Promise<PgClient> | undefined {
+  if (pool.Client === undefined) return undefined;
+  const client = new pool.Client(pool.options);
+  client.on('error', () => undefined);
+  const timer = clock.setTimer(timeoutMs, () => client.connection?.stream?.destroy());
+  const release = (): void => void client.end().catch(() => undefined);
+  return client
+    .connect()
+    .then(() => Object.assign(client, { release }))
+    .finally(() => timer.cancel());
+}

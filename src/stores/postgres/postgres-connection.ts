@@ -1,0 +1,217 @@
+// A checked-out connection with the limits that apply to every store. The worker closes a connection that stops
+// answering or turns read-only, and the server ends a transaction whose worker stops talking.
+import { toError } from '../../core/base/errors.js';
+import { seconds } from '../../core/base/options.js';
+import type { Clock, Timer } from '../../ports/clock.js';
+import { cancelStatement, closeSocket } from './pg-driver.js';
+import type { PostgresClient, PostgresQuerier, PostgresResult } from './postgres-client.js';
+import { isConnectionError, isQueryTimeout, isReadOnly } from './postgres-errors.js';
+
+/** The server ends a short transaction after this long without a statement. */
+const SHORT_IDLE_MS = seconds(10);
+/** Shorter than `SHORT_IDLE_MS`, so that the waiting statements of a lost worker never inherit its lock. */
+const LOCK_TIMEOUT_MS = seconds(5);
+/** The server ends a long transaction or a session that holds a lock after this long without a heartbeat. */
+export const HEARTBEAT_TIMEOUT_MS: number = seconds(30);
+export const HEARTBEAT_MS: number = seconds(5);
+/** A heartbeat that stays unanswered for this many intervals causes a check from a second connection. */
+const HEARTBEATS_PER_CHECK = 2;
+/** Closing the connection also rolls back. */
+const ROLLBACK_TIMEOUT_MS = seconds(4);
+/** Detects a lost machine in the middle of a statement or of its result, when no idle timeout runs. */
+const TCP_SETTINGS = [
+  'tcp_keepalives_idle = 10',
+  'tcp_keepalives_interval = 5',
+  'tcp_keepalives_count = 3',
+  `tcp_user_timeout = ${HEARTBEAT_TIMEOUT_MS}`,
+];
+
+/** Begins a transaction of a few quick statements. Its settings end with it. */
+export const BEGIN_SHORT: string = `${beginSql('ISOLATION LEVEL READ COMMITTED', SHORT_IDLE_MS)}
+  SET LOCAL lock_timeout = ${LOCK_TIMEOUT_MS};`;
+
+/** Begins a transaction of any duration, which needs `keepTransactionAlive`. Its settings end with it. */
+export function beginLong(mode: string = ''): string {
+  return beginSql(mode, HEARTBEAT_TIMEOUT_MS);
+}
+
+/**
+ * An SQL expression that makes the server end the session after `idleMs` without a statement. Such a session must not
+ * return to the pool. PostgreSQL 13 lacks the idle timeout and relies on TCP keepalive.
+ */
+export function limitSession(idleMs: number): string {
+  const rows = [...TCP_SETTINGS, `idle_session_timeout = ${idleMs}`].map(
+    (each) => `('${each.replace(' = ', "', '")}')`,
+  );
+  return `(SELECT count(set_config(name, value, false))
+    FROM pg_catalog.pg_settings JOIN (VALUES ${rows.join(', ')}) AS wanted (name, value) USING (name))`;
+}
+
+/** One message, so that the transaction is never open without its limits. */
+function beginSql(mode: string, idleMs: number): string {
+  const settings = [`idle_in_transaction_session_timeout = ${idleMs}`, ...TCP_SETTINGS];
+  return `BEGIN ${mode}; ${settings.map((setting) => `SET LOCAL ${setting};`).join(' ')}`;
+}
+
+/** A prepared statement of `pg`. */
+interface NamedStatement {
+  readonly name: string;
+  readonly text: string;
+}
+
+export interface ConnectionOwner {
+  readonly clock: Clock;
+  readonly statementTimeoutMs: number;
+  /** Called when a connection shows that the server may have failed over. */
+  suspectFailover(client: PostgresClient): void;
+  /** Asks on another connection. Resolves with false if the answer is unknown. */
+  hasTransactionEnded(id: string): Promise<boolean>;
+}
+
+export class PostgresConnection implements PostgresQuerier {
+  /** The driver's client. Statements that run directly on it have no timeout. */
+  readonly client: PostgresClient;
+  /** Called once if the connection fails. It is already closed by then. */
+  onLost: (() => void) | undefined;
+  readonly #owner: ConnectionOwner;
+  readonly #pending: Set<(error: Error) => void> = new Set();
+  readonly #lose = (error: Error): void => {
+    this.#failure ??= error;
+    if (this.#isReleased) return;
+    this.close();
+    this.onLost?.();
+  };
+  #failure: Error | undefined;
+  #heartbeat: Timer | undefined;
+  #isReleased = false;
+
+  constructor(client: PostgresClient, owner: ConnectionOwner) {
+    this.client = client;
+    this.#owner = owner;
+    client.on('error', this.#lose);
+  }
+
+  /** False after a failure or a release. */
+  get isOpen(): boolean {
+    return this.#failure === undefined && !this.#isReleased;
+  }
+
+  /** @param timeoutMs by default none during `keepTransactionAlive`, which detects a dead connection itself */
+  query(
+    statement: string | NamedStatement,
+    values?: unknown[],
+    timeoutMs: number = this.#heartbeat === undefined ? this.#owner.statementTimeoutMs : Infinity,
+  ): Promise<PostgresResult> {
+    if (!this.isOpen) return Promise.reject(this.#failure ?? new Error('the connection was closed'));
+    return new Promise((resolve, reject) => {
+      const answer = this.client.query(statement as string, values);
+      const timer =
+        timeoutMs === Infinity ? undefined : this.#owner.clock.setTimer(timeoutMs, () => this.#timeOut(timeoutMs));
+      const stopWaiting = (): void => {
+        timer?.cancel();
+        this.#pending.delete(fail);
+      };
+      const fail = (error: Error): void => {
+        stopWaiting();
+        reject(error);
+      };
+      this.#pending.add(fail);
+      answer.then(
+        (result) => {
+          stopWaiting();
+          resolve(result);
+        },
+        (thrown: unknown) => {
+          const error = toError(thrown);
+          if (isQueryTimeout(error)) return this.#timeOut(this.#owner.statementTimeoutMs);
+          fail(this.#failure ?? error);
+          if (isReadOnly(error)) this.#owner.suspectFailover(this.client);
+          if (isReadOnly(error) || isConnectionError(error)) this.#lose(error);
+        },
+      );
+    });
+  }
+
+  /** @param begin `BEGIN_SHORT`, optionally followed by more statements */
+  async transaction<T>(act: () => Promise<T>, begin: string = BEGIN_SHORT): Promise<T> {
+    try {
+      await this.query(begin);
+      const result = await act();
+      await this.commit();
+      return result;
+    } catch (error) {
+      await this.rollback();
+      throw error;
+    }
+  }
+
+  async commit(): Promise<void> {
+    this.#heartbeat?.cancel();
+    await this.query('COMMIT', undefined, this.#owner.statementTimeoutMs);
+  }
+
+  /** Never rejects. */
+  async rollback(): Promise<void> {
+    this.#heartbeat?.cancel();
+    await this.query('ROLLBACK', undefined, ROLLBACK_TIMEOUT_MS).catch((error: unknown) => {
+      if (this.isOpen) this.#lose(toError(error));
+    });
+  }
+
+  /**
+   * Sends heartbeats until the transaction ends. A heartbeat waits behind a running statement, which may rightly take
+   * hours. Only the server can tell that from a dead connection, so the worker asks it about the transaction.
+   * @param id the result of `txid_current()`
+   */
+  keepTransactionAlive(id: string): void {
+    let unanswered: { intervals: number; isChecking: boolean; hasEnded: boolean } | undefined;
+    const beat = (): void => {
+      this.#heartbeat = this.#owner.clock.setTimer(HEARTBEAT_MS, beat);
+      const sent = unanswered;
+      if (sent === undefined) {
+        unanswered = { intervals: 0, isChecking: false, hasEnded: false };
+        const answered = (): void => (unanswered = undefined);
+        // An empty statement is also valid in a failed transaction.
+        this.client.query('-- pulsework heartbeat').then(answered, answered);
+      } else if (sent.hasEnded) {
+        this.#owner.suspectFailover(this.client);
+        this.#lose(new Error('the connection stopped responding, and the server has ended its transaction'));
+      } else if (++sent.intervals % HEARTBEATS_PER_CHECK === 0 && !sent.isChecking) {
+        sent.isChecking = true;
+        void this.#owner
+          .hasTransactionEnded(id)
+          .then((hasEnded) => Object.assign(sent, { isChecking: false, hasEnded }));
+      }
+    };
+    if (this.isOpen) this.#heartbeat = this.#owner.clock.setTimer(HEARTBEAT_MS, beat);
+  }
+
+  /** Returns the connection to the pool, unless it has failed. Extra calls are allowed. */
+  release(): void {
+    // After a timeout, the connection closes once its statement is cancelled.
+    if (this.#failure === undefined) this.#release(false);
+  }
+
+  /** Closes the connection, which ends its transaction and discards its settings and locks. */
+  close(): void {
+    this.#release(true);
+  }
+
+  #release(closes: boolean): void {
+    if (this.#isReleased) return;
+    this.#isReleased = true;
+    this.#heartbeat?.cancel();
+    this.client.off('error', this.#lose);
+    if (closes) closeSocket(this.client);
+    else this.client.release();
+    for (const fail of this.#pending) fail(this.#failure ?? new Error('the connection was closed'));
+  }
+
+  /** The server does not notice a closed connection while it runs a statement, so retries would pile up there. */
+  #timeOut(timeoutMs: number): void {
+    if (!this.isOpen) return;
+    const error = (this.#failure = new Error(`no response from the server within ${timeoutMs} ms`));
+    this.#owner.suspectFailover(this.client);
+    cancelStatement(this.client, this.#owner.clock, () => this.#lose(error));
+  }
+}

@@ -1,0 +1,99 @@
+// The database, pool and clock checks of `pulsework doctor`.
+import pg from 'pg';
+import { defineHandler, effects, success } from 'pulsework';
+import { postgresAttemptStore, postgresEffects, postgresOutbox } from 'pulsework/postgres';
+import { expect } from 'vitest';
+import { planApplication } from '../../src/operations/application-plan.js';
+import type { PulseworkConfig } from '../../src/operations/config.js';
+import { databaseFindings } from '../../src/operations/doctor/database-findings.js';
+import { runCli } from '../support/fixtures/run-cli.js';
+import { pgbouncerMissing, startPgBouncer } from '../support/servers/postgres/pgbouncer.js';
+import { test, type PostgresPlace } from '../support/servers/postgres/postgres-test.js';
+import { poolWithServerClock } from '../support/servers/postgres/server-clock.js';
+
+function configOf({ schema }: PostgresPlace, pool: pg.Pool): PulseworkConfig {
+  const inbox = effects({ store: postgresEffects({ pool, schema }), ttlMs: 1 });
+  const options = { name: 'charge', source: 'orders', subscription: 'billing', concurrency: 4, effects: inbox };
+  return {
+    handlers: [defineHandler({ ...options, handle: () => success() })],
+    attemptStore: postgresAttemptStore({ pool, schema }),
+    outbox: postgresOutbox({ pool, schema }),
+  };
+}
+
+async function problems(postgres: PostgresPlace, pool: pg.Pool): Promise<string[]> {
+  const config = configOf(postgres, pool);
+  const findings = await databaseFindings(config, planApplication(config).plans);
+  expect(new Set(findings.map(({ check }) => check))).toEqual(new Set(['database', 'pool', 'clock']));
+  return findings
+    .filter(({ status }) => status !== 'ok')
+    .map((each) => `${each.status} ${each.check}: ${each.message}; ${each.fix}`);
+}
+
+test('doctor finds no problem with a healthy database, and creates nothing', async ({ postgres }) => {
+  expect(await problems(postgres, postgres.pool)).toEqual([]);
+  expect((await postgres.pool.query('SELECT FROM pg_namespace WHERE nspname = $1', [postgres.schema])).rowCount).toBe(
+    0,
+  );
+});
+
+test('doctor has no database findings for an application without PostgreSQL', async () => {
+  expect(await databaseFindings({}, [])).toEqual([]);
+});
+
+test('doctor asks for migrate until a limited role has its tables, rights and indexes', async ({ postgres }) => {
+  const { role, url } = await postgres.newRole();
+  const limited = postgres.newPool({ connectionString: url });
+  const migrate = (...args: string[]) => runCli(['migrate', ...args], { config: configOf(postgres, postgres.pool) });
+
+  expect(await problems(postgres, limited)).toEqual([
+    expect.stringMatching(`^error database.*missing.*migrate --grant ${role}`),
+  ]);
+  await migrate();
+  expect(await problems(postgres, limited)).toEqual([expect.stringMatching('^error database.*lacks rights')]);
+  await migrate('--grant', role);
+  expect(await problems(postgres, limited)).toEqual([]);
+  await postgres.pool.query(`UPDATE ${postgres.schema}.format SET additions = 0`);
+  expect(await problems(postgres, limited)).toEqual([expect.stringMatching('^warning database.*indexes are missing')]);
+});
+
+test.for([
+  [{ options: '-c default_transaction_read_only=on' }, '^error database.*read-only'],
+  [{ max: 2 }, '^error pool.*allows 2 connections.*to 6 or more'],
+  [{ max: 5 }, '^warning pool.*allows 5 connections.*to 6 or more'],
+  [{ max: 1_000_000 }, '^warning pool.*the server accepts'],
+] as const)('doctor reports a pool with the options %j', async ([options, expected], { postgres }) => {
+  expect(await problems(postgres, postgres.newPool(options))).toEqual([expect.stringMatching(expected)]);
+});
+
+test('doctor reports a pool without an error listener', async ({ postgres }) => {
+  const pool = new pg.Pool({ connectionString: postgres.url });
+  const found = await problems(postgres, pool);
+  await pool.end();
+
+  expect(found).toEqual([expect.stringMatching('^warning pool.*no error listener')]);
+});
+
+test('doctor reports a database that it cannot reach, and skips the other checks', async ({ postgres }) => {
+  const pool = postgres.newPool({ connectionString: new URL('/missing', postgres.url).href });
+
+  expect((await problems(postgres, pool)).map((line) => line.split(':')[0])).toEqual([
+    'error database',
+    'skipped pool',
+    'skipped clock',
+  ]);
+});
+
+test('doctor reports clock skew', async ({ postgres }) => {
+  const found = await problems(postgres, await poolWithServerClock(postgres, -3_600_000));
+
+  expect(found).toEqual([expect.stringMatching(/^warning clock.* 3\d{3} s ahead/)]);
+});
+
+test('doctor reports session locks behind PgBouncer in transaction mode', async ({ postgres, skip }) => {
+  const missing = pgbouncerMissing();
+  skip(missing !== undefined, missing);
+  const pool = postgres.newPool({ connectionString: await startPgBouncer(postgres.url, 'pool_mode = transaction') });
+
+  expect(await problems(postgres, pool)).toEqual([expect.stringMatching('^error pool.*transaction mode')]);
+});

@@ -1,0 +1,324 @@
+// Every wait on PostgreSQL and every lock in it has a limit, even if a connection or a worker goes silent.
+import type pg from 'pg';
+import { Runtime, consoleLogger, defineHandler, effects, success, topic, type EffectStore } from 'pulsework';
+import { embedded } from 'pulsework/embedded';
+import {
+  postgresAttemptStore,
+  postgresEffects,
+  postgresIdempotencyStore,
+  postgresOutbox,
+  postgresWorkflowStore,
+  type PostgresQuerier,
+  type PostgresStoreOptions,
+} from 'pulsework/postgres';
+import { FakeClock } from 'pulsework/testing';
+import { describe, expect, onTestFinished } from 'vitest';
+import { deferred } from '../../src/core/base/waits.js';
+import { KEY, begun, writeOf } from '../../src/testing/conformance/workflow-store/workflow-store-case.js';
+import { pgbouncerMissing, startPgBouncer } from '../support/servers/postgres/pgbouncer.js';
+import { test, type PostgresPlace } from '../support/servers/postgres/postgres-test.js';
+import { SilentProxy } from '../support/servers/postgres/silent-proxy.js';
+
+const LEASE = { owner: 'one', nowMs: 0, leaseMs: 60_000 };
+const DONE = { version: 1, kind: 'success', messages: [] } as const;
+const UNREACHABLE = { code: 'STORE_UNREACHABLE' };
+
+/** Store options with pg's default pool options, behind a proxy and on virtual time. */
+async function proxied(postgres: PostgresPlace, more: pg.PoolConfig = {}) {
+  const proxy = await SilentProxy.start(more.connectionString ?? postgres.url);
+  onTestFinished(() => proxy.close());
+  const name = `${postgres.schema} ${new URL(proxy.url).port}`;
+  const pool = postgres.newPool({ ...more, connectionString: proxy.url, application_name: name });
+  const clock = new FakeClock();
+  return { proxy, pool, clock, name, options: { pool, clock, schema: postgres.schema } };
+}
+
+async function fill(pool: pg.Pool): Promise<void> {
+  const clients = await Promise.all(
+    Array.from({ length: pool.options.max - pool.totalCount + pool.idleCount }, () => pool.connect()),
+  );
+  for (const client of clients) client.release();
+}
+
+async function begin(store: EffectStore<PostgresQuerier>, key = 'key') {
+  const answer = await store.begin(key, { ttlMs: 60_000, waitMs: 5_000 });
+  if (answer.kind !== 'begun') throw new Error(answer.kind);
+  return answer.transaction;
+}
+
+async function countOf(postgres: PostgresPlace, from: string, name: string): Promise<number | null> {
+  return (await postgres.pool.query(`SELECT FROM ${from} AND application_name = $1`, [name])).rowCount;
+}
+
+/** Advances virtual time step by step, with room for real I/O, until `call` fails. @returns its error */
+async function failureOf(call: Promise<unknown>, clock: FakeClock, stepMs: number): Promise<unknown> {
+  let result: unknown;
+  call.then(
+    () => (result = 'succeeded'),
+    (error: unknown) => (result = error),
+  );
+  await expect.poll(async () => result ?? clock.advanceBy(stepMs), { interval: 20 }).toBeDefined();
+  return result;
+}
+
+describe('a lost worker', () => {
+  const OPERATIONS: Readonly<Record<string, (options: PostgresStoreOptions) => Promise<unknown>>> = {
+    'migrating the schema': (options) => postgresEffects(options).open(),
+    'an effects transaction': async (options) => (await begin(postgresEffects(options))).commit(DONE),
+    'the attempt store': (options) => postgresAttemptStore(options).open(),
+    'becoming the outbox leader': (options) => postgresOutbox(options).store.lead(),
+    'workflow calls': async (options) => {
+      const store = postgresWorkflowStore(options);
+      await store.open();
+      await store.append(KEY, { eventId: 'early', kind: 'signal', name: 'paid' }, { nowMs: 0, keepMs: 1 });
+      const outgoing = [{ messageId: '1', message: { topic: 'persistent://a/b/c', payload: null, properties: {} } }];
+      await store.write(KEY, writeOf(await begun(store), { outgoing }));
+      await store.takeOutgoing({ ...LEASE, limit: 1 });
+    },
+  };
+
+  test.for(Object.keys(OPERATIONS))('loses its locks after any statement of %s', async (operation, { postgres }) => {
+    for (let lostAt = 1, isComplete = false; !isComplete; lostAt++) {
+      await postgres.pool.query(`DROP SCHEMA IF EXISTS ${postgres.schema} CASCADE`);
+      if (operation !== 'migrating the schema')
+        await postgresEffects({ pool: postgres.pool, schema: postgres.schema }).open();
+      const { proxy, name, options } = await proxied(postgres);
+      let statements = 0;
+      const lost = deferred<boolean>();
+      proxy.onRequest = (text) => {
+        if (/^[QPB]/.test(text) && ++statements === lostAt) {
+          proxy.silence();
+          lost.resolve(false);
+        }
+        // Shortens the server's idle timeouts, and keeps the length of the message.
+        return text.replaceAll(/(idle_\w+_timeout(?: = |', '))\d{5}/g, '$1  150');
+      };
+      // A busy machine can reach the shortened timeout early, which fails the operation.
+      const completed = OPERATIONS[operation]!(options).then(
+        () => true,
+        () => false,
+      );
+      isComplete = await Promise.race([lost.promise, completed]);
+      proxy.swallowsNew = true;
+      proxy.silence();
+
+      const busy = `pg_stat_activity WHERE (state <> 'idle' OR pid IN (SELECT pid FROM pg_locks))`;
+      await expect.poll(() => countOf(postgres, busy, name), { message: `statement ${lostAt}` }).toBe(0);
+    }
+  });
+
+  test('makes a workflow start that waits for its lock fail with STORE_LOCKED', async ({ postgres }) => {
+    const [lost, healthy] = [await proxied(postgres), await proxied(postgres)];
+    const [first, second] = [postgresWorkflowStore(lost.options), postgresWorkflowStore(healthy.options)];
+    for (const store of [first, second]) await store.open();
+    lost.proxy.onRequest = (text) => {
+      if (text.includes('pg_advisory_xact_lock')) lost.proxy.silence();
+      return text;
+    };
+    healthy.proxy.onRequest = (text) => text.replace('lock_timeout = 5000', 'lock_timeout =   50');
+    begun(first).catch(() => undefined);
+    const locks = `pg_locks JOIN pg_stat_activity USING (pid) WHERE locktype = 'advisory'`;
+    await expect.poll(() => countOf(postgres, locks, lost.name)).toBe(1);
+
+    await expect(begun(second)).rejects.toMatchObject({ code: 'STORE_LOCKED' });
+  });
+
+  test('causes a stall while a message waits for its effects transaction', async ({ postgres }) => {
+    const { pool, schema } = postgres;
+    const held = await begin(postgresEffects({ pool, schema }), 'billing\torder');
+    const store = postgresEffects({ pool, schema });
+    const impatient: typeof store = {
+      name: store.name,
+      open: () => store.open(),
+      begin: (key, times) => store.begin(key, { ...times, waitMs: 50 }),
+    };
+    const inbox = effects({ store: impatient, scope: 'billing', key: () => 'order', ttlMs: 60_000 });
+    const source = topic('orders');
+    const charge = defineHandler({
+      name: 'charge',
+      source,
+      subscription: 'billing',
+      effects: inbox,
+      handle: () => success(),
+    });
+    const runtime = await Runtime.start({
+      transport: embedded(),
+      handlers: [charge],
+      logger: consoleLogger({ level: 'silent' }),
+    });
+    onTestFinished(async () => void (await runtime.close()));
+    await runtime.publisher(source).publish(1);
+
+    const reason = expect.stringContaining('another transaction that holds its idempotency key') as string;
+    await expect.poll(() => runtime.stalls()).toMatchObject([{ kind: 'storage', handler: 'charge', reason }]);
+    await held.rollback();
+    await expect.poll(() => runtime.stalls()).toEqual([]);
+  });
+});
+
+describe('a live worker', () => {
+  test('sends heartbeats in an idle effects transaction and on its attempt session', async ({ postgres }) => {
+    const { clock, name, options } = await proxied(postgres);
+    const attempts = postgresAttemptStore(options);
+    await attempts.open();
+    const transaction = await begin(postgresEffects(options));
+
+    for (let beat = 0; beat < 10; beat++) {
+      const { rows } = await postgres.pool.query<{ now: string }>('SELECT clock_timestamp()::text AS now');
+      await clock.advanceBy(5_000);
+      const answered = `pg_stat_activity WHERE query_start > '${rows[0]?.now}' AND state LIKE 'idle%'`;
+      await expect.poll(() => countOf(postgres, answered, name), { interval: 5 }).toBe(2);
+      await Promise.all([transaction.tx.query('SELECT 1'), attempts.find('key')]);
+    }
+    await transaction.commit(DONE);
+    await attempts.close();
+  });
+
+  test('keeps its effects transaction while a statement of the handler runs for minutes', async ({ postgres }) => {
+    const { proxy, clock, options } = await proxied(postgres, { max: 1 });
+    const transaction = await begin(postgresEffects(options));
+    const holder = await postgres.pool.connect();
+    await holder.query('SELECT pg_advisory_lock(hashtext($1))', [postgres.schema]);
+    const statement = transaction.tx.query('SELECT pg_advisory_xact_lock(hashtext($1))', [postgres.schema]);
+    let checks = 0;
+    proxy.onRequest = (text) => void (checks += Number(text.includes('txid_status')));
+    await expect.poll(() => clock.advanceBy(5_000).then(() => checks), { interval: 20 }).toBeGreaterThan(10);
+
+    holder.release(true);
+    await statement;
+    await expect(transaction.commit(DONE)).resolves.toBeUndefined();
+  });
+
+  test("returns connections to the application's pool with their settings unchanged", async ({ postgres }) => {
+    const options = { pool: postgres.newPool({ max: 1, idleTimeoutMillis: 0 }), schema: postgres.schema };
+    const settings = async () =>
+      (await options.pool.query<object>('SELECT pg_backend_pid(), name, setting FROM pg_settings')).rows;
+    const before = await settings();
+    const leader = await postgresOutbox({ pool: postgres.pool, schema: postgres.schema }).store.lead();
+    expect(await postgresOutbox(options).store.lead()).toBeUndefined();
+    await leader?.end();
+    await (await begin(postgresEffects(options))).commit(DONE);
+    const store = postgresWorkflowStore(options);
+    await store.open();
+    await begun(store);
+
+    expect(await settings()).toEqual(before);
+  });
+});
+
+describe('after a silent failover', () => {
+  test('one timeout replaces every connection of the pool', async ({ postgres }) => {
+    const { proxy, pool, clock, options } = await proxied(postgres, { idleTimeoutMillis: 0 });
+    const store = postgresIdempotencyStore(options);
+    await store.claim('before', 'one', LEASE);
+    await fill(pool);
+    proxy.silence({ endsSessions: true });
+
+    expect(await failureOf(store.claim('during', 'one', LEASE), clock, 5_000)).toMatchObject(UNREACHABLE);
+    expect(await store.claim('after', 'one', LEASE)).toEqual({ kind: 'claimed' });
+    expect(pool.totalCount).toBe(1);
+  });
+
+  test.for(['is idle', 'runs a statement'])(
+    'an effects transaction fails if its handler %s',
+    async (state, { postgres }) => {
+      const { proxy, pool, clock, options } = await proxied(postgres, { max: 1 });
+      const transaction = await begin(postgresEffects(options));
+      proxy.silence({ endsSessions: true });
+      if (state === 'is idle') await clock.advanceBy(5_000);
+
+      expect(await failureOf(transaction.tx.query('SELECT 1'), clock, 1_000)).toBeInstanceOf(Error);
+      await expect(transaction.commit(DONE)).rejects.toMatchObject(UNREACHABLE);
+      expect(pool.totalCount).toBe(0);
+    },
+  );
+
+  test('the outbox leader gives up its connection, and can lead again', async ({ postgres }) => {
+    const { proxy, clock, options } = await proxied(postgres);
+    const { store } = postgresOutbox(options);
+    const lead = await store.lead();
+    proxy.silence({ endsSessions: true });
+
+    expect(await failureOf(lead!.summary(), clock, 5_000)).toMatchObject({ code: 'OUTBOX_LEAD_LOST' });
+    await lead?.end();
+    await expect.poll(async () => (await store.lead())?.end().then(() => 'led')).toBe('led');
+  });
+
+  test('connection attempts that get no response are aborted', async ({ postgres }) => {
+    const { proxy, pool, clock, options } = await proxied(postgres, { max: 1 });
+    const store = postgresIdempotencyStore(options);
+    proxy.swallowsNew = true;
+
+    expect(await failureOf(store.claim('key', 'one', LEASE), clock, 1_000)).toMatchObject(UNREACHABLE);
+    expect(pool.totalCount).toBe(0);
+    proxy.swallowsNew = false;
+    expect(await store.claim('key', 'one', LEASE)).toEqual({ kind: 'claimed' });
+  });
+});
+
+test('a read-only error replaces every connection of the pool', async ({ postgres }) => {
+  const pool = postgres.newPool({ idleTimeoutMillis: 0 });
+  const store = postgresEffects({ pool, schema: postgres.schema });
+  await store.open();
+  const clients = await Promise.all([1, 2, 3].map(() => pool.connect()));
+  for (const client of clients)
+    await client.query('SET default_transaction_read_only = on').then(() => client.release());
+
+  await expect(begin(store)).rejects.toMatchObject({
+    code: 'STORE_NOT_WRITABLE',
+    message: expect.stringContaining('primary') as string,
+  });
+  await (await begin(store)).commit(DONE);
+  expect(pool.totalCount).toBe(1);
+});
+
+describe('timed-out calls do not pile up', () => {
+  test.for(['a direct connection', 'PgBouncer'])('on the server, through %s', async (route, { postgres, skip }) => {
+    const missing = route === 'PgBouncer' ? pgbouncerMissing() : undefined;
+    skip(missing !== undefined, missing);
+    const connectionString =
+      route === 'PgBouncer' ? await startPgBouncer(postgres.url, 'pool_mode = transaction') : postgres.url;
+    const { clock, name, options } = await proxied(postgres, { connectionString });
+    const store = postgresIdempotencyStore(options);
+    await store.claim('before', 'one', LEASE);
+    const holder = await postgres.pool.connect();
+    await holder.query(`BEGIN; LOCK TABLE ${postgres.schema}.idempotency`);
+    const claim = store.claim('key', 'one', LEASE).catch((error: unknown) => error);
+    await postgres.waiting(1, name);
+    await clock.advanceBy(15_000);
+
+    expect(await claim).toMatchObject({
+      ...UNREACHABLE,
+      message: expect.stringContaining('within 15000 ms') as string,
+    });
+    await postgres.waiting(0, name);
+    holder.release(true);
+  });
+
+  test('in the queue of a full pool', async ({ postgres }) => {
+    const { pool, clock, options } = await proxied(postgres, { max: 1 });
+    const store = postgresIdempotencyStore(options);
+    await store.claim('before', 'one', LEASE);
+    const holder = await pool.connect();
+    for (const key of ['a', 'b', 'c'])
+      expect(await failureOf(store.claim(key, 'one', LEASE), clock, 25_000)).toMatchObject(UNREACHABLE);
+    expect(pool.waitingCount).toBe(1);
+
+    holder.release();
+    expect((await pool.query(`SELECT key FROM ${postgres.schema}.idempotency`)).rows).toEqual([{ key: 'before' }]);
+  });
+});
+
+test("the pool's query_timeout replaces the statement timeout", async ({ postgres }) => {
+  const { clock, name, options } = await proxied(postgres, { query_timeout: 600_000 });
+  const store = postgresIdempotencyStore(options);
+  await store.claim('before', 'one', LEASE);
+  const holder = await postgres.pool.connect();
+  await holder.query(`BEGIN; LOCK TABLE ${postgres.schema}.idempotency`);
+  const claim = store.claim('key', 'one', LEASE);
+  await postgres.waiting(1, name);
+  await clock.advanceBy(599_000);
+  holder.release(true);
+
+  expect(await claim).toEqual({ kind: 'claimed' });
+});

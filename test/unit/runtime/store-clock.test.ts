@@ -1,0 +1,94 @@
+// The clock that workflows use follows the store's time.
+import { consoleLogger } from 'pulsework';
+import { FakeClock } from 'pulsework/testing';
+import { expect, it } from 'vitest';
+import type { Clock } from '../../../src/ports/clock.js';
+import { StoreClock, followStoreTime } from '../../../src/runtime/base/store-clock.js';
+import { systemClock } from '../../../src/system/system-clock.js';
+
+const MINUTE = 60_000;
+
+async function world(aheadMs: number) {
+  const time = new FakeClock();
+  const state = { aheadMs, storeAheadMs: 0, delayMs: 0, isDown: false, lines: [] as string[] };
+  const local: Clock = {
+    now: () => time.now() + state.aheadMs,
+    elapsedMs: () => time.elapsedMs(),
+    setTimer: (delayMs, run) => time.setTimer(delayMs, run),
+    nextTurn: (run) => time.nextTurn(run),
+  };
+  const now = async (): Promise<number> => {
+    if (state.isDown) throw new Error('the store is down');
+    const nowMs = time.now() + state.storeAheadMs;
+    if (state.delayMs > 0) await new Promise<void>((resolve) => void time.setTimer(state.delayMs, resolve));
+    return nowMs;
+  };
+  const clock = new StoreClock(
+    { name: 'db', now },
+    local,
+    consoleLogger({ level: 'info', write: (line) => void state.lines.push(line) }),
+  );
+  await clock.sync();
+  /** Reads the clock once per second, as a worker does. @returns the readings */
+  const run = async (seconds: number): Promise<number[]> => {
+    const readings = [];
+    for (let second = 0; second < seconds; second++) readings.push(await time.advanceBy(1_000).then(() => clock.now()));
+    return readings;
+  };
+  return { time, state, clock, run };
+}
+
+it.each([5 * MINUTE, -5 * MINUTE])(
+  "a worker that is %i ms ahead uses the store's time and warns once",
+  async (aheadMs) => {
+    const { time, state, clock, run } = await world(aheadMs);
+    expect(clock.now()).toBe(time.now());
+    await run(60);
+
+    expect(clock.now()).toBe(time.now());
+    expect(state.lines).toEqual([expect.stringMatching(new RegExp(`clock skew.*${aheadMs}`))]);
+  },
+);
+
+it('a jump of the local clock has no effect, and its start and end are logged', async () => {
+  const { time, state, clock, run } = await world(0);
+  state.aheadMs = 5 * MINUTE;
+  expect(clock.now()).toBe(time.now());
+  await run(11);
+  state.aheadMs = 0;
+  await run(11);
+
+  expect(state.lines).toEqual([expect.stringContaining('synchronise'), expect.stringContaining('has ended')]);
+});
+
+it('slow responses and an outage of the store add no error', async () => {
+  const { time, state, clock, run } = await world(MINUTE);
+  state.delayMs = 12_000;
+  await run(60);
+  state.isDown = true;
+  await run(60);
+
+  expect(clock.now()).toBe(time.now());
+});
+
+it("the time never decreases if the store's clock is set back, and then agrees with it again", async () => {
+  const { time, state, clock, run } = await world(0);
+  state.storeAheadMs = -20_000;
+  const readings = await run(60);
+
+  expect(readings).toEqual(readings.toSorted((a, b) => a - b));
+  expect(clock.now()).toBe(time.now() - 20_000);
+});
+
+it('a chosen clock stays in use, and so does the system clock if the store cannot tell the time', async () => {
+  const [virtual, logger] = [new FakeClock(), consoleLogger()];
+
+  expect(await followStoreTime({ name: 'db', now: async () => 0 }, virtual, logger)).toBe(virtual);
+  expect(await followStoreTime({ name: 'own' }, systemClock, logger)).toBe(systemClock);
+});
+
+it('a store whose time is not a number fails to open', async () => {
+  const store = { name: 'own', now: async () => new Date() as unknown as number };
+
+  await expect(followStoreTime(store, systemClock, consoleLogger())).rejects.toThrow('expected epoch milliseconds');
+});
