@@ -17,7 +17,7 @@ describe('the exponential backoff', () => {
   // The vectors that the Java, Go and Rust clients are tested with (N-08): redeliveries to milliseconds.
   const vectors: readonly (readonly [string, ExponentialBackoffOptions, readonly (readonly [number, number])[]])[] = [
     [
-      'the defaults: 1 s, 10 min, 2, as the Go client has them (N-04)',
+      'the defaults match the Go client: 1 s, 10 min, multiplier 2 (N-04)',
       {},
       [
         ...[1, 2, 4, 8, 16, 32, 64, 128, 256, 512].map((s, count) => [count, s * 1_000] as const),
@@ -26,7 +26,7 @@ describe('the exponential backoff', () => {
       ],
     ],
     [
-      'the defaults of the Java client: 10 s, 10 min, 2 (N-02)',
+      "the Java client's defaults: 10 s, 10 min, multiplier 2 (N-02)",
       { minMs: seconds(10), maxMs: minutes(10) },
       [
         [-1, 10_000],
@@ -69,7 +69,7 @@ describe('the exponential backoff', () => {
       ],
     ],
     [
-      'a minimum that is the maximum',
+      'equal minimum and maximum give a constant delay',
       { minMs: 1_000, maxMs: 1_000 },
       [
         [0, 1_000],
@@ -87,7 +87,7 @@ describe('the exponential backoff', () => {
       ],
     ],
     [
-      'a multiplier that makes fractions: cut, not rounded (N-01)',
+      'fractional delays are truncated, not rounded (N-01)',
       { minMs: 100, maxMs: 1_000, multiplier: 1.5 },
       [100, 150, 225, 337, 506, 759, 1_000].map((ms, count) => [count, ms] as const),
     ],
