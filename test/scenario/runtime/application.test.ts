@@ -91,7 +91,7 @@ describe('the test kit', () => {
     expect(shop.log).toEqual(['start', 'shipped A-1', 'stop', 'start', 'shipped A-1', 'stop']);
   });
 
-  it('sets the references that the container binds', async () => {
+  it('sets the RuntimeRef that the container binds', async () => {
     const { container, config } = createShop();
     container.bind(RuntimeRef).toConstantValue(new RuntimeRef());
     await using kit = await testRuntime(config);
@@ -99,7 +99,7 @@ describe('the test kit', () => {
     expect(await container.get(RuntimeRef).get()).toBe(kit.runtime);
   });
 
-  it('rejects a container that creates a reference for each use', async () => {
+  it('rejects a container that does not bind RuntimeRef as a singleton', async () => {
     const { container, config } = createShop();
     container.bind(RuntimeRef).toDynamicValue(() => new RuntimeRef());
 
