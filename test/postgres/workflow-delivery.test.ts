@@ -42,7 +42,7 @@ onEveryStore('signals keep their order across a store outage', async (fleet) => 
   expect(await handle.query('items')).toEqual([1, 2]);
 });
 
-onEveryStore('result() needs no scan to see another worker finish, and survives a store outage', async (fleet) => {
+onEveryStore('result() sees another worker finish without a store scan, and survives a store outage', async (fleet) => {
   const work = gate();
   const slow = define('slow', (flow) => flow.step('work', () => work.opened.then(() => 7)));
   const outage = withOutage(fleet.newStore());
@@ -105,7 +105,7 @@ onEveryStore('a signal that is still on the topic wins against an expired timer'
 });
 
 for (const deadLetter of [undefined, 'skip'] as const)
-  onEveryStore(`an abandoned request fails its remote step (deadLetter: ${deadLetter})`, async (fleet) => {
+  onEveryStore(`a dead-lettered request fails its remote step (deadLetter: ${deadLetter})`, async (fleet) => {
     const charges = topic('charges', { payload: z.any() });
     const handle = () => Promise.reject(new Error('card 4242 declined'));
     const policy = { redelivery: { maxDeliveries: 1 }, redact: [/4242/], deadLetter };
@@ -169,23 +169,26 @@ onEveryStore('an event that is too deep or cannot be stored affects no other wor
   });
 });
 
-onEveryStore('a worker stores events for a version that it lacks, and never claims the workflow', async (fleet) => {
-  const next = defineWorkflow({ name: 'echo', version: 2, input: z.any(), run: (flow) => flow.signal('go') });
-  const old = await fleet.worker([echo], { scanIntervalMs: 20 });
-  for (const id of ['a', 'b']) await publishEvent(fleet.broker, 'echo', { id, kind: 'start', version: 2 });
-  await publishEvent(fleet.broker, 'echo', { id: 'a', payload: 1 });
-  await eventually(() => old.store.inbox({ name: 'echo', id: 'a' }, 0)).toHaveLength(1);
-  await old.workflows.terminate(echo, 'b');
-  await expect(old.workflows.handle(echo, 'b').result()).rejects.toMatchObject({ code: 'WORKFLOW_TERMINATED' });
-  const question = { names: ['echo'], beforeMs: Date.now() + 1_000, limit: 10 };
-  expect(await old.store.due({ ...question, versions: [{ name: 'echo', version: 1 }] })).toEqual([]);
-  const { workflows } = await fleet.worker([echo, next]);
+onEveryStore(
+  'a worker stores events for a workflow version that it lacks, and never claims the workflow',
+  async (fleet) => {
+    const next = defineWorkflow({ name: 'echo', version: 2, input: z.any(), run: (flow) => flow.signal('go') });
+    const old = await fleet.worker([echo], { scanIntervalMs: 20 });
+    for (const id of ['a', 'b']) await publishEvent(fleet.broker, 'echo', { id, kind: 'start', version: 2 });
+    await publishEvent(fleet.broker, 'echo', { id: 'a', payload: 1 });
+    await eventually(() => old.store.inbox({ name: 'echo', id: 'a' }, 0)).toHaveLength(1);
+    await old.workflows.terminate(echo, 'b');
+    await expect(old.workflows.handle(echo, 'b').result()).rejects.toMatchObject({ code: 'WORKFLOW_TERMINATED' });
+    const question = { names: ['echo'], beforeMs: Date.now() + 1_000, limit: 10 };
+    expect(await old.store.due({ ...question, versions: [{ name: 'echo', version: 1 }] })).toEqual([]);
+    const { workflows } = await fleet.worker([echo, next]);
 
-  expect(await workflows.handle(next, 'a').result()).toBe(1);
-  expect(fleet.logs.filter((line) => line.includes('postponed'))).toEqual([]);
-});
+    expect(await workflows.handle(next, 'a').result()).toBe(1);
+    expect(fleet.logs.filter((line) => line.includes('postponed'))).toEqual([]);
+  },
+);
 
-onEveryStore('slow steps in every slot stall neither other types nor terminate()', async (fleet) => {
+onEveryStore('slow steps in every slot block neither other workflow types nor terminate()', async (fleet) => {
   const work = gate();
   let running = 0;
   const report = define('report', (flow) => flow.step('slow', () => (running++, work.opened)));

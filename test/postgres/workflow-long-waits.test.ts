@@ -39,7 +39,7 @@ inVirtualTime('a signal sent while the store is down wins against its timeout', 
   expect(await handle.describe()).toMatchObject({ result: 'shipped' });
 });
 
-inVirtualTime('a timeout fires although its first marker is lost', async (fleet) => {
+inVirtualTime('a signal timeout fires although its first marker event is lost', async (fleet) => {
   const inner = fleet.newStore();
   let markers = 0;
   const store = storeWith(inner, { append: async (...args) => (++markers === 1 ? 'added' : inner.append(...args)) });
@@ -80,7 +80,7 @@ inVirtualTime('an event of a newer format waits a day for an upgraded worker', a
 });
 
 inVirtualTime(
-  "an unanswered request is repeated with its message id, and a bystander's dead letter does not fail the step",
+  "an unanswered remote step request is resent with the same message id, and another subscription's dead letter does not fail the step",
   async (fleet) => {
     const source = topic('charges', { payload: z.any() });
     const ids: unknown[] = [];

@@ -39,22 +39,25 @@ onEveryStore('changing a received value does not change the journal', async (fle
   expect(JSON.stringify(journal)).not.toContain('"total":120');
 });
 
-onEveryStore('Date, Map, Set, bigint and bytes round-trip on every path', async (fleet) => {
-  const rich = {
-    prices: new Map([[new Date(5), new Set([2n ** 70n])]]),
-    bytes: [Buffer.from('a'), new Uint8Array([0, 255])],
-    lookalike: { $pulsework: 'bigint', value: '1' },
-  };
-  const run: Method = async (flow, input) =>
-    flow.run === 1
-      ? flow.continueAsNew(input)
-      : [input, await flow.step('load', () => rich), await flow.child('echo', rich), await flow.signal('go')];
-  const { job } = await start(fleet, run, {}, rich);
-  await fleet.waitsFor(job, 'go');
-  await job.signal('go', rich);
+onEveryStore(
+  'Date, Map, Set, bigint and bytes round-trip through inputs, steps, signals and results',
+  async (fleet) => {
+    const rich = {
+      prices: new Map([[new Date(5), new Set([2n ** 70n])]]),
+      bytes: [Buffer.from('a'), new Uint8Array([0, 255])],
+      lookalike: { $pulsework: 'bigint', value: '1' },
+    };
+    const run: Method = async (flow, input) =>
+      flow.run === 1
+        ? flow.continueAsNew(input)
+        : [input, await flow.step('load', () => rich), await flow.child('echo', rich), await flow.signal('go')];
+    const { job } = await start(fleet, run, {}, rich);
+    await fleet.waitsFor(job, 'go');
+    await job.signal('go', rich);
 
-  expect(await job.result()).toStrictEqual([rich, rich, rich, rich]);
-});
+    expect(await job.result()).toStrictEqual([rich, rich, rich, rich]);
+  },
+);
 
 onEveryStore('a result that cannot be stored blocks the workflow until the step is corrected', async (fleet) => {
   const keys: string[] = [];
@@ -71,22 +74,25 @@ onEveryStore('a result that cannot be stored blocks the workflow until the step 
   expect(new Set(keys).size).toBe(1);
 });
 
-onEveryStore('a success after the last timeout is compensated before the method sees the failure', async (fleet) => {
-  const log: string[] = [];
-  const { job } = await start(fleet, async (flow) => {
-    const options = {
-      timeoutMs: 20,
-      redelivery: { maxDeliveries: 1 },
-      compensate: (id: number) => log.push(`refund ${id}`),
-    };
-    await flow
-      .step('charge', (context) => aborted(context).then(() => 7), options)
-      .catch(() => flow.step('invoice', () => log.push('invoice')));
-  });
-  await job.result();
+onEveryStore(
+  'a step that succeeds after its last timeout is compensated before the workflow sees the failure',
+  async (fleet) => {
+    const log: string[] = [];
+    const { job } = await start(fleet, async (flow) => {
+      const options = {
+        timeoutMs: 20,
+        redelivery: { maxDeliveries: 1 },
+        compensate: (id: number) => log.push(`refund ${id}`),
+      };
+      await flow
+        .step('charge', (context) => aborted(context).then(() => 7), options)
+        .catch(() => flow.step('invoice', () => log.push('invoice')));
+    });
+    await job.result();
 
-  expect(log).toEqual(['refund 7', 'invoice']);
-});
+    expect(log).toEqual(['refund 7', 'invoice']);
+  },
+);
 
 onEveryStore('a cancellation during the last step before continueAsNew ends the workflow', async (fleet) => {
   const log: string[] = [];
@@ -142,7 +148,7 @@ onEveryStore('a wait that lost a race leaves the signal to the next wait', async
   expect(await job.result()).toBe('approved');
 });
 
-onEveryStore('each execution has its own instance of a workflow class', async (fleet) => {
+onEveryStore('each workflow execution has its own instance of the workflow class', async (fleet) => {
   class Greeting {
     readonly names: string[] = [];
 
@@ -159,7 +165,7 @@ onEveryStore('each execution has its own instance of a workflow class', async (f
   expect(await Promise.all(results)).toEqual([['ann'], ['bob']]);
 });
 
-onEveryStore('patched gives one answer per run', async (fleet) => {
+onEveryStore('flow.patched() returns the same value throughout a run', async (fleet) => {
   const old = await start(fleet, (flow) => flow.signal('go'));
   await fleet.waitsFor(old.job, 'go');
   await old.runtime.drain();

@@ -18,7 +18,7 @@ const SEARCHES: Partial<WorkflowSearch>[] = [
   { name: 'a', status: 'failed', attributes: { tenth: '2', all: 'yes' } },
 ];
 
-onEveryStore('pages have each match once, and no internal or foreign records', async (fleet) => {
+onEveryStore('search pages contain each matching workflow once, and no internal or foreign records', async (fleet) => {
   const store = fleet.newStore();
   const runtime = await Runtime.start({ transport: embedded(), handlers: [] });
   onTestFinished(async () => void (await runtime.close()));
