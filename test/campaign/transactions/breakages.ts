@@ -44,7 +44,7 @@ export const BREAKAGES: readonly Breakage[] = [
     make: replaced(TopicLog.prototype, 'hideFrom', () => () => undefined),
   },
   {
-    what: 'a reader goes on behind the first message of an open transaction',
+    what: 'a consumer reads past the first message of an open transaction',
     from: 8,
     rules: ['order'],
     make: replaced(
@@ -70,7 +70,7 @@ export const BREAKAGES: readonly Breakage[] = [
     ),
   },
   {
-    what: 'a commit does not count for cumulative acknowledgements',
+    what: 'a commit ignores cumulative acknowledgements',
     from: 98,
     rules: ['atomic', 'durable'],
     make: replaced(
@@ -83,31 +83,31 @@ export const BREAKAGES: readonly Breakage[] = [
     ),
   },
   {
-    what: 'a new process does not know what was acknowledged in open transactions',
+    what: 'a restarted broker forgets the acknowledgements of open transactions',
     from: 15,
     rules: ['withheld', 'atomic', 'converged', 'conflict'],
     make: replaced(TxnMetadataStore.prototype, 'acksOf', () => async () => []),
   },
   {
-    what: 'a new process does not know which transactions wrote to a topic',
+    what: 'a restarted broker forgets which transactions wrote to a topic',
     from: 33,
     rules: ['converged', 'left', 'durable', 'isolated', 'atomic'],
     make: replaced(TxnMetadataStore.prototype, 'writesTo', () => async () => []),
   },
   {
-    what: 'what was aborted is not recorded, and shown by the next process',
+    what: 'aborts are not recorded, so a restarted broker delivers aborted messages',
     from: 3,
     rules: ['isolated'],
     make: replaced(TxnMetadataStore.prototype, 'writeAborted', () => nothing),
   },
   {
-    what: 'headers are collected while somebody needs them',
+    what: 'transaction headers are deleted while operations still refer to them',
     from: 162,
     rules: ['atomic', 'durable', 'converged', 'left', 'isolated', 'decided'],
     make: replaced(TxnMetadataStore.prototype, 'hasOps', () => async () => false),
   },
   {
-    what: 'without notices nobody looks whether transactions have ended',
+    what: 'topics do not poll for transaction outcomes when notifications are lost',
     from: 9,
     rules: ['converged', 'atomic', 'stuck'],
     make: () => {
@@ -121,7 +121,7 @@ export const BREAKAGES: readonly Breakage[] = [
     },
   },
   {
-    what: 'what an abort frees is not sent again',
+    what: 'messages released by an abort are not redelivered',
     from: 58,
     rules: ['stuck'],
     make: replaced(SharedDispatcher.prototype, 'releaseAborted', () => () => undefined),
@@ -144,13 +144,13 @@ export const BREAKAGES: readonly Breakage[] = [
     ),
   },
   {
-    what: 'what is acknowledged in an open transaction is sent to others',
+    what: 'messages acknowledged in an open transaction are delivered to other consumers',
     from: 19,
     rules: ['withheld'],
     make: replaced(SubscriptionAcks.prototype, 'withholds', () => () => false),
   },
   {
-    what: 'a transaction that has ended ends again otherwise',
+    what: 'a finished transaction can end again with another outcome',
     from: 1,
     rules: ['decided'],
     make: replaced(

@@ -26,7 +26,7 @@ function acknowledge(transaction: number): Step {
 
 export const REGRESSIONS: readonly { readonly title: string; readonly program: Program }[] = [
   {
-    title: 'an operation is removed after a crash between recording it and storing its first message',
+    title: "a transaction's operation record is removed after a crash between writing it and storing the first message",
     program: program([
       { do: 'crash', call: 11, isAfter: true, ticks: undefined },
       { ...begin, ticks: 1 },
