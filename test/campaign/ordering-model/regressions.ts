@@ -18,7 +18,7 @@ const USUAL: Omit<Setting, 'mode'> = {
 export const REGRESSIONS: readonly Regression[] = [
   {
     // The guard of the key ended 60 s after the delay, and what lay in the client since before the failure passed.
-    title: 'a pause that is longer than a minute lets nothing pass what failed before it',
+    title: 'no message overtakes a failed one during a pause longer than a minute',
     seed: 1779,
     program: {
       setting: { ...USUAL, mode: 'broker' },
@@ -32,7 +32,7 @@ export const REGRESSIONS: readonly Regression[] = [
   },
   {
     // The copy was acknowledged once; that call failed, and nothing asked again. Its slot then stayed with its process for ever.
-    title: 'the copy of a message of a batch is acknowledged again until the broker knows',
+    title: 'a failed acknowledgement of a duplicate batch message is retried until it succeeds',
     seed: 3568,
     program: {
       setting: { ...USUAL, mode: 'broker-cannot', maxDeliveries: 1, maxProcesses: 2, keyBlocks: true },
@@ -54,7 +54,7 @@ export const REGRESSIONS: readonly Regression[] = [
   },
   {
     // It waited for a person who had no name for it.
-    title: 'a message without a key that is given up blocks nothing',
+    title: 'a dead-lettered message without a key blocks no other message',
     seed: 15,
     program: {
       setting: { ...USUAL, mode: 'broker', keyBlocks: true },
@@ -65,7 +65,7 @@ export const REGRESSIONS: readonly Regression[] = [
     },
   },
   {
-    title: 'a copy that was prefetched before its acknowledgement does not run after a long pause',
+    title: 'a duplicate that was prefetched before the acknowledgement does not run after a long pause',
     seed: 1126,
     program: {
       setting: {
