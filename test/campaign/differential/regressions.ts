@@ -12,7 +12,7 @@ export interface Regression {
 
 export const REGRESSIONS: readonly Regression[] = [
   {
-    title: 'after a seek into a batch, the next consumer receives as much of the batch as the broker remembers',
+    title: 'a seek into a batch gives the next consumer the part of the batch that the broker tracks as unacknowledged',
     seed: 20,
     program: {
       subscriptions: [{ type: 'exclusive', initialPosition: 'earliest', flow: 'wide' }],
@@ -27,7 +27,7 @@ export const REGRESSIONS: readonly Regression[] = [
   },
   {
     // The wire asked again for what a `receive` had asked for that was given up before the connection was lost.
-    title: 'with a prefetch of 0, a consumer that connects again asks for nothing while nobody waits',
+    title: 'with prefetch 0, a reconnected consumer sends no permits while no receive() is waiting',
     seed: 76,
     program: {
       subscriptions: [{ type: 'key-shared', initialPosition: 'earliest', flow: 'narrow' }],
@@ -42,7 +42,7 @@ export const REGRESSIONS: readonly Regression[] = [
     },
   },
   {
-    title: 'a ledger that an unload closed is removed with the others once everybody has passed it',
+    title: 'a ledger closed by an unload is trimmed once every subscription has passed it',
     seed: 117,
     program: {
       subscriptions: [{ type: 'failover', initialPosition: 'earliest', flow: 'wide' }],
@@ -59,8 +59,7 @@ export const REGRESSIONS: readonly Regression[] = [
     },
   },
   {
-    title:
-      'a seek to the end of what an unload closed lets go of it: it is removed when the other subscription goes on',
+    title: 'a seek to the end of a ledger closed by an unload lets it be trimmed when the other subscription advances',
     seed: 1040,
     program: {
       subscriptions: [
@@ -82,7 +81,7 @@ export const REGRESSIONS: readonly Regression[] = [
     },
   },
   {
-    title: 'what everybody has acknowledged before an unload is gone after it',
+    title: 'messages that every subscription acknowledged before an unload are trimmed after it',
     seed: 117,
     program: {
       subscriptions: [{ type: 'shared', initialPosition: 'earliest', flow: 'wide' }],
@@ -99,7 +98,7 @@ export const REGRESSIONS: readonly Regression[] = [
     },
   },
   {
-    title: 'a ledger that was acknowledged stays until a message of the next one is',
+    title: 'a fully acknowledged ledger is kept until a message in the next ledger is acknowledged',
     seed: 117,
     program: {
       subscriptions: [{ type: 'shared', initialPosition: 'earliest', flow: 'wide' }],
