@@ -7,7 +7,7 @@ it.each([
   { history: [undefined], kept: 10 },
   { history: [50], kept: 100 },
   { history: [50, 30_000, 50], kept: 10 },
-])('the activation queue holds $kept workflows after activations of $history ms', ({ history, kept }) => {
+])('the activation queue accepts $kept workflows when recent activations took $history ms', ({ history, kept }) => {
   const queue = new ActivationQueue(100);
   const add = (id: string): void => queue.add(id, { name: 'job', id }, false);
   for (const tookMs of history) {
