@@ -159,7 +159,7 @@ describe('lookups', () => {
   });
 });
 
-it('destroy ends pending calls and retries, and leaves no timer', async () => {
+it('destroy() ends pending calls and retries, and leaves no timer', async () => {
   const script: Script = cluster({ SEND: ignore, CLOSE_CONSUMER: ignore, END_TXN: ignore });
   const server = await broker(script);
   const { client, clock } = clientOf(server);

@@ -280,7 +280,7 @@ describe('a pattern subscription', () => {
   });
 });
 
-it('reports conflicting and invalid options together', async () => {
+it('subscribe() reports conflicting and invalid pattern options together', async () => {
   const { client } = await startClient();
 
   await expect(

@@ -7,18 +7,24 @@ import { resolveWireOptions } from '../../../../../src/transports/wire/network/w
 it.each([
   [28_000, 'connected'],
   [31_000, 'connection refused'],
-])('retrying a broker that starts after %i ms ends within the timeout with "%s"', async (startsAfterMs, expected) => {
-  const clock = new FakeClock();
-  const upAtMs = clock.now() + startsAfterMs;
-  const connect = () =>
-    clock.now() < upAtMs ? Promise.reject(connectionLost('connection refused')) : Promise.resolve('connected');
-  let result: string | undefined;
+])(
+  'when the broker starts after %i ms, retryTransient ends within its 30 s timeout with "%s"',
+  async (startsAfterMs, expected) => {
+    const clock = new FakeClock();
+    const upAtMs = clock.now() + startsAfterMs;
+    const connect = () =>
+      clock.now() < upAtMs ? Promise.reject(connectionLost('connection refused')) : Promise.resolve('connected');
+    let result: string | undefined;
 
-  retryTransient(connect, resolveWireOptions({ serviceUrl: 'pulsar://127.0.0.1:6650', clock, random: () => 0.5 })).then(
-    (value) => (result = value),
-    (error: unknown) => (result = (error as Error).message),
-  );
-  await clock.advanceBy(29_999);
+    retryTransient(
+      connect,
+      resolveWireOptions({ serviceUrl: 'pulsar://127.0.0.1:6650', clock, random: () => 0.5 }),
+    ).then(
+      (value) => (result = value),
+      (error: unknown) => (result = (error as Error).message),
+    );
+    await clock.advanceBy(29_999);
 
-  expect(result).toBe(expected);
-});
+    expect(result).toBe(expected);
+  },
+);
