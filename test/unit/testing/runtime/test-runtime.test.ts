@@ -244,7 +244,7 @@ describe("the test kit's deadLetters", () => {
   });
 });
 
-it('published returns an empty list for a declared output topic with no messages', async () => {
+it('published() returns an empty list for a declared output topic with no messages', async () => {
   await using kit = await testRuntime([billing(() => success(), { publishes: [receipts] })]);
 
   expect(kit.published('receipts')).toEqual([]);
