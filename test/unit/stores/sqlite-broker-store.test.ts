@@ -129,7 +129,7 @@ describe("the broker's data folder", () => {
   });
 });
 
-it('cannot be opened by two brokers through the same store object', async () => {
+it('two brokers cannot open the same SQLite store object', async () => {
   const store = newStore();
   const [one, two] = [embedded({ store }), embedded({ store })];
   await one.publisher('orders');

@@ -289,13 +289,13 @@ describe('the SQLite metadata store', () => {
   });
 });
 
-it('creates its file with owner-only permissions', async () => {
+it('the SQLite metadata store creates its file with owner-only permissions', async () => {
   await opened();
 
   expect(statSync(path).mode & 0o777).toBe(0o600);
 });
 
-it('polls for appends only while something watches, and never in exclusive mode', async () => {
+it('the SQLite metadata store polls for appends only while it is watched, and never in exclusive mode', async () => {
   const clock = new FakeClock();
   const shared = await opened({ path, clock });
   const watch = await shared.watch('/s', () => undefined);
@@ -312,7 +312,7 @@ it('polls for appends only while something watches, and never in exclusive mode'
   await appended;
 });
 
-it('reports all invalid options together', () => {
+it('sqliteMetadataStore() reports all invalid options together', () => {
   const wrong = { path: '', drivr: 1, busyTimeoutMs: -1, pollIntervalMs: 0, exclusive: 'yes', database: {} };
 
   expect(() => sqliteMetadataStore(wrong as unknown as SqliteMetadataStoreOptions)).toThrow(
