@@ -196,7 +196,7 @@ describe('K-46: a key blocked by a nack', () => {
   });
 });
 
-it('stays blocked until returned messages are redelivered, even after the nacked one is acknowledged (K-46)', () => {
+it('a key stays blocked until its returned messages are redelivered, even after the nacked one is acknowledged (K-46)', () => {
   guards.add(message(1), Infinity);
   guards.wentBack(message(2));
   guards.wentBack(message(2, { key: 'other' }));

@@ -256,7 +256,7 @@ describe('ordered admission across connections', () => {
   });
 });
 
-it('admits a message without a key without a guarantee (K-43)', () => {
+it('ordered admission accepts a keyless message, without an ordering guarantee (K-43)', () => {
   const keyless = message(1, { key: undefined });
   admission.arrived([keyless]);
   expect(admission.acquire(keyless)).toEqual(withoutGuarantee);
