@@ -39,6 +39,6 @@ it.each([
   expect(code).not.toBe(0);
 });
 
-it('schedules set exits with 2 if the input does not match the schema', async () => {
+it('`schedules set` exits with 2 if the input does not match the schema', async () => {
   expect((await newCli()('set report s --every 1h --input 5')).code).toBe(2);
 });
