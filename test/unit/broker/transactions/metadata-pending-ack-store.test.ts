@@ -58,7 +58,7 @@ describe("a transaction's outcome for pending acks", () => {
   });
 });
 
-it('is applied if the transaction ends just after an ack was validated (T-38, T-42)', async () => {
+it('pending acks apply the outcome of a transaction that ends just after an ack was validated (T-38, T-42)', async () => {
   const world = await SegmentWorld.with(A);
   let reads = 0;
   const { metadata } = world;

@@ -329,7 +329,7 @@ describe('pending acks before recovery completes', () => {
   });
 });
 
-it('wait for a write in progress when closed', async () => {
+it('closing pending acks waits for a write in progress', async () => {
   const order: string[] = [];
   const appendIndividual = async (): Promise<void> => {
     await settlePromises();
