@@ -79,7 +79,7 @@ it.each([
   [true, GATE_FAULTS],
   [false, ['answer-lost', 'process-gone']],
 ] as const)(
-  'remote steps end once under every fault at every call (fails: %s)',
+  'each remote step completes once when any store or broker call fails (workflow fails: %s)',
   { timeout: 120_000 },
   async (fails, faults) => {
     const hits = new Set<string>();

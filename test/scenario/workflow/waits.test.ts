@@ -27,7 +27,7 @@ const listener = (raced: 'wait' | 'callback') =>
     return heard;
   });
 
-it('waits for a deadline that has passed end at once', async () => {
+it('a sleep or signal wait whose deadline has passed ends at once', async () => {
   await using test = await testWorkflow(
     job(async (flow) => {
       const deadline = flow.now() + 10;
