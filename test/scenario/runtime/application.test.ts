@@ -196,7 +196,7 @@ describe('startApplication', () => {
 });
 
 describe('a redrive', () => {
-  it('publishes and starts workflows through the references of the command, inside the hooks', async () => {
+  it("runs the handler with the CLI process's own runtime and workflow references, between onStart and onStop", async () => {
     const { serviceUrl } = closedAfterTest(await startDevBroker());
     const env = { PULSAR_URL: serviceUrl, PULSEWORK_LOG_LEVEL: 'warn' };
     const [worker, command] = [createShop(), createShop()];

@@ -103,7 +103,7 @@ describe('batch handler timeouts', () => {
   });
 });
 
-it('for acks count from the start of the batch', async () => {
+it('the ack timeout of a batched message counts from the start of its batch', async () => {
   await world.startBatches(() => world.wait(seconds(3)).then(() => success()), {
     ackTimeoutMs: seconds(1),
     redelivery: { maxDeliveries: 10 },

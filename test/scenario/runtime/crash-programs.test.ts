@@ -26,7 +26,7 @@ describe('random programs', () => {
   });
 });
 
-it('recover when the process crashes during a graceful shutdown', async () => {
+it('the runtime recovers when the process crashes during a graceful shutdown', async () => {
   // The batch that the drain hurried is acknowledged in it: there the process ends.
   const program = { ...crashProgram(7_006_474), drainAfterMs: 5_094 };
   const { violations } = await runCrashProgram(program, { at: 3, fault: 'process-gone' });

@@ -252,7 +252,7 @@ describe('fairness quotas', () => {
   });
 });
 
-it('are not needed to slow one ordered key with defer, which keeps its order while others continue', async () => {
+it('defer() slows one ordered key without fairness options, and keeps its order while other keys continue', async () => {
   const runs: string[] = [];
   let lastMs = -Infinity;
   const paced = ({ key, payload }: Delivery): Outcome => {
@@ -267,7 +267,7 @@ it('are not needed to slow one ordered key with defer, which keeps its order whi
   expect(runs).toEqual(['slow/k#1 at 0', 'fast/k#1 at 0', 'fast/k#2 at 0', 'slow/k#2 at 1000', 'slow/k#3 at 2000']);
 });
 
-it('report invalid and ineffective options together at start', async () => {
+it('invalid and ineffective fairness options are reported together at start', async () => {
   const starting = start(() => success(), { ordering: 'key', fairness: { maxConcurrent: 2, ratePerSecond: 0 } });
   await expect(starting).rejects.toMatchObject({
     problems: [

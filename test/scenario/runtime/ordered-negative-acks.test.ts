@@ -219,7 +219,7 @@ describe('with ordered nacks, a failed message', () => {
   });
 });
 
-it('is left to the broker if its subscription has already closed', async () => {
+it('a failed ordered message stays in the backlog when its subscription has already closed', async () => {
   const transport = watched();
   const { runtime } = await start(
     slowly(() => retryAfter(DELAY_MS)),
@@ -233,7 +233,7 @@ it('is left to the broker if its subscription has already closed', async () => {
   expect(world.backlog('accounts', 's')).toBe(2);
 });
 
-it('does not return or block a message of the same key from another topic', async () => {
+it('an ordered nack does not return or block a message with the same key from another topic', async () => {
   const rates = 'non-persistent://public/default/rates';
   const { runs } = await start(slowly(failsOnce('A1')), { topics: ['accounts', rates] });
   await publish('A1', 'A2');
@@ -333,7 +333,7 @@ describe('K-46: ordered nacks across a disconnect', () => {
   });
 });
 
-it('keep key order when a key moves to another consumer and back', async () => {
+it('ordered nacks keep key order when a key moves to another consumer and back', async () => {
   const letters = 'ABCDEFGHIJKLMNOPQRSTUVWXYZ'.split('');
   const succeeds = slowly(() => success());
   const handle = (delivery: Delivery): Outcome | Promise<Outcome> => {
