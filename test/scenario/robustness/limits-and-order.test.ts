@@ -264,7 +264,7 @@ describe('a dead letter', () => {
 });
 
 describe('a delivery', () => {
-  it('cannot change its redelivery by mutating its ordering key', async () => {
+  it('is redelivered with its original ordering key after the handler mutated the bytes', async () => {
     const seen: string[] = [];
     await start(
       (d) => {
