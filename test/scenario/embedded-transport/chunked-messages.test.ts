@@ -380,7 +380,7 @@ describe('a subscription that reassembles chunks', () => {
   });
 });
 
-it('reports a chunked message as one message in the test kit', async () => {
+it('the test kit reports a chunked message as one message', async () => {
   const scans = topic<{ readonly id: string }>('scans');
   const reading = defineHandler({ name: 'reading', source: scans, subscription: 's', handle: () => success() });
   await using kit = await testRuntime([reading]);
