@@ -200,6 +200,14 @@ describe('a producer batch that mixes keys', () => {
     await world.clock.advanceBy(seconds(1));
     expect(mixed()).toEqual([]);
   });
+
+  it('is not reported to a handler without ordering', async () => {
+    const { runs } = await startOrdered(() => success(), { ordering: 'none' });
+    await world.broker.publishBatch('accounts', batch('a1', 'b1'));
+    await world.clock.advanceBy(seconds(1));
+    expect(runs).toEqual(['a1#1', 'b1#1']);
+    expect(mixed()).toEqual([]);
+  });
 });
 
 describe('partition ordering', () => {

@@ -374,8 +374,10 @@ describe('invalid runtime calls', () => {
     );
   });
 
-  it('looking up an unknown subscription throws', async () => {
+  it('looking up an unknown subscription throws an error that names it', async () => {
     const runtime = await world.start({ handlers: [handler('h')] });
-    expect(() => runtime.subscription('nobody', 'orders')).toThrow(PulseworkError);
+    const lookUp = () => runtime.subscription('unknown', 'orders');
+    expect(lookUp).toThrow(PulseworkError);
+    expect(lookUp).toThrow('no handler has subscription "unknown" on topic persistent://public/default/orders');
   });
 });

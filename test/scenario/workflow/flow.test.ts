@@ -1,6 +1,6 @@
 // What else a method can ask for: signals, races, children, values that look random, beginning anew.
 import { days, hours, minutes, seconds, topic } from 'pulsework';
-import { testWorkflow } from 'pulsework/testing';
+import { testWorkflow, workflowCrashes } from 'pulsework/testing';
 import { defineWorkflow, type Flow } from 'pulsework/workflow';
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
@@ -238,6 +238,17 @@ it("a workflow's outgoing messages are each published once", async () => {
   await test.advanceBy(seconds(30));
 
   expect(await test.published('out')).toEqual([{ n: 1 }, { n: 2 }]);
+});
+
+it('an outgoing message keeps its id when another process publishes it after a crash', async () => {
+  const Job = workflow((flow) => flow.publish('out', { n: 1 }));
+  const scenario = () => ({
+    definitions: [Job],
+    events: [{ afterMs: 1_000, workflow: Job, id: '1', start: 0 }],
+    lastsMs: minutes(5),
+  });
+  for await (const { run } of workflowCrashes(scenario, { faults: ['process-gone'] }))
+    expect(await run.messageIds('out')).toHaveLength(1);
 });
 
 it('flow.publish rejects an invalid payload inside the workflow', async () => {
