@@ -10,7 +10,7 @@ import { freePorts } from './real-pulsar/free-ports.js';
 /** Why no Prometheus can be started here; undefined where one can. */
 export function prometheusMissing(): string | undefined {
   if (spawnSync('prometheus', ['--version'], { stdio: 'ignore' }).status === 0) return undefined;
-  const missing = 'not found: prometheus (of the Debian package of that name)';
+  const missing = 'prometheus was not found; install the Debian package "prometheus"';
   // The gate sets it: what is missing there is a failure, elsewhere a reason to skip.
   if (process.env['PULSEWORK_REQUIRE_PROMETHEUS'] === '1')
     throw new Error(`PULSEWORK_REQUIRE_PROMETHEUS is set, but ${missing}`);

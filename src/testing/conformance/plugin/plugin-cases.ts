@@ -65,7 +65,7 @@ export const pluginCases: readonly PluginCase[] = [
     },
   },
   {
-    title: 'four handler runs are concurrent',
+    title: 'a handler with concurrency 4 runs four messages at once',
     async run(world) {
       let [inside, most] = [0, 0];
       const handle = async (): Promise<Outcome> => {

@@ -55,7 +55,7 @@ interface User {
 /** Why no PostgreSQL can be started here; undefined where one can. */
 export function postgresMissing(): string | undefined {
   return binaries() === undefined
-    ? 'no postgres: initdb not found; the Debian package "postgresql" has it, POSTGRES_URL names a server'
+    ? 'initdb was not found; install the Debian package "postgresql" or set POSTGRES_URL'
     : undefined;
 }
 

@@ -68,7 +68,7 @@ export class PostgresPlace {
 export const test = base.extend<PostgresFixtures>({
   postgres: async ({ skip }, use) => {
     const { url, missing } = provided();
-    if (url === undefined) return skip(missing ?? 'no postgres');
+    if (url === undefined) return skip(missing ?? 'PostgreSQL is unavailable');
     const place = new PostgresPlace(url);
     await use(place);
     await place.end();
@@ -78,7 +78,7 @@ export const test = base.extend<PostgresFixtures>({
 function provided(): ProvidedPostgres {
   const postgres = inject('postgres') as ProvidedPostgres | undefined;
   if (postgres !== undefined) return postgres;
-  const missing = 'no postgres: none was looked for (the global set-up of the project "postgres" did not run)';
+  const missing = 'PostgreSQL is unavailable because the global setup of the "postgres" project did not run';
   requirePostgres(missing);
   return { url: undefined, missing };
 }

@@ -38,7 +38,7 @@ async function answering(peer: Peer): Promise<PulsarPeer> {
 export function pythonMissing(): Promise<string | undefined> {
   return runTool('python3', ['-c', 'import venv, ensurepip']).then(
     () => undefined,
-    () => 'not found: python3 with venv (the Python client is installed with it)',
+    () => 'python3 with venv was not found; it is needed to install the Python client',
   );
 }
 
