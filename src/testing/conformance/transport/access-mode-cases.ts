@@ -8,12 +8,11 @@ import { expectEqual, expectRefused, expectTrue, payloadTexts } from './expectat
 /** How long to wait to confirm that nothing happens. Brokers respond within a few milliseconds. */
 const QUIET_MS = 300;
 
-const EXCLUSIVE_RULE: ConformanceRule =
-  'G-14: who wants a topic for itself is refused while anybody else publishes to it';
+const EXCLUSIVE_RULE: ConformanceRule = 'G-14: exclusive access is rejected while another producer is connected';
 const WAITING_RULE: ConformanceRule =
-  'G-14: who waits for exclusive access waits in line, without a limit, also over an unload';
+  'G-14: a producer waits for exclusive access without a timeout, also across an unload';
 const FENCING_RULE: ConformanceRule =
-  'G-14: fencing ends the owner and the line for good, shared producers it cuts off';
+  'G-14: fencing permanently rejects the exclusive and waiting producers, and disconnects shared ones';
 
 /** Opens a publisher on a separate client, to simulate another process. */
 async function open(world: ConformanceWorld, topic: string, mode: AccessMode): Promise<Publisher> {

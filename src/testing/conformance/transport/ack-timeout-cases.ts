@@ -68,9 +68,9 @@ const redeliveredCases: readonly TransportCase[] = [
     description: 'runtime, shared: a message goes to another consumer after its ack timeout, and not before',
     releasedTitle: 'runtime, shared: what runs longer than the ack timeout goes to another consumer, and not before',
     rules: [
-      'A-01: there is no ack timeout unless asked for; it is at least 1 s',
-      'A-02: the ack timeout is never early',
-      'A-05: a message whose time is over is asked back and tracked no longer',
+      'A-01: the ack timeout is off by default, and must be at least 1 s',
+      'A-02: the ack timeout never fires early',
+      'A-05: an expired ack timeout requests redelivery and stops tracking the message',
     ],
     needs: ['redelivery-count'],
     async run(world) {
@@ -87,7 +87,7 @@ const redeliveredCases: readonly TransportCase[] = [
   {
     description: 'runtime, shared: ackTimeoutBackoff extends the ack timeout',
     releasedTitle: 'runtime, shared: the backoff of the ack timeout is added to it',
-    rules: ['A-06: the backoff of the ack timeout is added to it, by redelivery count'],
+    rules: ['A-06: the ack timeout backoff is computed from the redelivery count and added to the timeout'],
     needs: ['redelivery-count'],
     async run(world) {
       const options = { ackTimeoutMs: TIMEOUT_MS, ackTimeoutBackoff: fixedBackoff(700) };
@@ -105,7 +105,7 @@ const notRedeliveredCases: readonly TransportCase[] = forTypes(
   (type) => ({
     description: `runtime, ${type}: the ack timeout does not run while a message waits behind a slow handler`,
     releasedTitle: `runtime, ${type}: what waits behind a slow run has no ack timeout yet`,
-    rules: ['A-03: the ack timeout runs from the moment a message is handed on; one that lies in the client has none'],
+    rules: ['A-03: the ack timeout starts when the application receives a message, not when it is prefetched'],
     needs: ['redelivery-count'],
     async run(world) {
       const topic = await world.newTopic();
@@ -126,7 +126,7 @@ const notRedeliveredCases: readonly TransportCase[] = forTypes(
   (type) => ({
     description: `runtime, ${type}: an acknowledged message is not redelivered after its ack timeout`,
     releasedTitle: `runtime, ${type}: an acknowledged message is not asked back when its ack timeout is over`,
-    rules: ['A-07: an acknowledgement ends the ack timeout'],
+    rules: ['A-07: an acknowledgement cancels the ack timeout'],
     async run(world) {
       const topic = await world.newTopic();
       const handler = await WatchedHandler.start(world, topic, { type, ackTimeoutMs: TIMEOUT_MS });
@@ -143,7 +143,7 @@ const notRedeliveredCases: readonly TransportCase[] = forTypes(
 const batches: readonly TransportCase[] = [
   {
     description: 'runtime, shared: a hanging message of a producer batch is dead-lettered without repeating the others',
-    rules: ['A-07: of a batch the last message that is acknowledged ends the ack timeout'],
+    rules: ["A-07: a batch's ack timeout is cancelled when its last message is acknowledged"],
     needs: ['producer-batches', 'redelivery-count'],
     async run(world) {
       const topic = await world.newTopic();

@@ -12,7 +12,7 @@ const forEachType: readonly TransportCase[] = forTypes(
   (type) => ({
     description: `${type}: an acknowledged message is not redelivered`,
     releasedTitle: `${type}: what was acknowledged does not come again`,
-    rules: ['S-25: acknowledged entries are passed over'],
+    rules: ['S-25: acknowledged entries are skipped'],
     async run(world) {
       const topic = await world.newTopic();
       await world.publish(topic, 'a', 'b');
@@ -26,7 +26,7 @@ const forEachType: readonly TransportCase[] = forTypes(
   (type) => ({
     description: `${type}: individual acknowledgements after a gap are remembered`,
     releasedTitle: `${type}: acknowledgements beyond a gap are kept one by one`,
-    rules: ['S-25: beyond the mark-delete position acknowledgements are kept one by one'],
+    rules: ['S-25: acknowledgements after the mark-delete position are tracked individually'],
     async run(world) {
       const topic = await world.newTopic();
       await world.publish(topic, '0', '1', '2', '3', '4', '5');
@@ -42,7 +42,7 @@ const forEachType: readonly TransportCase[] = forTypes(
   (type) => ({
     description: `${type}: a repeated acknowledgement succeeds`,
     releasedTitle: `${type}: acknowledging again is no error`,
-    rules: ['A-15: acknowledging again is no error for the client'],
+    rules: ['A-15: acknowledging twice is not an error'],
     async run(world) {
       const topic = await world.newTopic();
       await world.publish(topic, 'a', 'b');
@@ -76,7 +76,7 @@ const cumulative: readonly TransportCase[] = forTypes(
   (type) => ({
     description: `${type}: a cumulative acknowledgement keeps later individual acknowledgements`,
     releasedTitle: `${type}: a cumulative acknowledgement takes in what was acknowledged beyond it`,
-    rules: ['S-25: the mark-delete position is the end of the first unbroken run of acknowledged entries'],
+    rules: ['S-25: the mark-delete position is the end of the contiguous acknowledged prefix'],
     needs: ['cumulative-ack'],
     async run(world) {
       const topic = await world.newTopic();
@@ -94,7 +94,7 @@ const cumulative: readonly TransportCase[] = forTypes(
   (type) => ({
     description: `${type}: a cumulative acknowledgement of an earlier message does not move the cursor back`,
     releasedTitle: `${type}: a cumulative acknowledgement of an earlier message takes nothing back`,
-    rules: ['A-15: acknowledging again is no error for the client'],
+    rules: ['A-15: acknowledging twice is not an error'],
     needs: ['cumulative-ack'],
     async run(world) {
       const topic = await world.newTopic();
@@ -115,7 +115,7 @@ const sharedCases: readonly TransportCase[] = forTypes(
   (type) => ({
     description: `${type}: a cumulative acknowledgement is rejected and acknowledges nothing`,
     releasedTitle: `${type}: cumulative acknowledgement is refused and acknowledges nothing`,
-    rules: ['A-13: cumulative acknowledgement belongs to Exclusive and Failover only'],
+    rules: ['A-13: cumulative acknowledgement works only on Exclusive and Failover'],
     async run(world) {
       const topic = await world.newTopic();
       await world.publish(topic, 'a', 'b');
@@ -130,7 +130,7 @@ const sharedCases: readonly TransportCase[] = forTypes(
   (type) => ({
     description: `${type}: a consumer may acknowledge another consumer's messages`,
     releasedTitle: `${type}: a consumer may acknowledge what another one holds`,
-    rules: ['A-14: any consumer may acknowledge a message that another one holds'],
+    rules: ['A-14: a consumer may acknowledge a message that was delivered to another consumer'],
     async run(world) {
       const topic = await world.newTopic();
       const one = await world.subscribe(topic, { type });
@@ -148,7 +148,7 @@ const sharedCases: readonly TransportCase[] = forTypes(
   (type) => ({
     description: `${type}: an acknowledgement cancels a redelivery that is waiting for permits`,
     releasedTitle: `${type}: an acknowledgement overtakes a redelivery that waits for permits`,
-    rules: ['S-21: replay passes over what was acknowledged meanwhile'],
+    rules: ['S-21: redelivery skips entries that were acknowledged in the meantime'],
     async run(world) {
       const topic = await world.newTopic();
       await world.publish(topic, 'a', 'b');
@@ -166,7 +166,7 @@ const others: readonly TransportCase[] = [
   {
     description: 'a message id can be acknowledged after the subscription is reopened',
     releasedTitle: 'an id acknowledges its message also after the subscription was opened again',
-    rules: ['A-15: an acknowledgement needs no pending delivery'],
+    rules: ['A-15: a message can be acknowledged without a pending delivery'],
     async run(world) {
       const topic = await world.newTopic();
       await world.publish(topic, 'a', 'b');
@@ -182,7 +182,7 @@ const others: readonly TransportCase[] = [
   {
     description: 'a list of ids with one from another topic is rejected and acknowledges nothing',
     releasedTitle: 'a list of ids with one of a foreign topic fails before anything is acknowledged',
-    rules: ['G-04: a list of ids with one that cannot be meant fails before anything is acknowledged'],
+    rules: ['G-04: an acknowledgement with an invalid id acknowledges no message'],
     async run(world) {
       const topic = await world.newTopic();
       await world.publish(topic, 'a');
@@ -202,7 +202,7 @@ const others: readonly TransportCase[] = [
   {
     description: 'invalid id lists, ids and signals are rejected with a code and acknowledge nothing',
     releasedTitle: 'what is no list, no message id and no signal is refused by name, and nothing is acknowledged',
-    rules: ['G-04: a list of ids with one that cannot be meant fails before anything is acknowledged'],
+    rules: ['G-04: an acknowledgement with an invalid id acknowledges no message'],
     async run(world) {
       const topic = await world.newTopic();
       await world.publish(topic, 'a');
@@ -250,7 +250,7 @@ const others: readonly TransportCase[] = [
   },
   {
     description: 'the broker has an acknowledgement once its promise has resolved',
-    rules: ['A-09: an acknowledgement is sent at once, and its promise resolves when the broker has it'],
+    rules: ['A-09: an acknowledgement is sent at once, and resolves when the broker has received it'],
     needs: ['ack-receipts', 'statistics'],
     async run(world) {
       const topic = await world.newTopic();

@@ -15,7 +15,7 @@ const termination: readonly TransportCase[] = [
   {
     description: 'a terminated topic rejects publishes permanently, and terminating it again returns the same last id',
     releasedTitle: 'a terminated topic takes nothing more, for good, and says its last id however often it is asked',
-    rules: ['G-13: termination may be repeated and gives the last id; after one failed send all later ones fail'],
+    rules: ['G-13: terminating a topic is idempotent and returns the last message id; later publishes fail'],
     needs: ['terminate'],
     async run(world) {
       const topic = await world.newTopic();
@@ -38,7 +38,7 @@ const termination: readonly TransportCase[] = [
   {
     description: 'the backlog of a terminated topic can still be delivered, redelivered and acknowledged',
     releasedTitle: 'what a terminated topic holds is delivered, asked back and acknowledged as before',
-    rules: ['G-13: the end comes only after the last acknowledgement'],
+    rules: ['G-13: consumers are notified of the termination only after all messages are acknowledged'],
     needs: ['terminate', 'statistics'],
     async run(world) {
       const topic = await world.newTopic();
@@ -61,7 +61,7 @@ const growth: readonly TransportCase[] = [
   {
     description: 'added partitions are consumed from their first message',
     releasedTitle: 'messages of partitions that a topic gets later arrive, from the first one on',
-    rules: ['S-43: more partitions of a topic are found within a minute'],
+    rules: ['S-43: clients find new partitions within 60 s'],
     needs: ['grow'],
     realTime: { only: 'campaign', reason: 'clients look for new partitions once a minute' },
     async run(world) {
@@ -96,8 +96,8 @@ const expiry: readonly TransportCase[] = [
     description: "expired messages leave the subscription's backlog and cannot be redelivered",
     releasedTitle: 'what has expired is gone for the subscription, held or not, and cannot be asked back',
     rules: [
-      'S-29: the time to live takes what was published before it, acknowledged or not, and tells no consumer',
-      'A-17: the count grows only of what is after the mark-delete position',
+      'S-29: messages older than the TTL expire without notifying consumers',
+      'A-17: only entries after the mark-delete position have a redelivery count',
     ],
     needs: ['expire', 'statistics'],
     async run(world) {
@@ -119,7 +119,7 @@ const expiry: readonly TransportCase[] = [
   ...forTypes(['shared', 'key-shared'], (type): TransportCase => ({
     description: `${type}: acknowledging or nacking an expired message has no effect`,
     releasedTitle: `${type}: what consumers hold of what has expired is nothing any more: asked back or acknowledged, it changes nothing`,
-    rules: ['S-26: what is waiting or held at or before the mark-delete position is dropped at the next read'],
+    rules: ['S-26: pending entries at or before the mark-delete position are dropped at the next read'],
     needs: ['expire', 'statistics', 'redelivery-count'],
     async run(world) {
       const topic = await world.newTopic();
@@ -142,7 +142,7 @@ const expiry: readonly TransportCase[] = [
   {
     description: 'a delayed message expires by its publish time',
     releasedTitle: 'a message that waits for its time expires by its publish time',
-    rules: ['Y-09: the time to live counts from publishing and takes what waits for its time too'],
+    rules: ['Y-09: the TTL counts from the publish time, so a delayed message can expire before it is due'],
     needs: ['expire', 'statistics', 'delayed-delivery'],
     async run(world) {
       const topic = await world.newTopic();
@@ -227,7 +227,7 @@ const deduplication: readonly TransportCase[] = [
     description: 'deduplicating one message does not drop the new messages published with it',
     releasedTitle: 'a repetition that is published among fresh messages takes none of them with it',
     rules: [
-      'G-01: a repetition never shares a batch with fresh messages, which a broker that deduplicates would drop with it',
+      'G-01: a reused sequence id is never batched with new messages, because deduplication would drop the whole batch',
       'S-44: deduplication compares with the highest sequence id of its producer',
     ],
     needs: ['deduplicate'],
@@ -253,7 +253,7 @@ const deletion: readonly TransportCase[] = [
   {
     description: 'a subscription can be deleted only without consumers, and then starts afresh',
     releasedTitle: 'a subscription with a consumer is not deleted; without one it is, and begins anew',
-    rules: ['S-30: a subscription is not taken away from others that are connected to it'],
+    rules: ['S-30: unsubscribing fails while other consumers are connected'],
     needs: ['delete-subscription'],
     async run(world) {
       const topic = await world.newTopic();

@@ -10,7 +10,7 @@ const forEachType: readonly TransportCase[] = forTypes(
   (type) => ({
     description: `${type}: acknowledged messages of a batch are not redelivered if the broker tracks batch indexes`,
     releasedTitle: `${type}: messages of a batch that were acknowledged do not come again`,
-    rules: ['A-11: in an ack set a bit that is set means still unacknowledged'],
+    rules: ['A-11: a 1 bit in an ack set means unacknowledged'],
     needs: ['producer-batches'],
     async run(world) {
       const topic = await world.newTopic();
@@ -33,7 +33,7 @@ const forEachType: readonly TransportCase[] = forTypes(
   (type) => ({
     description: `${type}: a batch is not redelivered once all its messages are acknowledged`,
     releasedTitle: `${type}: a batch is done when all of its messages are acknowledged`,
-    rules: ['A-11: the entry goes when none is left'],
+    rules: ['A-11: an entry is removed once all its messages are acknowledged'],
     needs: ['producer-batches'],
     async run(world) {
       const topic = await world.newTopic();
@@ -53,8 +53,8 @@ const forEachType: readonly TransportCase[] = forTypes(
 const cumulative: readonly TransportCase[] = forTypes(['exclusive', 'failover'], (type) => ({
   description: `${type}: a cumulative acknowledgement inside a batch covers its messages up to that one`,
   rules: [
-    'A-11: the broker combines sets by AND',
-    'A-12: a cumulative acknowledgement inside a batch covers that batch up to its message, and what lies before it',
+    'A-11: the broker combines ack sets with bitwise AND',
+    'A-12: a cumulative acknowledgement inside a batch covers earlier entries and the batch up to that message',
   ],
   needs: ['producer-batches', 'cumulative-ack'],
   async run(world) {
@@ -76,7 +76,7 @@ const redelivery: readonly TransportCase[] = forTypes(
   (type) => ({
     description: `${type}: nacking one message of a batch redelivers all its unacknowledged messages`,
     releasedTitle: `${type}: asking for one message of a batch brings all of the batch that is not acknowledged`,
-    rules: ['N-22: the unit of redelivery is the entry; a batch index cannot be asked back alone'],
+    rules: ['N-22: the broker redelivers whole entries, never a single message from a batch'],
     needs: ['producer-batches', 'redelivery-count'],
     async run(world) {
       const topic = await world.newTopic();
@@ -92,7 +92,7 @@ const redelivery: readonly TransportCase[] = forTypes(
   (type) => ({
     description: `${type}: nacking all messages of a batch together raises the redelivery count by one`,
     releasedTitle: `${type}: asking for all messages of a batch at once counts once`,
-    rules: ['A-17: the count of an entry grows by one per redelivery request'],
+    rules: ["A-17: each redelivery request raises the entry's redelivery count by one"],
     needs: ['producer-batches', 'redelivery-count'],
     async run(world) {
       const topic = await world.newTopic();
@@ -105,7 +105,7 @@ const redelivery: readonly TransportCase[] = forTypes(
   (type) => ({
     description: `${type}: acknowledging one message of a batch resets the batch's redelivery count`,
     releasedTitle: `${type}: acknowledging one message of a batch resets the count of the batch`,
-    rules: ["A-19: an acknowledgement, also of one message of a batch, resets the entry's count"],
+    rules: ["A-19: acknowledging any message of an entry resets the entry's redelivery count"],
     needs: ['producer-batches', 'redelivery-count'],
     async run(world) {
       const topic = await world.newTopic();
@@ -124,7 +124,7 @@ const others: readonly TransportCase[] = [
   {
     description: 'messages of a batch have distinct ids with consecutive batch indexes',
     releasedTitle: 'messages of a batch have ids of their own, in order',
-    rules: ['S-46: all four numbers of a message id make it equal'],
+    rules: ['S-46: message ids are equal if their ledger, entry, partition and batch index are equal'],
     needs: ['producer-batches'],
     async run(world) {
       const topic = await world.newTopic();
@@ -144,7 +144,7 @@ const others: readonly TransportCase[] = [
   {
     description: 'an unbatched message has no batch index',
     releasedTitle: 'a message that is alone in its entry has no batch index',
-    rules: ['S-46: all four numbers of a message id make it equal'],
+    rules: ['S-46: message ids are equal if their ledger, entry, partition and batch index are equal'],
     async run(world) {
       const topic = await world.newTopic();
       await world.publish(topic, 'a');
@@ -154,7 +154,7 @@ const others: readonly TransportCase[] = [
   },
   {
     description: 'an id without a batch index acknowledges the whole batch',
-    rules: ['A-11: the entry goes when none is left'],
+    rules: ['A-11: an entry is removed once all its messages are acknowledged'],
     needs: ['producer-batches'],
     async run(world) {
       const topic = await world.newTopic();
@@ -192,7 +192,7 @@ const others: readonly TransportCase[] = [
   {
     description: 'a batch arrives whole with a prefetch of 1, and delivery continues after it',
     releasedTitle: 'a batch arrives whole where there is room for one message, and permits recover after it',
-    rules: ['S-11: permits count messages, dispatch is by entry: a batch may take them below zero'],
+    rules: ['S-11: permits count messages, so a batch can make the permit count negative'],
     needs: ['producer-batches'],
     async run(world) {
       const topic = await world.newTopic();
@@ -206,9 +206,7 @@ const others: readonly TransportCase[] = [
   {
     description: 'with a prefetch of 0 the rest of a batch is held for the next receive',
     releasedTitle: 'of a batch that comes to a client with a prefetch of 0 the rest waits for who asks next',
-    rules: [
-      'G-11: a client that has no room for more than it asked for holds the rest of a batch for the next receive',
-    ],
+    rules: ['G-11: with a prefetch of 0, the client keeps the rest of a batch for later receive calls'],
     needs: ['producer-batches'],
     async run(world) {
       const topic = await world.newTopic();

@@ -101,7 +101,7 @@ const forEachType: readonly TransportCase[] = forTypes(
   (type) => ({
     description: `${type}: a seek to a chunked message starts at its first chunk`,
     releasedTitle: `${type}: a seek to a message in chunks begins with its first one`,
-    rules: ['S-28: the sought message is the first that the broker sends'],
+    rules: ['S-28: the target of a seek is the first message that the broker sends'],
     needs: ['producer-chunks'],
     async run(world) {
       const topic = await world.newTopic();
@@ -121,7 +121,7 @@ const redelivery: readonly TransportCase[] = [
   ...forTypes(['shared', 'key-shared'], (type) => ({
     description: `${type}: a nacked chunked message is redelivered whole and counts as one redelivery`,
     releasedTitle: `${type}: a message in chunks is asked back as one, and counts one redelivery`,
-    rules: ['A-17: the count of an entry grows by one per redelivery request'],
+    rules: ["A-17: each redelivery request raises the entry's redelivery count by one"],
     needs: ['producer-chunks', 'redelivery-count', 'statistics'],
     async run(world) {
       const topic = await world.newTopic();
@@ -204,8 +204,8 @@ const shared: readonly TransportCase[] = [
     description: 'shared: a chunk waits for the consumer that has the first chunk, and blocks newer messages',
     releasedTitle: 'shared: a chunk waits for the consumer that has the first one, and what is new waits behind it',
     rules: [
-      'G-10: chunks for which their consumer has no permits are sent to it later, not to another one',
-      'S-20: nothing new is read while something waits to be delivered again',
+      "G-10: chunks wait for their consumer's permits and do not go to another consumer",
+      'S-20: no new entries are read while redeliveries are pending',
     ],
     needs: ['producer-chunks', 'flow-pause', 'statistics'],
     async run(world) {
@@ -229,7 +229,7 @@ const shared: readonly TransportCase[] = [
     description: 'key-shared: a partly delivered chunked message whose key moves waits until its first consumer leaves',
     releasedTitle:
       'key-shared: a message in chunks whose key moves between them waits until the consumer with the first leaves',
-    rules: ['K-10: what is new of a hash that moved waits until its holder holds nothing of it'],
+    rules: ['K-10: new messages for a reassigned hash wait until it has drained'],
     needs: ['producer-chunks', 'flow-pause', 'statistics'],
     async run(world) {
       const topic = await world.newTopic();
@@ -245,7 +245,7 @@ const shared: readonly TransportCase[] = [
   {
     description: "shared: a closed consumer's chunked message is redelivered whole to another consumer",
     releasedTitle: 'shared: a message in chunks that a consumer leaves behind comes to another one as a whole',
-    rules: ['S-24: what a consumer holds goes back when it leaves, uncounted'],
+    rules: ['S-24: the unacknowledged entries of a closed consumer are redelivered with unchanged redelivery counts'],
     needs: ['producer-chunks'],
     async run(world) {
       const topic = await world.newTopic();

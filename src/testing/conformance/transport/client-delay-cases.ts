@@ -23,8 +23,8 @@ const forEachType: readonly TransportCase[] = forTypes(
     description: `runtime, ${type}: a client-side delay holds a message until it is due and does not count as an attempt`,
     releasedTitle: `runtime, ${type}: the client keeps a message until its time, which spends no attempt`,
     rules: [
-      'Y-20: a message that is not due yet is not handed on before its time',
-      'Y-22: waiting for a time uses up no attempt, so a limit of 1 does not give it up unseen',
+      'Y-20: a delayed message does not reach the handler before it is due',
+      'Y-22: waiting for a delivery time does not count as an attempt, even with maxDeliveries: 1',
     ],
     async run(world) {
       const topic = await world.newTopic();
@@ -44,7 +44,7 @@ const forEachType: readonly TransportCase[] = forTypes(
   (type) => ({
     description: `runtime, ${type}: the first failure after a client-side delay counts as attempt 1`,
     releasedTitle: `runtime, ${type}: a failure after a delay by the client is the first one`,
-    rules: ['Y-22: requests that were made for a delay are taken off the count'],
+    rules: ['Y-22: redelivery requests for a delay do not count as attempts'],
     async run(world) {
       const topic = await world.newTopic();
       const handler = await WatchedHandler.start(world, topic, options(type), ({ attempt }) =>
@@ -60,8 +60,8 @@ const forEachType: readonly TransportCase[] = forTypes(
     description: `runtime, ${type}: messages with a shorter client-side delay, or none, overtake a delayed message`,
     releasedTitle: `runtime, ${type}: messages with smaller delays by the client, or none, pass`,
     rules: [
-      'Y-26: a message that waits gives its permit back, so that others keep coming',
-      'Y-23: what waits holds back nothing, of its own key either',
+      'Y-26: a message delayed by the client frees its permit, so later messages keep arriving',
+      'Y-23: without ordering, later messages overtake a delayed one, even with the same key',
     ],
     async run(world) {
       const topic = await world.newTopic();
@@ -84,7 +84,7 @@ const forEachType: readonly TransportCase[] = forTypes(
   (type) => ({
     description: `runtime, ${type}: a message with a client-side delay moves to the next consumer on shutdown and does not run early`,
     releasedTitle: `runtime, ${type}: a message that the client keeps goes to the next consumer at once, and waits there`,
-    rules: ['Y-24: what waits returns to the broker when its client goes; the next one waits again, and is not early'],
+    rules: ['Y-24: after a disconnect, the next worker waits until the same delivery time'],
     async run(world) {
       const topic = await world.newTopic();
       const first = await WatchedHandler.start(world, topic, options(type));
@@ -110,7 +110,10 @@ const forEachType: readonly TransportCase[] = forTypes(
 const singleActiveCases: readonly TransportCase[] = forTypes(['exclusive', 'failover'], (type) => ({
   description: `runtime, ${type}: the client enforces a delivery time that the broker ignores`,
   releasedTitle: `runtime, ${type}: a delivery time that the broker does not honour is kept by the client without being asked`,
-  rules: ['Y-02: only Shared and Key_Shared honour it', 'Y-23: on Exclusive and Failover it waits in place'],
+  rules: [
+    'Y-02: only Shared and Key_Shared honour a delivery time',
+    'Y-23: on Exclusive and Failover, the worker keeps a delayed message in memory',
+  ],
   async run(world) {
     const topic = await world.newTopic();
     const handler = await WatchedHandler.start(world, topic, { type });
@@ -135,7 +138,7 @@ const singleActiveCases: readonly TransportCase[] = forTypes(['exclusive', 'fail
 
 const sharedCases: readonly TransportCase[] = forTypes(['shared', 'key-shared'], (type) => ({
   description: `runtime, ${type}: a message that the broker releases early does not run before its delivery time`,
-  rules: ['Y-20: a message that is not due yet is not handed on before its time'],
+  rules: ['Y-20: a delayed message does not reach the handler before it is due'],
   needs: ['delayed-delivery'],
   async run(world) {
     const topic = await world.newTopic();

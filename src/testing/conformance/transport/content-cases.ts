@@ -246,7 +246,7 @@ const receipts: readonly TransportCase[] = [
   {
     description: 'a receipt has the id of the delivered message',
     releasedTitle: 'a receipt names the message that arrives',
-    rules: ['S-46: all four numbers of a message id make it equal'],
+    rules: ['S-46: message ids are equal if their ledger, entry, partition and batch index are equal'],
     async run(world) {
       const topic = await world.newTopic();
       const ids = await world.publish(topic, 'a', 'b', 'c');

@@ -13,7 +13,10 @@ const content: readonly TransportCase[] = [
   {
     description: "runtime: a dead letter keeps the original's binary key, ordering key, event time and properties",
     releasedTitle: 'runtime: a dead letter carries key bytes, ordering key, event time and properties of its original',
-    rules: ['D-14: key, ordering key, payload and event time are copied', 'G-18: the dead letter carries the original'],
+    rules: [
+      'D-14: key, ordering key, payload and event time are copied',
+      'G-18: the dead letter carries the original payload and properties',
+    ],
     async run(world) {
       const topic = await world.newTopic();
       const key = Uint8Array.of(0xff, 1, 2);
@@ -49,7 +52,7 @@ const content: readonly TransportCase[] = [
     rules: [
       'D-12: the origin id is written as ledger:entry:partition:index',
       'D-13: REAL_TOPIC is the full topic name without a partition',
-      'D-07: a batch is given up message by message',
+      'D-07: the messages of a batch are dead-lettered individually',
     ],
     needs: ['producer-batches'],
     async run(world) {
@@ -71,8 +74,8 @@ const content: readonly TransportCase[] = [
   ...forTypes(['shared', 'exclusive'], (type) => ({
     description: `runtime, ${type}: the original is acknowledged after the receipt of its dead letter, and not before`,
     rules: [
-      'D-17: the dead letter is published, then the original acknowledged',
-      'D-18: a dead letter that cannot be published now leaves its original, and is published later',
+      'D-17: the original is acknowledged only after its dead letter is published',
+      'D-18: a failed dead letter publish is retried, and the original stays unacknowledged meanwhile',
     ],
     async run(world) {
       const topic = await world.newTopic();
@@ -99,7 +102,7 @@ const limits: readonly TransportCase[] = [
   ...forTypes(['shared', 'key-shared', 'exclusive', 'failover'], (type) => ({
     description: `runtime, ${type}: maxDeliveries of 1 runs the handler once before dead-lettering`,
     releasedTitle: `runtime, ${type}: a limit of 1 means one call, then the dead letter`,
-    rules: ['D-01: the limit counts deliveries to the handler, the first one included'],
+    rules: ['D-01: maxDeliveries counts all handler calls, including the first'],
     async run(world) {
       const topic = await world.newTopic();
       await world.publish(topic, json('a'));
@@ -123,8 +126,8 @@ const limits: readonly TransportCase[] = [
     description: `runtime, ${type}: a message whose redelivery count already exceeds the limit is still handled once`,
     releasedTitle: `runtime, ${type}: what the broker has counted past the limit already is still handled once`,
     rules: [
-      'D-02: nothing is given up on its arrival, unseen by the handler',
-      'A-18: a consumer that leaves gives its messages to others with their counts',
+      'D-02: a message reaches the handler at least once before it is dead-lettered',
+      'A-18: the messages of a closed consumer go to others with unchanged redelivery counts',
     ],
     needs: ['redelivery-count'],
     async run(world) {
@@ -149,7 +152,7 @@ const retention: readonly TransportCase[] = [
   ...[0, 2].map((partitions): TransportCase => ({
     description: `a publisher's initial subscription retains its messages, with ${partitions} partitions`,
     releasedTitle: `what is published is kept for the initial subscription of its publisher, ${partitions} partitions`,
-    rules: ['D-19: the initial subscription is made with the producer, at the earliest message'],
+    rules: ['D-19: the initial subscription is created with the producer, at the earliest message'],
     async run(world) {
       const topic = await world.newTopic(partitions);
       const transport = await world.newTransport();
@@ -167,7 +170,7 @@ const retention: readonly TransportCase[] = [
   {
     description: 'a publisher does not reset an initial subscription that already exists',
     releasedTitle: 'an initial subscription that is there already stays as it is',
-    rules: ['D-19: only a subscription that does not exist is made'],
+    rules: ['D-19: an existing initial subscription is left unchanged'],
     async run(world) {
       const topic = await world.newTopic();
       const desk = await world.subscribe(topic, { subscription: 'desk' });
@@ -183,7 +186,7 @@ const retention: readonly TransportCase[] = [
   {
     description: 'runtime: deadLetterSubscription retains dead letters for a later consumer',
     releasedTitle: 'runtime: a dead letter is kept for who reads it later, from the first one on',
-    rules: ['D-19: dead letters are kept for a subscription that is made with their producer'],
+    rules: ['D-19: the dead letter producer creates an initial subscription that retains dead letters'],
     async run(world) {
       const topic = await world.newTopic();
       const options = { deadLetterSubscription: 'desk' };

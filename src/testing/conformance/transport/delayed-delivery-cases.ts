@@ -11,7 +11,7 @@ const sharedCases: readonly TransportCase[] = forTypes(
   (type) => ({
     description: `${type}: a delayed message is not delivered early, and its redelivery count stays 0`,
     releasedTitle: `${type}: a delayed message is not delivered before its time, and its count stays 0`,
-    rules: ['Y-01: the delivery time is absolute', 'A-18: delayed delivery does not count'],
+    rules: ['Y-01: the delivery time is absolute', 'A-18: delayed delivery does not count as a redelivery'],
     needs: ['delayed-delivery'],
     async run(world) {
       const topic = await world.newTopic();
@@ -26,7 +26,7 @@ const sharedCases: readonly TransportCase[] = forTypes(
   (type) => ({
     description: `${type}: other messages overtake a delayed message, which uses no permit`,
     releasedTitle: `${type}: other messages pass a delayed one, which uses no permit`,
-    rules: ['Y-05: a parked message uses no permit'],
+    rules: ['Y-05: a delayed message uses no permit'],
     needs: ['delayed-delivery'],
     async run(world) {
       const topic = await world.newTopic();
@@ -69,7 +69,7 @@ const sharedCases: readonly TransportCase[] = forTypes(
   (type) => ({
     description: `${type}: a message with a past delivery time is delivered immediately`,
     releasedTitle: `${type}: a delivery time in the past means at once`,
-    rules: ['Y-06: a delivery time in the past means at once'],
+    rules: ['Y-06: a delivery time in the past means immediate delivery'],
     needs: ['delayed-delivery'],
     async run(world) {
       const topic = await world.newTopic();
@@ -82,7 +82,7 @@ const sharedCases: readonly TransportCase[] = forTypes(
   (type) => ({
     description: `${type}: a delayed message is not delayed again when it is redelivered`,
     releasedTitle: `${type}: a message that was due once is not delayed again`,
-    rules: ['Y-06: an entry that was due once is not delayed again'],
+    rules: ['Y-06: a redelivered entry is not delayed again'],
     needs: ['delayed-delivery', 'redelivery-count'],
     async run(world) {
       const topic = await world.newTopic();
@@ -97,7 +97,7 @@ const sharedCases: readonly TransportCase[] = forTypes(
   (type) => ({
     description: `${type}: a delay still applies after the subscription is reopened`,
     releasedTitle: `${type}: the delay holds when the subscription is opened again`,
-    rules: ['Y-08: what is parked belongs to one subscription and lives in memory'],
+    rules: ['Y-08: each subscription tracks its own delays in memory'],
     needs: ['delayed-delivery'],
     async run(world) {
       const topic = await world.newTopic();
@@ -117,7 +117,7 @@ const sharedCases: readonly TransportCase[] = forTypes(
 const onSingleActive: readonly TransportCase[] = forTypes(['exclusive', 'failover'], (type) => ({
   description: `${type}: the broker ignores a delivery time`,
   releasedTitle: `${type}: a delivery time is not honoured`,
-  rules: ['Y-02: only Shared and Key_Shared honour it'],
+  rules: ['Y-02: only Shared and Key_Shared honour a delivery time'],
   needs: ['delayed-delivery'],
   async run(world) {
     const topic = await world.newTopic();
@@ -134,8 +134,8 @@ const others: readonly TransportCase[] = [
     description: `${type}: messages that are due at the same time arrive in publish order`,
     releasedTitle: `${type}: messages that are due at the same time come in the order in which they were published`,
     rules: [
-      'Y-05: released messages go out in position order',
-      'G-08: an earlier due time does not wait for a later one',
+      'Y-05: due messages are dispatched in topic order',
+      'G-08: an earlier deadline does not wait for a later one',
     ],
     needs: ['delayed-delivery'],
     async run(world) {
@@ -157,7 +157,7 @@ const others: readonly TransportCase[] = [
   {
     description: 'a delayed message counts in the backlog but not as unacknowledged',
     releasedTitle: 'a delayed message is in the backlog and unacknowledged for nobody',
-    rules: ['Y-05: a parked message uses no permit and counts as unacknowledged for nobody'],
+    rules: ['Y-05: a delayed message uses no permit and does not count as unacknowledged'],
     needs: ['delayed-delivery', 'statistics'],
     async run(world) {
       const topic = await world.newTopic();
@@ -171,7 +171,7 @@ const others: readonly TransportCase[] = [
   {
     description: 'a delayed message waits on a Shared subscription but not on an Exclusive one',
     releasedTitle: 'a delay holds back a message on one subscription while another one has it',
-    rules: ['Y-08: what is parked belongs to one subscription', 'Y-02: only Shared and Key_Shared honour it'],
+    rules: ['Y-08: each subscription tracks its own delays', 'Y-02: only Shared and Key_Shared honour a delivery time'],
     needs: ['delayed-delivery'],
     async run(world) {
       const topic = await world.newTopic();

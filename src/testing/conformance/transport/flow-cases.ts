@@ -37,7 +37,7 @@ const prefetchLimits: readonly TransportCase[] = [
   {
     description: 'permits are returned as messages are received, even without acknowledgements',
     releasedTitle: 'permits come back as messages are taken, acknowledged or not',
-    rules: ['S-10: a client grants permits in lots of half its queue'],
+    rules: ['S-10: the client grants more permits each time it has consumed half of its receiver queue'],
     async run(world) {
       const topic = await world.newTopic();
       await world.publish(topic, ...numbers(60));
@@ -50,7 +50,7 @@ const prefetchLimits: readonly TransportCase[] = [
   {
     description: 'shared: two consumers together receive each message exactly once',
     releasedTitle: 'shared: two consumers get all messages, each one once',
-    rules: ['S-04: Shared goes round its consumers'],
+    rules: ['S-04: Shared dispatches round-robin'],
     async run(world) {
       const topic = await world.newTopic();
       const one = await world.subscribe(topic, { prefetch: 5 });
@@ -86,7 +86,7 @@ const prefetchLimits: readonly TransportCase[] = [
   },
   {
     description: '50,000 unacknowledged messages block a consumer until half of them are acknowledged',
-    rules: ['S-12: 50,000 unacknowledged messages block a consumer; half of it unblocks'],
+    rules: ['S-12: dispatch to a consumer stops at 50,000 unacknowledged messages and resumes at half of that'],
     needs: ['producer-batches'],
     realTime: { only: 'campaign', reason: 'publishes and holds 50,000 messages' },
     async run(world) {

@@ -14,7 +14,7 @@ export const keyOrderCases: readonly TransportCase[] = [
     releasedTitle: 'key-shared: two keys of one slot are one to the broker: while one drains, the other waits',
     rules: [
       'K-04: the keys key-107 and key-411 have the same slot',
-      'K-10: a draining hash goes to nobody but its old owner until that owner holds nothing of it',
+      'K-10: the new consumer receives nothing for a draining hash',
     ],
     async run(world) {
       const topic = await world.newTopic();
@@ -34,7 +34,7 @@ export const keyOrderCases: readonly TransportCase[] = [
   {
     description: 'key-shared: a new message does not overtake messages of its key in the replay queue',
     releasedTitle: 'key-shared: what comes new does not pass what was put aside of its key',
-    rules: ['K-11: new messages of a hash that has some put aside wait with them'],
+    rules: ['K-11: new messages wait behind held-back messages with the same hash'],
     async run(world) {
       const topic = await world.newTopic();
       const full = await world.subscribe(topic, { type: 'key-shared', consumerName: 'c1', prefetch: 1 });
@@ -55,7 +55,7 @@ export const keyOrderCases: readonly TransportCase[] = [
     description: "key-shared: a closed consumer's messages reach the key's next owner before newer messages",
     releasedTitle:
       'key-shared: what a consumer that left had goes first to the next one of its keys, new messages after it',
-    rules: ['K-11: what comes back when a consumer leaves holds back new messages of its hash'],
+    rules: ['K-11: the redeliveries of a closed consumer hold back new messages with the same hash'],
     async run(world) {
       const topic = await world.newTopic();
       const leaving = await openKeyShared(world, topic, 'c1');
@@ -76,7 +76,7 @@ export const keyOrderCases: readonly TransportCase[] = [
     description: 'key-shared: the broker reads ahead at most 2,000 blocked messages per consumer',
     releasedTitle:
       'key-shared: it reads ahead of what it put aside up to 2,000 messages for each consumer, and no further',
-    rules: ['K-14: new entries are read ahead only up to 2,000 waiting ones per consumer'],
+    rules: ['K-14: the broker reads past at most 2,000 held-back entries per consumer'],
     realTime: { only: 'campaign', reason: 'publishes 4,100 messages one by one' },
     async run(world) {
       const topic = await world.newTopic();
@@ -103,8 +103,8 @@ export const keyOrderCases: readonly TransportCase[] = [
     releasedTitle:
       'key-shared: keys that moved wait while their old consumer holds them, and beyond the look-ahead all others too',
     rules: [
-      'K-10: a draining hash goes to nobody but its old owner until that owner holds nothing of it',
-      'K-14: what waits for a draining hash counts against the 2,000 that are read ahead per consumer',
+      'K-10: the new consumer receives nothing for a draining hash',
+      'K-14: entries of a draining hash count towards the limit of 2,000 held-back entries per consumer',
     ],
     realTime: { only: 'campaign', reason: 'publishes 4,100 messages, six at a time' },
     async run(world) {

@@ -56,7 +56,7 @@ function expectInOrder(messages: readonly ReceivedMessage[]): void {
 const stableConsumers: readonly TransportCase[] = [
   {
     description: 'key-shared: each key goes to one consumer, in order, and every message arrives',
-    rules: ['K-08: messages of one key are unacknowledged at one consumer only'],
+    rules: ['K-08: only one consumer at a time has unacknowledged messages for a key'],
     async run(world) {
       const topic = await world.newTopic();
       const all = [
@@ -80,7 +80,7 @@ const stableConsumers: readonly TransportCase[] = [
       'K-05: each consumer has 100 points on the ring, placed by its name; a slot belongs to the next point at or above it',
       'K-02: keys are hashed by Murmur3',
       'K-03: the consistent ring has the slots 1 to 65,535',
-      'K-04: slots of known keys',
+      'K-04: known keys hash to the same slots as in Pulsar',
     ],
     async run(world) {
       const topic = await world.newTopic();
@@ -96,7 +96,7 @@ const stableConsumers: readonly TransportCase[] = [
   {
     description: 'key-shared: the ordering key takes precedence over the key',
     releasedTitle: 'key-shared: the ordering key decides before the key',
-    rules: ['K-01: the key that decides is the ordering key, else the key'],
+    rules: ['K-01: the broker routes by the ordering key, or else by the key'],
     async run(world) {
       const topic = await world.newTopic();
       const c1 = await openKeyShared(world, topic, 'c1');
@@ -111,7 +111,7 @@ const stableConsumers: readonly TransportCase[] = [
   {
     description: 'key-shared: a binary key goes to the same consumer as the equal string key',
     releasedTitle: 'key-shared: a key in bytes belongs to the same consumer as the text of these bytes',
-    rules: ['K-01: the key that decides is the ordering key, else the key'],
+    rules: ['K-01: the broker routes by the ordering key, or else by the key'],
     async run(world) {
       const topic = await world.newTopic();
       const c1 = await openKeyShared(world, topic, 'c1');
@@ -125,7 +125,7 @@ const stableConsumers: readonly TransportCase[] = [
   {
     description: 'key-shared: messages without a key are spread over the consumers and none is lost',
     releasedTitle: 'key-shared: messages without a key are spread and none is lost',
-    rules: ['K-01: without a key the producer and the sequence id decide'],
+    rules: ['K-01: a message without a key is routed by its producer and sequence id'],
     async run(world) {
       const topic = await world.newTopic();
       const all = [await openKeyShared(world, topic, 'c1'), await openKeyShared(world, topic, 'c2')];
@@ -142,7 +142,7 @@ const stableConsumers: readonly TransportCase[] = [
   {
     description: 'key-shared: a nacked message is redelivered to the consumer that owns its key',
     releasedTitle: 'key-shared: what was asked back returns to the consumer of its key',
-    rules: ['K-08: messages of one key are unacknowledged at one consumer only'],
+    rules: ['K-08: only one consumer at a time has unacknowledged messages for a key'],
     needs: ['redelivery-count'],
     async run(world) {
       const topic = await world.newTopic();
@@ -177,7 +177,7 @@ const stableConsumers: readonly TransportCase[] = [
   },
   {
     description: 'key-shared: acknowledging in any order keeps the order of each key',
-    rules: ['K-12: replay is in position order'],
+    rules: ['K-12: held-back entries are dispatched in topic order'],
     async run(world) {
       const topic = await world.newTopic();
       const all = [await openKeyShared(world, topic, 'c1'), await openKeyShared(world, topic, 'c2')];
@@ -198,8 +198,8 @@ const changingConsumers: readonly TransportCase[] = [
     description: 'key-shared: a key that moves waits until its old consumer has acknowledged its messages',
     releasedTitle: 'key-shared: a key that moves waits until its old consumer holds none of it',
     rules: [
-      'K-09: a hash that moves while its old owner still holds entries is draining',
-      'K-10: a draining hash goes to nobody but its old owner until that owner holds nothing of it',
+      'K-09: a reassigned hash is draining while its previous consumer has unacknowledged entries for it',
+      'K-10: the new consumer receives nothing for a draining hash',
     ],
     async run(world) {
       const topic = await world.newTopic();
@@ -225,7 +225,7 @@ const changingConsumers: readonly TransportCase[] = [
   {
     description: 'key-shared: a key with no unacknowledged messages moves immediately',
     releasedTitle: 'key-shared: a key that nobody holds moves at once',
-    rules: ['K-09: only a hash whose old owner still holds entries is draining'],
+    rules: ['K-09: a reassigned hash is draining only if its previous consumer has unacknowledged entries for it'],
     async run(world) {
       const topic = await world.newTopic();
       const c1 = await openKeyShared(world, topic, 'c1');
@@ -244,7 +244,7 @@ const changingConsumers: readonly TransportCase[] = [
   {
     description: 'key-shared: each draining key is released as soon as its own messages are acknowledged',
     releasedTitle: 'key-shared: each acknowledged key is free by itself',
-    rules: ['K-10: a draining hash is free once its old owner holds nothing of it'],
+    rules: ['K-10: a hash stops draining once its previous consumer has no unacknowledged entries for it'],
     async run(world) {
       const topic = await world.newTopic();
       const c1 = await openKeyShared(world, topic, 'c1');
@@ -265,8 +265,8 @@ const changingConsumers: readonly TransportCase[] = [
     description: "key-shared: a nacked message of a draining key goes to the key's new consumer",
     releasedTitle: 'key-shared: what is asked back of a moving key goes to its new consumer',
     rules: [
-      'K-10: a draining hash is free once its old owner holds nothing of it',
-      'K-13: an entry that was asked back does not hold back later ones of its key',
+      'K-10: a hash stops draining once its previous consumer has no unacknowledged entries for it',
+      'K-13: an ordinary nack does not hold back later messages with the same key',
     ],
     needs: ['redelivery-count'],
     async run(world) {
@@ -285,7 +285,7 @@ const changingConsumers: readonly TransportCase[] = [
   },
   {
     description: 'key-shared: when a consumer leaves, its keys go to the others in order',
-    rules: ['S-24: a consumer that leaves gives its entries to the others'],
+    rules: ['S-24: the unacknowledged entries of a closed consumer go to the remaining consumers'],
     async run(world) {
       const topic = await world.newTopic();
       const leaving = await openKeyShared(world, topic, 'c1');
@@ -302,7 +302,7 @@ const changingConsumers: readonly TransportCase[] = [
   {
     description: 'key-shared: a draining key that returns to its old consumer continues immediately',
     releasedTitle: 'key-shared: a key that comes back to its consumer before it was drained goes on there',
-    rules: ['K-10: a draining hash that is its owner’s again is free at once'],
+    rules: ['K-10: a hash stops draining as soon as it is assigned back to its previous consumer'],
     async run(world) {
       const topic = await world.newTopic();
       const c1 = await openKeyShared(world, topic, 'c1');

@@ -16,7 +16,7 @@ const forEachType: readonly TransportCase[] = forTypes(
   (type) => ({
     description: `runtime, ${type}: a steady stream of failures does not postpone retries that are due`,
     releasedTitle: `runtime, ${type}: a steady stream of failures does not put off what is due`,
-    rules: ['N-20: a steady stream of negative acknowledgements never postpones what is due'],
+    rules: ['N-20: a new nack never postpones a redelivery that is due'],
     async run(world) {
       const topic = await world.newTopic();
       const redelivery = { maxDeliveries: 5, backoff: fixedBackoff(600) };
@@ -40,9 +40,7 @@ const forEachType: readonly TransportCase[] = forTypes(
   (type) => ({
     description: `runtime, ${type}: the first retry waits for the minimum backoff, and later retries wait longer`,
     releasedTitle: `runtime, ${type}: the first failure waits the minimum of the backoff, the next ones more`,
-    rules: [
-      'N-09: the backoff is asked with the number of redeliveries so far, so the first failure waits the minimum',
-    ],
+    rules: ['N-09: the backoff receives the number of earlier redeliveries, so the first retry uses the minimum delay'],
     async run(world) {
       const topic = await world.newTopic();
       const backoff = exponentialBackoff({ minMs: 200, maxMs: 60_000, multiplier: 10 });
@@ -71,7 +69,7 @@ const forEachType: readonly TransportCase[] = forTypes(
   (type) => ({
     description: `runtime, ${type}: no message is retried early when messages have different delays`,
     releasedTitle: `runtime, ${type}: no message runs again before its time, whatever the others wait`,
-    rules: ['N-17: due times are kept to the millisecond; nothing is asked back early'],
+    rules: ['N-17: nack deadlines have millisecond precision and never fire early'],
     async run(world) {
       const topic = await world.newTopic();
       const waitOf = (index: unknown): number => 100 + ((Number(index) * 37) % 20) * 25;
@@ -94,7 +92,7 @@ const forEachType: readonly TransportCase[] = forTypes(
   (type) => ({
     description: `runtime, ${type}: a short retry delay is not blocked by an earlier, longer one`,
     releasedTitle: `runtime, ${type}: a short wait does not stand behind a long one`,
-    rules: ['N-18: an earlier due time moves the timer forward'],
+    rules: ['N-18: an earlier deadline reschedules the nack timer'],
     async run(world) {
       const topic = await world.newTopic();
       const handler = await WatchedHandler.start(world, topic, { type }, ({ payload, attempt }) => {
@@ -112,7 +110,10 @@ const forEachType: readonly TransportCase[] = forTypes(
   (type) => ({
     description: `runtime, ${type}: a message waiting for a retry returns to the broker on shutdown without a higher redelivery count`,
     releasedTitle: `runtime, ${type}: what waits goes back at once when its consumer closes, uncounted`,
-    rules: ['N-16: a consumer that goes away gives its messages back at once', 'A-18: closing does not count'],
+    rules: [
+      'N-16: the messages of a disconnected consumer are redelivered without waiting for their nack delays',
+      'A-18: closing does not count as a redelivery',
+    ],
     async run(world) {
       const topic = await world.newTopic();
       const handler = await WatchedHandler.start(world, topic, { type }, () => retryAfter(FOREVER_MS));
@@ -130,7 +131,7 @@ const onMulti: readonly TransportCase[] = forTypes(
   (type) => ({
     description: `runtime, ${type}: a backoff of 0 retries immediately`,
     releasedTitle: `runtime, ${type}: a wait of 0 means at once`,
-    rules: ['N-11: an explicit delay of 0 asks for redelivery at once'],
+    rules: ['N-11: a nack delay of 0 requests redelivery immediately'],
     async run(world) {
       const topic = await world.newTopic();
       const redelivery = { maxDeliveries: 10, backoff: fixedBackoff(0) };
@@ -146,7 +147,7 @@ const onMulti: readonly TransportCase[] = forTypes(
   (type) => ({
     description: `runtime, ${type}: the ack timeout does not run while a failed message waits for its retry`,
     releasedTitle: `runtime, ${type}: a failed run has no ack timeout while it waits`,
-    rules: ['N-25: a negative acknowledgement ends the ack timeout of its message at once'],
+    rules: ["N-25: a nack cancels the message's ack timeout"],
     async run(world) {
       const topic = await world.newTopic();
       const options = { type, ackTimeoutMs: 1_000, redelivery: { backoff: fixedBackoff(2_200) } };

@@ -33,7 +33,7 @@ const forEachType: readonly TransportCase[] = forTypes(
     description: `${type}: unacknowledged messages go to the next consumer in order, with a redelivery count of 0`,
     releasedTitle: `${type}: what was not acknowledged comes again to the next consumer, in order and uncounted`,
     rules: [
-      'S-24: when the last consumer leaves nothing is acknowledged and delivery begins again later',
+      'S-24: when the last consumer leaves, its unacknowledged entries go to the next one that connects',
       'A-18: closing does not count as a redelivery',
     ],
     async run(world) {
@@ -56,7 +56,7 @@ const forExclusive: readonly TransportCase[] = [
   {
     description: 'exclusive: a second consumer is rejected, and the first keeps receiving',
     releasedTitle: 'exclusive: a second consumer is refused, the first goes on',
-    rules: ['S-01: Exclusive takes one consumer; a second is refused'],
+    rules: ['S-01: an Exclusive subscription rejects a second consumer'],
     async run(world) {
       const topic = await world.newTopic();
       const first = await world.subscribe(topic, { type: 'exclusive' });
@@ -76,7 +76,7 @@ const forExclusive: readonly TransportCase[] = [
   },
   {
     description: 'exclusive: when the consumer has closed, another one may connect',
-    rules: ['S-01: Exclusive takes one consumer; a second is refused'],
+    rules: ['S-01: an Exclusive subscription rejects a second consumer'],
     async run(world) {
       const topic = await world.newTopic();
       const first = await world.subscribe(topic, { type: 'exclusive' });
@@ -96,7 +96,7 @@ const forMixedTypes: readonly TransportCase[] = [
 ].map(([connected, other]) => ({
   description: `a ${other} consumer is rejected while a ${connected} consumer is connected`,
   releasedTitle: `a ${other} consumer is refused while a ${connected} one is connected`,
-  rules: ['K-07: a second consumer must ask for the same type, else the subscription is busy'],
+  rules: ['K-07: all consumers of a subscription must use the same type'],
   async run(world) {
     const topic = await world.newTopic();
     const first = await world.subscribe(topic, { type: connected });
@@ -112,7 +112,7 @@ const others: readonly TransportCase[] = [
   {
     description: 'the type of a subscription may change while no consumer is connected',
     releasedTitle: 'the type of a subscription may change while nobody is connected',
-    rules: ['S-05: the type may change while nobody is connected'],
+    rules: ['S-05: the subscription type can change while no consumer is connected'],
     async run(world) {
       const topic = await world.newTopic();
       await world.publish(topic, 'a', 'b');
@@ -126,7 +126,7 @@ const others: readonly TransportCase[] = [
   },
   {
     description: 'an existing subscription ignores the initial position',
-    rules: ['S-27: an existing subscription ignores the setting'],
+    rules: ['S-27: an existing subscription ignores the initial position'],
     async run(world) {
       const topic = await world.newTopic();
       const first = await world.subscribe(topic, { initialPosition: 'earliest' });
@@ -139,7 +139,7 @@ const others: readonly TransportCase[] = [
   {
     description: 'a subscription retains messages while no consumer is connected',
     releasedTitle: 'messages wait for a subscription while nobody is connected',
-    rules: ['S-24: delivery begins again when someone connects'],
+    rules: ['S-24: delivery resumes when the next consumer connects'],
     async run(world) {
       const topic = await world.newTopic();
       const first = await world.subscribe(topic);
@@ -173,7 +173,7 @@ const others: readonly TransportCase[] = [
   {
     description: 'a malformed topic name is rejected',
     releasedTitle: 'a name of another number of parts is refused',
-    rules: ['S-41: other numbers of parts are errors'],
+    rules: ['S-41: other short topic name forms are invalid'],
     async run(world) {
       const transport = await world.transport();
       for (const name of ['tenant/t', 'persistent://t', 'persistent://tenant/t', 'http://tenant/namespace/t', '']) {
@@ -213,7 +213,7 @@ const others: readonly TransportCase[] = [
   {
     description: 'a redelivery request affects only its own subscription',
     releasedTitle: 'a redelivery request counts for its own subscription only',
-    rules: ['A-16: counts belong to a subscription'],
+    rules: ['A-16: each subscription has its own redelivery counts'],
     needs: ['redelivery-count'],
     async run(world) {
       const topic = await world.newTopic();

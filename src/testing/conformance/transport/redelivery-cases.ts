@@ -8,7 +8,7 @@ const forEachType: readonly TransportCase[] = forTypes(
   (type) => ({
     description: `${type}: each redelivery request raises the redelivery count by one`,
     releasedTitle: `${type}: each request for redelivery counts one`,
-    rules: ['A-17: the count of an entry grows by one per redelivery request, whatever its reason'],
+    rules: ["A-17: each redelivery request raises the entry's redelivery count by one, whatever its reason"],
     needs: ['redelivery-count'],
     async run(world) {
       const topic = await world.newTopic();
@@ -24,7 +24,7 @@ const forEachType: readonly TransportCase[] = forTypes(
   (type) => ({
     description: `${type}: only the nacked message is redelivered, and only its redelivery count rises`,
     releasedTitle: `${type}: only what was asked for comes again, and only its count grows`,
-    rules: ['A-17: the count of an entry grows by one per redelivery request, whatever its reason'],
+    rules: ["A-17: each redelivery request raises the entry's redelivery count by one, whatever its reason"],
     needs: ['redelivery-count'],
     async run(world) {
       const topic = await world.newTopic();
@@ -41,7 +41,7 @@ const forEachType: readonly TransportCase[] = forTypes(
   (type) => ({
     description: `${type}: redeliveries arrive before new messages, lowest position first`,
     releasedTitle: `${type}: what comes again goes before what is new, smallest position first`,
-    rules: ['S-20: what must be delivered again goes out before anything new, smallest position first'],
+    rules: ['S-20: redeliveries are dispatched before new messages, in topic order'],
     async run(world) {
       const topic = await world.newTopic();
       await world.publish(topic, 'a', 'b', 'c', 'd', 'e');
@@ -54,7 +54,7 @@ const forEachType: readonly TransportCase[] = forTypes(
   (type) => ({
     description: `${type}: a nack of another consumer's message is ignored`,
     releasedTitle: `${type}: an id that is not pending at the asking consumer is ignored and not counted`,
-    rules: ['S-22: ids that are not pending at the asking consumer are ignored'],
+    rules: ['S-22: a redelivery request ignores messages that are not assigned to the requesting consumer'],
     needs: ['redelivery-count'],
     async run(world) {
       const topic = await world.newTopic();
@@ -78,8 +78,8 @@ const forEachType: readonly TransportCase[] = forTypes(
     description: `${type}: a nack of an acknowledged message is ignored`,
     releasedTitle: `${type}: an acknowledged message is not asked back`,
     rules: [
-      'S-22: ids that are not pending at the asking consumer are ignored',
-      'N-26: a request for what is acknowledged meanwhile is harmless',
+      'S-22: a redelivery request ignores messages that are not assigned to the requesting consumer',
+      'N-26: the broker ignores a redelivery request for an acknowledged message',
     ],
     async run(world) {
       const topic = await world.newTopic();
@@ -94,7 +94,7 @@ const forEachType: readonly TransportCase[] = forTypes(
   (type) => ({
     description: `${type}: an id listed twice in a request is redelivered once`,
     releasedTitle: `${type}: an id that is listed twice is asked for once`,
-    rules: ['A-17: the count of an entry grows by one per redelivery request'],
+    rules: ["A-17: each redelivery request raises the entry's redelivery count by one"],
     needs: ['redelivery-count'],
     async run(world) {
       const topic = await world.newTopic();
@@ -109,7 +109,7 @@ const forEachType: readonly TransportCase[] = forTypes(
   (type) => ({
     description: `${type}: redelivery counts reset when the last consumer leaves`,
     releasedTitle: `${type}: the last consumer leaving resets the counts`,
-    rules: ['A-19: the last consumer leaving resets the counts'],
+    rules: ['A-19: redelivery counts reset when the last consumer leaves'],
     needs: ['redelivery-count'],
     async run(world) {
       const topic = await world.newTopic();
@@ -126,7 +126,7 @@ const forEachType: readonly TransportCase[] = forTypes(
     description: `${type}: a closed consumer's messages go to other consumers with unchanged redelivery counts`,
     releasedTitle: `${type}: a consumer that leaves gives its messages to the others, counts unchanged`,
     rules: [
-      'S-24: a consumer that leaves gives its entries to the others',
+      'S-24: the unacknowledged entries of a closed consumer go to the remaining consumers',
       'A-18: closing does not count as a redelivery',
     ],
     needs: ['redelivery-count'],
@@ -147,7 +147,7 @@ const forEachType: readonly TransportCase[] = forTypes(
   (type) => ({
     description: `${type}: a message nacked while still in the receiver queue is delivered once`,
     releasedTitle: `${type}: a message that still lies in the client when it is asked back is handed on once`,
-    rules: ['N-33: copies that lie in the client leave it before the request is made'],
+    rules: ['N-33: the client drops prefetched copies before it requests redelivery'],
     needs: ['redelivery-count'],
     async run(world) {
       const topic = await world.newTopic();
@@ -164,7 +164,7 @@ const forEachType: readonly TransportCase[] = forTypes(
   (type) => ({
     description: `${type}: a nack does not redeliver a message whose acknowledgement is in flight`,
     releasedTitle: `${type}: a message whose acknowledgement is under way does not come again for a request made after it`,
-    rules: ['A-10: a message is not handed on again while its acknowledgement is on its way'],
+    rules: ['A-10: a message is not delivered again while its acknowledgement is in transit'],
     async run(world) {
       const topic = await world.newTopic();
       await world.publish(topic, 'a', 'b');
@@ -178,7 +178,7 @@ const forEachType: readonly TransportCase[] = forTypes(
   (type) => ({
     description: `${type}: a nack also raises the redelivery count of messages still in the receiver queue`,
     releasedTitle: `${type}: asking for everything counts also what only lies in the client`,
-    rules: ["A-20: asking for everything back counts also what only lay in the client's queue"],
+    rules: ['A-20: redelivering all messages also raises the redelivery counts of prefetched messages'],
     needs: ['redelivery-count', 'statistics'],
     async run(world) {
       const topic = await world.newTopic();
@@ -197,7 +197,7 @@ const forEachType: readonly TransportCase[] = forTypes(
   (type) => ({
     description: `${type}: a new first consumer receives each unacknowledged message once, despite earlier nacks`,
     releasedTitle: `${type}: the first consumer after a time without any finds what is left once, whatever was asked back`,
-    rules: ['S-06: the first consumer of an empty subscription finds a fresh state: nothing replayed twice'],
+    rules: ['S-06: the first consumer of an empty subscription receives each unacknowledged message only once'],
     needs: ['redelivery-count', 'statistics'],
     async run(world) {
       const topic = await world.newTopic();
@@ -220,7 +220,10 @@ const forEachType: readonly TransportCase[] = forTypes(
   (type) => ({
     description: `${type}: a steady stream of redelivery requests starves neither old nor new messages`,
     releasedTitle: `${type}: a steady stream of redelivery requests starves neither the old nor the new`,
-    rules: ['S-20: what must be delivered again goes out before anything new', 'S-10: a client grants permits again'],
+    rules: [
+      'S-20: redeliveries are dispatched before new messages',
+      'S-10: the client grants more permits as it consumes messages',
+    ],
     needs: ['redelivery-count'],
     async run(world) {
       const topic = await world.newTopic();
@@ -243,7 +246,10 @@ const forEachType: readonly TransportCase[] = forTypes(
   (type) => ({
     description: `${type}: repeated redelivery requests leak no permits`,
     releasedTitle: `${type}: asking back without end leaves the permits right`,
-    rules: ['G-12: whatever the client drops gives its permit back', 'A-21: a request lowers what is unacknowledged'],
+    rules: [
+      'G-12: the client grants a new permit for each message that it discards',
+      "A-21: a redelivery request lowers the consumer's unacknowledged count",
+    ],
     async run(world) {
       const topic = await world.newTopic();
       const subscription = await world.subscribe(topic, { type, prefetch: 2 });
@@ -270,7 +276,7 @@ const others: readonly TransportCase[] = [
   {
     description: 'shared: a nacked message may be redelivered to another consumer',
     releasedTitle: 'shared: what one consumer gave back may go to another one',
-    rules: ['S-20: what must be delivered again goes to anyone'],
+    rules: ['S-20: a redelivery can go to any consumer'],
     needs: ['flow-pause'],
     async run(world) {
       const topic = await world.newTopic();

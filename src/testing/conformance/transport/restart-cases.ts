@@ -10,10 +10,7 @@ const LATE_MS = 40_000;
 const subscriptions: readonly TransportCase[] = forTypes(SUBSCRIPTION_TYPES, (type) => ({
   description: `${type}: a broker restart redelivers each topic's unacknowledged messages with a redelivery count of 0`,
   releasedTitle: `${type}: after a restart of the broker what is unacknowledged comes again, uncounted, on each topic`,
-  rules: [
-    'A-18: a lost connection does not count as a redelivery',
-    'S-24: a consumer that leaves acknowledges nothing by that',
-  ],
+  rules: ['A-18: a lost connection does not count as a redelivery', 'S-24: closing a consumer acknowledges nothing'],
   needs: ['restart'],
   realTime,
   async run(world) {
@@ -40,7 +37,7 @@ const others: readonly TransportCase[] = [
   {
     description: 'a broker restart resets redelivery counts',
     releasedTitle: 'a restart of the broker resets the counts',
-    rules: ['A-19: an unload loses all counts'],
+    rules: ['A-19: an unload resets all redelivery counts'],
     needs: ['restart', 'redelivery-count'],
     realTime,
     async run(world) {
@@ -81,7 +78,7 @@ const others: readonly TransportCase[] = [
   {
     description: 'a delayed message is not delivered early after a broker restart',
     releasedTitle: 'a delayed message is not early after a restart of the broker',
-    rules: ['Y-08: what is parked lives in memory', 'Y-01: the delivery time is absolute'],
+    rules: ['Y-08: delays are tracked in memory', 'Y-01: the delivery time is absolute'],
     needs: ['restart', 'delayed-delivery'],
     realTime,
     async run(world) {
@@ -99,7 +96,7 @@ const others: readonly TransportCase[] = [
   {
     description: 'an exclusive publisher keeps its topic across a broker restart',
     releasedTitle: 'over a restart of the broker who has a topic for itself keeps it',
-    rules: ['G-14: who has a topic for itself keeps it over an unload'],
+    rules: ['G-14: an exclusive producer keeps its access across an unload'],
     needs: ['restart', 'access-modes'],
     realTime,
     async run(world) {

@@ -29,8 +29,8 @@ const cases: readonly TransportCase[] = forTypes(
     description: `runtime, ${type}: a message on the retry topic runs when due, as the original with the next attempt number`,
     releasedTitle: `runtime, ${type}: what is published again comes back when due, as the original with the attempt carried`,
     rules: [
-      'D-20: the retry letter topic is read on a Shared subscription beside the own one',
-      'D-22: a letter is a new message to the broker, whose count begins at 0: only the properties carry the history',
+      'D-20: the retry topic is consumed through a separate Shared subscription',
+      'D-22: a retry copy is a new message with redelivery count 0; only its properties carry the history',
       'G-18: every attempt sees the original properties',
     ],
     needs: ['delayed-delivery'],
@@ -61,7 +61,7 @@ const cases: readonly TransportCase[] = forTypes(
     description: `runtime, ${type}: a retry topic message has the Java client's origin, count and delay properties`,
     releasedTitle: `runtime, ${type}: a retry letter says where it came from, how often and how long it waits, as Java writes it`,
     rules: [
-      'D-21: RECONSUMETIMES is one more than before, DELAY_TIME the wait in milliseconds',
+      'D-21: each retry copy increments RECONSUMETIMES and records its delay in DELAY_TIME',
       'D-11: REAL_TOPIC and ORIGIN_MESSAGE_ID are set',
       'Y-02: only Shared and Key_Shared honour a delivery time',
     ],
@@ -93,7 +93,7 @@ const cases: readonly TransportCase[] = forTypes(
     description: `runtime, ${type}: another client's retry topic message keeps its count, and its origin when dead-lettered`,
     releasedTitle: `runtime, ${type}: a letter of another client goes on with its count, and dies with its first origin`,
     rules: [
-      'D-21: RECONSUMETIMES carries how often the message was published again',
+      'D-21: RECONSUMETIMES counts how often the message was republished',
       'D-11: REAL_TOPIC and ORIGIN_MESSAGE_ID are set once and kept by later copies',
     ],
     async run(world) {
@@ -114,7 +114,10 @@ const cases: readonly TransportCase[] = forTypes(
   (type) => ({
     description: `runtime, ${type}: the original is acknowledged only after its retry topic message is confirmed`,
     releasedTitle: `runtime, ${type}: a message goes only after the receipt of its retry letter`,
-    rules: ['D-22: when the letter cannot be published the original stays', 'D-17: publish, then acknowledge'],
+    rules: [
+      'D-22: the original stays unacknowledged if its retry copy cannot be published',
+      'D-17: the original is acknowledged only after its copy is published',
+    ],
     needs: ['delayed-delivery'],
     async run(world) {
       const topic = await world.newTopic();
@@ -138,8 +141,8 @@ const cases: readonly TransportCase[] = forTypes(
     description: `runtime, ${type}: a message that exhausts its attempts through the retry topic becomes one dead letter`,
     releasedTitle: `runtime, ${type}: what was published again to the end is one dead letter`,
     rules: [
-      'D-21: past the limit the message is a dead letter',
-      'G-20: a limit of 3 means 3 calls, then one dead letter',
+      'D-21: maxDeliveries also applies to retry copies',
+      'G-20: maxDeliveries: 3 means three handler calls and then one dead letter',
     ],
     needs: ['delayed-delivery'],
     async run(world) {

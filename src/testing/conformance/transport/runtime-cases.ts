@@ -14,7 +14,7 @@ const forEachType: readonly TransportCase[] = forTypes(
   (type) => ({
     description: `runtime, ${type}: a handler is retried until it succeeds, with correct attempt numbers`,
     releasedTitle: `runtime, ${type}: a handler is asked again until it succeeds, and attempts are counted truly`,
-    rules: ['G-20: attempt 1 on the first delivery, one more per failed one'],
+    rules: ['G-20: attempt numbers start at 1 and grow by one with each failure'],
     async run(world) {
       const topic = await world.newTopic();
       await world.publish(topic, json('a'), json('b'));
@@ -36,8 +36,8 @@ const forEachType: readonly TransportCase[] = forTypes(
     rules: [
       'D-11: REAL_TOPIC and ORIGIN_MESSAGE_ID are set',
       'D-12: the origin id is written as ledger:entry:partition',
-      'D-05: the limit holds on Exclusive and Failover too, where brokers count nothing',
-      'G-20: a limit of 3 means 3 calls, then one dead letter',
+      'D-05: maxDeliveries also applies on Exclusive and Failover, where the broker counts no redeliveries',
+      'G-20: maxDeliveries: 3 means three handler calls and then one dead letter',
     ],
     async run(world) {
       const topic = await world.newTopic();
@@ -158,7 +158,7 @@ const others: readonly TransportCase[] = [
   {
     description: 'runtime: deferring a message does not count as an attempt',
     releasedTitle: 'runtime: a message put off spends no attempt',
-    rules: ['Y-22: waiting for a time uses up no attempt'],
+    rules: ['Y-22: waiting for a delivery time does not count as an attempt'],
     async run(world) {
       const topic = await world.newTopic();
       await world.publish(topic, json('a'));
@@ -177,7 +177,7 @@ const others: readonly TransportCase[] = [
   {
     description: 'runtime: a failing key waits while other keys continue',
     releasedTitle: 'runtime: a failing key waits, the other keys go on',
-    rules: ['K-08: messages of one key are unacknowledged at one consumer only'],
+    rules: ['K-08: only one consumer at a time has unacknowledged messages for a key'],
     async run(world) {
       const topic = await world.newTopic();
       const sent = ['bad0', 'good0', 'bad1', 'good1'];
@@ -202,7 +202,7 @@ const others: readonly TransportCase[] = [
     description:
       'runtime: a graceful shutdown finishes running handlers and returns other messages without raising their redelivery count',
     releasedTitle: 'runtime: a drain finishes what runs and gives the rest back uncounted',
-    rules: ['A-18: closing does not count as a redelivery', 'G-17: without passing the deadline handlers finish'],
+    rules: ['A-18: closing does not count as a redelivery', 'G-17: handlers run normally until the shutdown deadline'],
     async run(world) {
       const topic = await world.newTopic();
       await world.publish(topic, ...Array.from({ length: 10 }, (_, i) => json(i)));
@@ -239,9 +239,9 @@ const others: readonly TransportCase[] = [
     releasedTitle: 'runtime: messages of a batch have a fate of their own',
     rules: [
       'N-22: the unit of redelivery is the entry',
-      'N-27: acknowledging one message of a batch does not cancel what waits for another',
-      'D-07: a batch is given up message by message',
-      'A-11: what was acknowledged of a batch does not come again',
+      'N-27: acknowledging one message of a batch does not cancel the nack of another',
+      'D-07: the messages of a batch are dead-lettered individually',
+      'A-11: acknowledged messages of a batch are not redelivered',
     ],
     needs: ['producer-batches'],
     async run(world) {

@@ -9,7 +9,7 @@ const forEachType: readonly TransportCase[] = forTypes(
   (type) => ({
     description: `${type}: a seek to earliest redelivers all messages, including acknowledged ones`,
     releasedTitle: `${type}: after a seek to earliest everything comes again, acknowledged or not`,
-    rules: ['S-28: seek moves the subscription; everything acknowledged or pending after the target is forgotten'],
+    rules: ['S-28: a seek discards the acknowledgements and pending deliveries after its target'],
     async run(world) {
       const topic = await world.newTopic();
       await world.publish(topic, 'a', 'b', 'c');
@@ -57,7 +57,7 @@ const targets: readonly TransportCase[] = [
   {
     description: 'a seek to a time starts at the first message published at or after it',
     releasedTitle: 'after a seek to a time the first message from then on comes first',
-    rules: ['S-28: by time, the first entry with that publish time or a later one'],
+    rules: ['S-28: a seek by time starts at the first entry published at or after that time'],
     async run(world) {
       const topic = await world.newTopic();
       for (const text of ['a', 'b', 'c']) {
@@ -74,7 +74,7 @@ const targets: readonly TransportCase[] = [
   {
     description: 'a seek to a time before the first message starts at the first message',
     releasedTitle: 'a seek to a time before the first message begins there',
-    rules: ['S-28: by time, where no entry is earlier, the first one'],
+    rules: ['S-28: a seek to a time before all entries starts at the first entry'],
     async run(world) {
       const topic = await world.newTopic();
       await world.publish(topic, 'a', 'b');
@@ -86,7 +86,7 @@ const targets: readonly TransportCase[] = [
   },
   {
     description: 'a seek to a time after the last message waits for the next one',
-    rules: ['S-28: an id or time after the last entry means the end'],
+    rules: ['S-28: a seek to an id or time after the last entry moves to the end'],
     async run(world) {
       const topic = await world.newTopic();
       await world.publish(topic, 'a', 'b');
@@ -129,7 +129,7 @@ const sideEffects: readonly TransportCase[] = [
   {
     description: 'a seek resets redelivery counts',
     releasedTitle: 'a seek forgets redelivery counts',
-    rules: ['S-28: everything pending after the target is forgotten', 'A-19: the counts are reset'],
+    rules: ['S-28: a seek discards the pending deliveries after its target', 'A-19: the redelivery counts are reset'],
     needs: ['redelivery-count'],
     async run(world) {
       const topic = await world.newTopic();
@@ -144,7 +144,7 @@ const sideEffects: readonly TransportCase[] = [
   {
     description: 'messages after a seek have a higher connection number',
     releasedTitle: 'after a seek the connection number of messages has grown',
-    rules: ['S-28: consumers are disconnected and connect again'],
+    rules: ['S-28: a seek makes consumers reconnect'],
     async run(world) {
       const topic = await world.newTopic();
       await world.publish(topic, 'a');
@@ -158,7 +158,7 @@ const sideEffects: readonly TransportCase[] = [
   {
     description: 'a seek discards the receiver queue',
     releasedTitle: 'what lay in the client before a seek is not handed on after it',
-    rules: ['S-28: everything pending is forgotten'],
+    rules: ['S-28: a seek discards all pending deliveries'],
     async run(world) {
       const topic = await world.newTopic();
       await world.publish(topic, 'a', 'b', 'c', 'd');
@@ -173,7 +173,7 @@ const sideEffects: readonly TransportCase[] = [
   {
     description: 'a seek undoes earlier acknowledgements, and later ones take effect',
     releasedTitle: 'acknowledgements made after a seek count from there',
-    rules: ['S-28: everything acknowledged after the target is forgotten'],
+    rules: ['S-28: a seek discards the acknowledgements after its target'],
     async run(world) {
       const topic = await world.newTopic();
       await world.publish(topic, 'a', 'b', 'c');
@@ -190,7 +190,7 @@ const sideEffects: readonly TransportCase[] = [
   {
     description: 'shared: after one consumer seeks, all consumers reconnect and share the messages',
     releasedTitle: 'shared: after the seek of one consumer the others connect again and share what comes',
-    rules: ['S-28: on Shared and Key_Shared all consumers are disconnected and connect again'],
+    rules: ['S-28: on Shared and Key_Shared, a seek makes all consumers reconnect'],
     async run(world) {
       const topic = await world.newTopic();
       const one = await world.subscribe(topic, { prefetch: 10 });
@@ -208,7 +208,7 @@ const sideEffects: readonly TransportCase[] = [
   {
     description: 'a seek to latest skips delayed and nacked messages',
     releasedTitle: 'a seek past it forgets what waits for its time and what was asked back',
-    rules: ['G-07: what skips messages drops the ones that wait for their time or for their redelivery, too'],
+    rules: ['G-07: seeks and expiry also remove messages that are waiting for delayed delivery or redelivery'],
     needs: ['delayed-delivery', 'redelivery-count'],
     async run(world) {
       const topic = await world.newTopic();

@@ -19,7 +19,7 @@ const handlerResults: readonly TransportCase[] = forTypes(
   (type) => ({
     description: `runtime, ${type}: a handler that throws, rejects, returns nothing or times out is retried`,
     releasedTitle: `runtime, ${type}: a run that throws, rejects, returns nothing or is cut off by its time limit is a failed one`,
-    rules: ['G-16: whatever way a handler ends that is no outcome, its run failed and its message is not lost'],
+    rules: ['G-16: a handler that throws, times out or returns no outcome has failed, and its message is not lost'],
     async run(world) {
       const topic = await world.newTopic();
       const endings: Readonly<Record<string, () => Promise<Outcome>>> = {
@@ -47,7 +47,7 @@ const handlerResults: readonly TransportCase[] = forTypes(
     description: `runtime, ${type}: a message is acknowledged only after its outgoing messages are confirmed`,
     releasedTitle: `runtime, ${type}: a message goes only after the receipt of what follows from it`,
     rules: [
-      'G-16: the acknowledgement comes after the receipts; a publish that fails in passing is repeated, without another run',
+      'G-16: a message is acknowledged after its publishes succeed; a transient publish failure is retried without rerunning the handler',
     ],
     async run(world) {
       const [orders, receipts] = [await world.newTopic(), await world.newTopic()];
@@ -71,7 +71,7 @@ const handlerResults: readonly TransportCase[] = forTypes(
   (type) => ({
     description: `runtime, ${type}: a retry never runs before its requested delay`,
     releasedTitle: `runtime, ${type}: a time to try again is a floor`,
-    rules: ['G-21: a retry after a time is not early; here it is at most some seconds late on an idle machine'],
+    rules: ['G-21: a retry never starts before its delay has passed, and at most seconds later on an idle machine'],
     async run(world) {
       const topic = await world.newTopic();
       const handler = await WatchedHandler.start(world, topic, { type }, ({ attempt }) =>
@@ -120,7 +120,7 @@ const idempotency: readonly TransportCase[] = [
   {
     description: 'runtime: a duplicate skips an idempotent handler and republishes its outgoing messages',
     releasedTitle: 'runtime: a repeat of what was done is not run again, and what followed from it is published again',
-    rules: ['G-22: a repeated id does not run the handler; what its run had to publish goes out'],
+    rules: ['G-22: a repeated idempotency key skips the handler and republishes the recorded outgoing messages'],
     async run(world) {
       const [orders, receipts] = [await world.newTopic(), await world.newTopic()];
       const receipt = declareTopic(receipts);
@@ -146,12 +146,12 @@ const REJECTED_OPTIONS: readonly (readonly [
   options: HandlerOptions,
   named: string,
 ])[] = [
-  ['D-06: a limit of 0 deliveries is refused', { redelivery: { maxDeliveries: 0 } }, 'maxDeliveries'],
+  ['D-06: maxDeliveries must be at least 1', { redelivery: { maxDeliveries: 0 } }, 'maxDeliveries'],
   ['A-01: the ack timeout is at least 1 s', { ackTimeoutMs: 999 }, 'ackTimeoutMs'],
-  ['G-19: an ack timeout must be above the time limit', { ackTimeoutMs: 2_000, timeoutMs: 2_000 }, 'ackTimeoutMs'],
-  ['G-19: Failover keeps messages in place', { type: 'failover', ackTimeoutMs: 2_000 }, 'ackTimeoutMs'],
-  ['G-19: Exclusive keeps messages in place', { type: 'exclusive', retryTopic: true }, 'retryTopic'],
-  ['G-19: Shared cannot keep the order of keys', { type: 'shared', ordering: 'key' }, 'ordering'],
+  ['G-19: the ack timeout must exceed the handler timeout', { ackTimeoutMs: 2_000, timeoutMs: 2_000 }, 'ackTimeoutMs'],
+  ['G-19: Failover retries messages in memory', { type: 'failover', ackTimeoutMs: 2_000 }, 'ackTimeoutMs'],
+  ['G-19: Exclusive retries messages in memory', { type: 'exclusive', retryTopic: true }, 'retryTopic'],
+  ['G-19: Shared does not support key ordering', { type: 'shared', ordering: 'key' }, 'ordering'],
 ];
 
 const validation: readonly TransportCase[] = [

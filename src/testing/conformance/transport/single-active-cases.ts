@@ -11,8 +11,8 @@ const rewinds: readonly TransportCase[] = forTypes(
     description: `${type}: one nack redelivers all unacknowledged messages in order, with a redelivery count of 0`,
     releasedTitle: `${type}: asking for one message sends everything unacknowledged again, in order and uncounted`,
     rules: [
-      'N-31: on Exclusive and Failover a request for redelivery sends everything unacknowledged again',
-      'A-16: on Exclusive and Failover counts are always 0',
+      'N-31: on Exclusive and Failover, a redelivery request resends all unacknowledged messages',
+      'A-16: the redelivery count is always 0 on Exclusive and Failover',
     ],
     async run(world) {
       const topic = await world.newTopic();
@@ -28,7 +28,9 @@ const rewinds: readonly TransportCase[] = forTypes(
   (type) => ({
     description: `${type}: a rewind skips individually acknowledged messages`,
     releasedTitle: `${type}: a rewind passes over what was acknowledged one by one`,
-    rules: ['S-23: on Exclusive and Failover redelivery rewinds; entries acknowledged one by one are not sent again'],
+    rules: [
+      'S-23: on Exclusive and Failover, redelivery rewinds the cursor and skips individually acknowledged entries',
+    ],
     async run(world) {
       const topic = await world.newTopic();
       await world.publish(topic, 'a', 'b', 'c', 'd');
@@ -61,7 +63,10 @@ const rewinds: readonly TransportCase[] = forTypes(
   (type) => ({
     description: `${type}: a rewind delivers prefetched messages once and in order`,
     releasedTitle: `${type}: what lay in the client before a rewind comes once, in its place`,
-    rules: ['N-33: copies that lie in the client leave it before the request is made', 'G-12: dropped permits return'],
+    rules: [
+      'N-33: the client drops prefetched copies before it requests redelivery',
+      'G-12: the client grants a new permit for each message that it discards',
+    ],
     async run(world) {
       const topic = await world.newTopic();
       const subscription = await world.subscribe(topic, { type, prefetch: 10 });
@@ -75,7 +80,7 @@ const rewinds: readonly TransportCase[] = forTypes(
   }),
   (type) => ({
     description: `${type}: rewinds in quick succession keep order and lose nothing`,
-    rules: ['S-23: the epoch filters messages sent before'],
+    rules: ['S-23: the consumer epoch filters out messages sent before the rewind'],
     realTime: {
       only: 'never',
       reason: 'Pulsar 4.0.7 skips entries if a rewind happens during a read; the next rewind delivers them',
@@ -154,7 +159,7 @@ const failover: readonly TransportCase[] = [
     description:
       'failover: when the active consumer leaves, the standby gets its unacknowledged messages with a redelivery count of 0',
     releasedTitle: 'failover: when the active consumer leaves, the next one gets what was not acknowledged, uncounted',
-    rules: ['S-03: when the active consumer changes, delivery begins again after what is acknowledged'],
+    rules: ['S-03: a newly active consumer starts at the first unacknowledged message'],
     async run(world) {
       const topic = await world.newTopic();
       const { active, standby } = await failoverPair(world, topic);
@@ -171,7 +176,7 @@ const failover: readonly TransportCase[] = [
   {
     description: 'failover: a redelivery request from a standby consumer is ignored',
     releasedTitle: 'failover: a request of a consumer that stands by changes nothing',
-    rules: ['S-23: only the active consumer may ask'],
+    rules: ['S-23: only the active consumer can request redelivery'],
     async run(world) {
       const topic = await world.newTopic();
       const { active, standby } = await failoverPair(world, topic);
@@ -225,7 +230,7 @@ const failover: readonly TransportCase[] = [
   {
     description: 'failover: a joining consumer that takes over gets each unacknowledged message once',
     releasedTitle: 'failover: a consumer that joins and takes over gets everything unacknowledged once',
-    rules: ['S-03: when the active consumer changes, delivery begins again after what is acknowledged'],
+    rules: ['S-03: a newly active consumer starts at the first unacknowledged message'],
     async run(world) {
       const topic = await world.newTopic();
       await world.publish(topic, 'a', 'b', 'c');

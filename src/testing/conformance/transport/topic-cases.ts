@@ -58,7 +58,7 @@ const partitioned: readonly TransportCase[] = [
   },
   {
     description: 'acknowledgements and redelivery requests reach the partition of their message',
-    rules: ['S-42: acknowledgements and requests go to the topic of the message'],
+    rules: ["S-42: acknowledgements and nacks go to the message's own topic"],
     needs: ['redelivery-count'],
     async run(world) {
       const topic = await world.newTopic(3);
@@ -94,7 +94,7 @@ const partitioned: readonly TransportCase[] = [
   },
   {
     description: 'exclusive: a redelivery request rewinds all partitions',
-    rules: ['N-31: on Exclusive and Failover a request for redelivery sends everything unacknowledged again'],
+    rules: ['N-31: on Exclusive and Failover, a redelivery request resends all unacknowledged messages'],
     async run(world) {
       const topic = await world.newTopic(2);
       await world.publish(topic, ...['a', 'b', 'c', 'd'].map(keyed));
@@ -161,7 +161,7 @@ const several: readonly TransportCase[] = [
   },
   {
     description: 'on several topics acknowledgements reach the topic of their message',
-    rules: ['S-42: acknowledgements and requests go to the topic of the message'],
+    rules: ["S-42: acknowledgements and nacks go to the message's own topic"],
     async run(world) {
       const topics = [await world.newTopic(), await world.newTopic()];
       for (const topic of topics) await world.publish(topic, 'a', 'b');
@@ -224,7 +224,7 @@ const closing: readonly TransportCase[] = [
   {
     description: 'a closed subscription rejects calls with ALREADY_CLOSED, and can be closed again',
     releasedTitle: 'a closed subscription says so, and may be closed again',
-    rules: ['G-05: after closing, acknowledgements answer that it is closed'],
+    rules: ['G-05: acknowledgements fail after the consumer is closed'],
     async run(world) {
       const topic = await world.newTopic();
       await world.publish(topic, 'a');

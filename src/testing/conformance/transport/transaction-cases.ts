@@ -10,7 +10,7 @@ const forEachType: readonly TransportCase[] = forTypes(
   (type) => ({
     description: `${type}: messages published in a transaction are delivered only after the commit`,
     releasedTitle: `${type}: what is published in a transaction is shown once it is committed`,
-    rules: ['T-07: nothing from the first entry of an open transaction on is dispatched'],
+    rules: ['T-07: consumers cannot read past the first message of an open transaction'],
     needs: NEEDS,
     async run(world) {
       const topic = await world.newTopic();
@@ -26,7 +26,7 @@ const forEachType: readonly TransportCase[] = forTypes(
   (type) => ({
     description: `${type}: messages published in an aborted transaction are never delivered`,
     releasedTitle: `${type}: what is published in a transaction that is aborted is never shown`,
-    rules: ['T-07: entries of aborted transactions are filtered and acknowledged by the dispatcher'],
+    rules: ['T-07: aborted messages are never delivered and count as acknowledged'],
     needs: NEEDS,
     async run(world) {
       const topic = await world.newTopic();
@@ -44,7 +44,7 @@ const forEachType: readonly TransportCase[] = forTypes(
   (type) => ({
     description: `${type}: messages behind an open transaction wait until it ends, and keep their order`,
     releasedTitle: `${type}: what is published behind an open transaction waits for its end, and keeps its place`,
-    rules: ['T-07: messages without a transaction wait behind an open one too'],
+    rules: ['T-07: non-transactional messages also wait behind an open transaction'],
     needs: NEEDS,
     async run(world) {
       const topic = await world.newTopic();
@@ -67,7 +67,7 @@ const visibility: readonly TransportCase[] = [
   {
     description: "a committed transaction's messages wait for an earlier open transaction on the topic",
     releasedTitle: 'a transaction that is committed is not shown before an earlier one on the topic has ended',
-    rules: ['T-07: the earliest open transaction on the topic counts'],
+    rules: ['T-07: the oldest open transaction on a topic limits what consumers can read'],
     needs: NEEDS,
     async run(world) {
       const topic = await world.newTopic();
@@ -83,7 +83,7 @@ const visibility: readonly TransportCase[] = [
   },
   {
     description: 'one transaction covers several topics and partitions',
-    rules: ['T-07: on each topic by itself'],
+    rules: ['T-07: an open transaction holds back each topic separately'],
     needs: NEEDS,
     async run(world) {
       const [partitioned, single] = [await world.newTopic(3), await world.newTopic()];
@@ -108,7 +108,7 @@ const visibility: readonly TransportCase[] = [
   {
     description: "a publisher's transactional and plain messages arrive in call order",
     releasedTitle: 'what one publisher publishes in a transaction and outside of it keeps the order of the calls',
-    rules: ['T-07: what is committed is shown in its place'],
+    rules: ['T-07: committed messages are delivered in topic order'],
     needs: NEEDS,
     realTime: {
       only: 'never',
@@ -134,7 +134,7 @@ const visibility: readonly TransportCase[] = [
     description: 'a delayed message in a transaction is delivered once it is both committed and due',
     releasedTitle:
       'a message with a delivery time that is published in a transaction comes once it is committed and due',
-    rules: ['T-07: what is committed is dispatched as any other'],
+    rules: ['T-07: committed messages are dispatched like any others'],
     needs: [...NEEDS, 'delayed-delivery'],
     async run(world) {
       const topic = await world.newTopic();
@@ -151,7 +151,7 @@ const visibility: readonly TransportCase[] = [
   {
     description: "an open transaction's messages stay hidden across an unload",
     releasedTitle: 'an unload changes nothing about what an open transaction hides',
-    rules: ['T-07: also for a topic that was loaded again'],
+    rules: ['T-07: an open transaction still hides messages after its topic is reloaded'],
     needs: [...NEEDS, 'unload'],
     async run(world) {
       const topic = await world.newTopic();
@@ -182,8 +182,8 @@ const completion: readonly TransportCase[] = [
     description: 'a timed-out transaction is aborted, and the messages behind it are delivered',
     releasedTitle: 'a transaction whose time is over is aborted by itself, and what is behind it is shown',
     rules: [
-      'T-02: a local timer ends it, after which every operation fails',
-      'T-07: until it ends, others wait behind it',
+      'T-02: a transaction times out in the client, and later operations fail',
+      'T-07: later messages wait until the transaction ends',
     ],
     needs: NEEDS,
     async run(world) {
@@ -209,7 +209,7 @@ const completion: readonly TransportCase[] = [
   {
     description: 'an ended transaction rejects publishes, acknowledgements and another commit',
     releasedTitle: 'in a transaction that has ended nothing can be done, and it cannot be ended again',
-    rules: ['T-02: every operation fails unless it is open', 'T-03: a commit needs a transaction that is open'],
+    rules: ['T-02: only an open transaction accepts operations', 'T-03: only an open transaction can be committed'],
     needs: NEEDS,
     async run(world) {
       const topic = await world.newTopic();
@@ -231,7 +231,7 @@ const completion: readonly TransportCase[] = [
   {
     description: 'a commit waits for pending publishes, and concurrent commit calls both succeed',
     releasedTitle: 'a commit waits for what is under way, and is one commit however often it is asked for meanwhile',
-    rules: ['T-03: a commit waits for all sends of the transaction, and is allowed while one is under way'],
+    rules: ["T-03: a commit waits for the transaction's pending publishes"],
     needs: NEEDS,
     async run(world) {
       const topic = await world.newTopic();
@@ -252,7 +252,7 @@ const completion: readonly TransportCase[] = [
   },
   {
     description: 'closing the transport aborts its open transactions',
-    rules: ['T-02: whoever could commit it is gone'],
+    rules: ['T-02: a transaction is aborted when its client is gone'],
     needs: NEEDS,
     async run(world) {
       const topic = await world.newTopic();

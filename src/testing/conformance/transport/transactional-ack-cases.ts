@@ -11,7 +11,7 @@ const forEachType: readonly TransportCase[] = forTypes(
   (type) => ({
     description: `${type}: a message acknowledged in a committed transaction is not redelivered`,
     releasedTitle: `${type}: what is acknowledged in a transaction does not come again once it is committed`,
-    rules: ['T-16: a commit acknowledges'],
+    rules: ["T-16: a commit applies the transaction's acknowledgements"],
     needs: [...NEEDS, 'statistics'],
     async run(world) {
       const topic = await world.newTopic();
@@ -31,7 +31,7 @@ const forEachType: readonly TransportCase[] = forTypes(
   (type) => ({
     description: `${type}: a message acknowledged in an open transaction is not delivered to another consumer`,
     releasedTitle: `${type}: what is acknowledged in an open transaction goes to nobody else`,
-    rules: ['T-15: a pending position is not dispatched'],
+    rules: ['T-15: a message with a pending acknowledgement is not delivered'],
     needs: NEEDS,
     async run(world) {
       const topic = await world.newTopic();
@@ -52,7 +52,7 @@ const forEachType: readonly TransportCase[] = forTypes(
 const sharedCases: readonly TransportCase[] = forTypes(['shared', 'key-shared'], (type) => ({
   description: `${type}: an abort redelivers only the transaction's acknowledged messages, with a higher redelivery count`,
   releasedTitle: `${type}: after an abort what was acknowledged comes again by itself, counted, and nothing else does`,
-  rules: ['T-17: positions are freed and redelivered, the count raised on Shared and Key_Shared'],
+  rules: ['T-17: an abort redelivers acknowledged messages, with a higher redelivery count on Shared and Key_Shared'],
   needs: NEEDS,
   async run(world) {
     const topic = await world.newTopic();
@@ -73,7 +73,7 @@ const sharedCases: readonly TransportCase[] = forTypes(['shared', 'key-shared'],
 
 const single: readonly TransportCase[] = forTypes(['exclusive', 'failover'], (type) => ({
   description: `${type}: after an abort every unacknowledged message is redelivered in order`,
-  rules: ['T-17: positions are freed; on Exclusive and Failover everything unacknowledged is read again'],
+  rules: ['T-17: on Exclusive and Failover, an abort resends all unacknowledged messages'],
   needs: NEEDS,
   async run(world) {
     const topic = await world.newTopic();
@@ -101,7 +101,10 @@ const atomicity: readonly TransportCase[] = [
   {
     description: "a transaction's publishes and acknowledgements take effect atomically",
     releasedTitle: 'what is published and acknowledged in one transaction counts together',
-    rules: ['T-07: what is published is shown after the commit', 'T-16: what is acknowledged counts after the commit'],
+    rules: [
+      'T-07: transactional messages become visible after the commit',
+      'T-16: transactional acknowledgements take effect after the commit',
+    ],
     needs: [...NEEDS, 'statistics'],
     async run(world) {
       const [input, output] = [await world.newTopic(), await world.newTopic()];
@@ -125,7 +128,7 @@ const atomicity: readonly TransportCase[] = [
   },
   {
     description: 'one transaction acknowledges on several topics and subscriptions',
-    rules: ['T-16: on each subscription'],
+    rules: ['T-16: a commit applies acknowledgements on each subscription'],
     needs: [...NEEDS, 'statistics'],
     async run(world) {
       const topics = [await world.newTopic(), await world.newTopic()];
@@ -147,8 +150,8 @@ const conflicts: readonly TransportCase[] = [
     description: 'acknowledging a message in a second transaction conflicts, and that transaction cannot commit',
     releasedTitle: 'a message in two transactions is a conflict, and the one that was refused cannot be committed',
     rules: [
-      'T-10: a position that is pending in any transaction is a conflict',
-      'T-03: where something failed, a commit aborts instead',
+      'T-10: acknowledging a message that is pending in any transaction is a conflict',
+      'T-03: a commit aborts if any operation of the transaction failed',
     ],
     needs: NEEDS,
     async run(world) {
@@ -174,7 +177,7 @@ const conflicts: readonly TransportCase[] = [
   {
     description: 'a transactional acknowledgement conflicts if it is repeated or the message is already acknowledged',
     releasedTitle: 'a message twice in one transaction, or acknowledged before it, is a conflict',
-    rules: ['T-10: the same transaction included; also what was acknowledged already'],
+    rules: ['T-10: a message also conflicts if it is pending in the same transaction or already acknowledged'],
     needs: NEEDS,
     async run(world) {
       const topic = await world.newTopic();
@@ -202,7 +205,7 @@ const conflicts: readonly TransportCase[] = [
   {
     description: 'a conflict on one id acknowledges none of the list',
     releasedTitle: 'of a list with a conflict nothing is acknowledged',
-    rules: ['T-11: the list is all or nothing'],
+    rules: ['T-11: a transactional acknowledgement of several ids is all or nothing'],
     needs: NEEDS,
     async run(world) {
       const topic = await world.newTopic();
@@ -227,7 +230,7 @@ const conflicts: readonly TransportCase[] = [
   {
     description: 'a plain acknowledgement stands even if a transaction that acknowledged the message aborts',
     releasedTitle: 'what is acknowledged outside of its open transaction stays so after an abort',
-    rules: ['T-14: a normal acknowledgement of a pending position succeeds and takes it out'],
+    rules: ['T-14: an ordinary acknowledgement takes effect even if the message is pending in a transaction'],
     needs: NEEDS,
     async run(world) {
       const topic = await world.newTopic();
@@ -246,8 +249,8 @@ const conflicts: readonly TransportCase[] = [
     description: 'messages of one batch can be acknowledged in separate transactions with separate outcomes',
     releasedTitle: 'messages of one batch can be in several transactions, and each ends for itself',
     rules: [
-      'T-10: of a batch there is a conflict only when the index sets overlap',
-      'T-17: what was aborted comes again',
+      'T-10: acknowledgements in one batch conflict only if they include the same message',
+      'T-17: an abort redelivers the messages that the transaction acknowledged',
     ],
     needs: [...NEEDS, 'producer-batches'],
     async run(world) {
@@ -278,8 +281,8 @@ const rejections: readonly TransportCase[] = [
     releasedTitle:
       'an acknowledgement that is refused before it is sent says so, and one that the broker refuses does not',
     rules: [
-      'T-02: nothing can be done in a transaction that is not open: it is refused here, and the port says that nothing was sent',
-      'T-10: what is pending in another one the broker refuses: that was sent',
+      'T-02: the client rejects operations on an ended transaction, and reports that nothing was sent',
+      'T-10: the broker rejects a message that is pending in another transaction, and the error reports that it was sent',
     ],
     needs: NEEDS,
     async run(world) {
@@ -359,7 +362,10 @@ const unloadsAndChunks: readonly TransportCase[] = [
   {
     description: 'a chunked message is acknowledged whole in a transaction, and redelivered whole after an abort',
     releasedTitle: 'a message in chunks is acknowledged in a transaction as one, and comes again whole after an abort',
-    rules: ['T-16: a commit acknowledges all of it', 'T-17: an abort frees all of it'],
+    rules: [
+      "T-16: a commit applies all of the transaction's acknowledgements",
+      "T-17: an abort releases all of the transaction's acknowledgements",
+    ],
     needs: [...NEEDS, 'producer-chunks', 'statistics'],
     async run(world) {
       const topic = await world.newTopic();

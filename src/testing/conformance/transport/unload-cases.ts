@@ -14,10 +14,7 @@ import { SUBSCRIPTION, WatchedHandler, expectSettled, json } from './watched-han
 const transportCases: readonly TransportCase[] = forTypes(SUBSCRIPTION_TYPES, (type) => ({
   description: `${type}: an unload redelivers only unacknowledged messages, with a redelivery count of 0`,
   releasedTitle: `${type}: after an unload what is unacknowledged comes again, uncounted, and what is acknowledged does not`,
-  rules: [
-    'A-18: a lost connection does not count as a redelivery',
-    'S-24: a consumer that leaves acknowledges nothing by that',
-  ],
+  rules: ['A-18: a lost connection does not count as a redelivery', 'S-24: closing a consumer acknowledges nothing'],
   needs: ['unload'],
   async run(world) {
     const topic = await world.newTopic();
@@ -45,7 +42,7 @@ const others: readonly TransportCase[] = [
   ...forTypes(['shared', 'key-shared'], (type) => ({
     description: `${type}: an unload resets redelivery counts`,
     releasedTitle: `${type}: an unload resets the counts`,
-    rules: ['A-19: an unload loses all counts'],
+    rules: ['A-19: an unload resets all redelivery counts'],
     needs: ['unload', 'redelivery-count'],
     async run(world) {
       const topic = await world.newTopic();
@@ -83,7 +80,7 @@ const others: readonly TransportCase[] = [
   {
     description: 'an unload of a partitioned topic redelivers the messages of every partition',
     releasedTitle: 'an unload of a partitioned topic reaches each partition',
-    rules: ['S-42: a subscription on several topics gets them all'],
+    rules: ['S-42: a multi-topic subscription receives from all its topics'],
     needs: ['unload'],
     async run(world) {
       const topic = await world.newTopic(3);
@@ -101,7 +98,7 @@ const others: readonly TransportCase[] = [
   {
     description: 'a delayed message is not delivered early after an unload',
     releasedTitle: 'a delayed message is not early after an unload',
-    rules: ['Y-08: what is parked lives in memory', 'Y-01: the delivery time is absolute'],
+    rules: ['Y-08: delays are tracked in memory', 'Y-01: the delivery time is absolute'],
     needs: ['unload', 'delayed-delivery'],
     async run(world) {
       const topic = await world.newTopic();
@@ -120,7 +117,9 @@ const others: readonly TransportCase[] = [
       'a partly acknowledged batch is redelivered after an unload, and leaves the backlog once fully acknowledged',
     releasedTitle:
       'after an unload a batch that was acknowledged in part comes again, and goes when it is acknowledged whole',
-    rules: ['A-11: an entry goes when none of its messages is left; brokers may forget the parts in an unload'],
+    rules: [
+      'A-11: an entry is removed once all its messages are acknowledged; an unload may forget partial acknowledgements',
+    ],
     needs: ['unload', 'producer-batches', 'statistics'],
     async run(world) {
       const topic = await world.newTopic();
@@ -137,7 +136,7 @@ const others: readonly TransportCase[] = [
   },
   {
     description: 'runtime: a failed message of a batch keeps its attempt count after an unload',
-    rules: ['A-11: brokers may forget in an unload what was acknowledged of a batch'],
+    rules: ['A-11: an unload may forget the partial acknowledgements of a batch'],
     needs: ['unload', 'producer-batches', 'statistics'],
     async run(world) {
       const topic = await world.newTopic();
@@ -196,7 +195,7 @@ const runtimeCases: readonly TransportCase[] = forTypes(
   (type) => ({
     description: `runtime, ${type}: a message that is being handled during an unload runs once`,
     releasedTitle: `runtime, ${type}: a delivery that runs while its topic is unloaded is handled once`,
-    rules: ['N-29: what a lost connection does not change: the broker sends everything unacknowledged again'],
+    rules: ['N-29: after a disconnect, the broker redelivers all unacknowledged messages'],
     needs: ['unload', 'statistics'],
     async run(world) {
       const topic = await world.newTopic();
@@ -216,7 +215,7 @@ const runtimeCases: readonly TransportCase[] = forTypes(
   (type) => ({
     description: `runtime, ${type}: a message that fails after an unload is retried once`,
     releasedTitle: `runtime, ${type}: a delivery that fails after its topic was unloaded waits and runs again once`,
-    rules: ['N-32: a negative acknowledgement over a connection that is lost asks for nothing and loses nothing'],
+    rules: ['N-32: a nack while disconnected sends nothing and loses nothing'],
     needs: ['unload', 'statistics'],
     async run(world) {
       const topic = await world.newTopic();
@@ -240,7 +239,7 @@ const runtimeCases: readonly TransportCase[] = forTypes(
   (type) => ({
     description: `runtime, ${type}: a message waiting for a retry keeps its due time and attempt number across an unload`,
     releasedTitle: `runtime, ${type}: a delivery that is held while its topic is unloaded keeps due time and attempt`,
-    rules: ['N-29: after a lost connection the owner decides: nothing is asked for before the copy has come'],
+    rules: ['N-29: after a disconnect, no redelivery is requested before the message has arrived again'],
     needs: ['unload', 'statistics'],
     async run(world) {
       const topic = await world.newTopic();
@@ -268,7 +267,7 @@ const runtimeCases: readonly TransportCase[] = forTypes(
   (type) => ({
     description: `runtime, ${type}: messages queued behind a running handler during an unload run once`,
     releasedTitle: `runtime, ${type}: deliveries that wait behind another one while their topic is unloaded are handled once`,
-    rules: ['S-20: what must be delivered again comes in the order of its positions'],
+    rules: ['S-20: redeliveries are dispatched in topic order'],
     needs: ['unload', 'statistics'],
     async run(world) {
       const topic = await world.newTopic();
@@ -297,7 +296,7 @@ const runtimeCases: readonly TransportCase[] = forTypes(
   }),
   (type) => ({
     description: `runtime, ${type}: an acknowledged message that returns after a disconnect runs again, as after a cursor reset`,
-    rules: ['A-15: acknowledging again is no error', 'A-18: a lost connection does not count as a redelivery'],
+    rules: ['A-15: acknowledging twice is not an error', 'A-18: a lost connection does not count as a redelivery'],
     needs: ['unload', 'statistics'],
     async run(world) {
       const topic = await world.newTopic();
@@ -315,7 +314,7 @@ const runtimeCases: readonly TransportCase[] = forTypes(
   }),
   (type) => ({
     description: `runtime, ${type}: a message that is acknowledged during an unload repeats at most once`,
-    rules: ['A-15: acknowledging again is no error', 'A-18: a lost connection does not count as a redelivery'],
+    rules: ['A-15: acknowledging twice is not an error', 'A-18: a lost connection does not count as a redelivery'],
     needs: ['unload', 'statistics'],
     async run(world) {
       const topic = await world.newTopic();
