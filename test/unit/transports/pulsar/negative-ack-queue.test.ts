@@ -57,7 +57,7 @@ it("without the queue, a nack every 10 ms starves the official client's nack tim
   expect(backAtMs.size).toBe(0);
 });
 
-it("the burst interval exceeds the client's tick, and the nack delay is a multiple of 3 and at least 100 ms", () => {
+it("the nack burst interval exceeds the official client's timer tick, and the nack delay is a multiple of 3 and at least 100 ms", () => {
   expect(BURST_INTERVAL_MS).toBeGreaterThan(NEGATIVE_ACK_DELAY_MS / 3 + 10);
   expect(NEGATIVE_ACK_DELAY_MS % 3).toBe(0);
   expect(NEGATIVE_ACK_DELAY_MS).toBeGreaterThanOrEqual(100);

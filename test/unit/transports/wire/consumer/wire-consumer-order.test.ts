@@ -290,7 +290,7 @@ describe('K-45: a message returned by an ordered nack', () => {
 });
 
 describe('the orderedNegativeAck mode', () => {
-  it("required fails on an unsupporting broker with the topic's name, and invalid modes are rejected (K-50)", async () => {
+  it('"required" fails on a broker without support and names the topic, and invalid modes are rejected (K-50)', async () => {
     const { client } = await startClient({ CONNECT: cannotKeepOrder }, { experimentalOrderedNegativeAck: true });
     const asked = { topics: [TOPIC], subscription: 's', type: 'key-shared', orderedNegativeAck: 'required' } as const;
 
