@@ -28,7 +28,7 @@ async function toldOf(
   return (end as Error).message;
 }
 
-it('the test kit explains that a workflow waits for a signal, and that one was dropped', async () => {
+it('the test kit names the signal that an unfinished workflow waits for, and reports a dropped signal', async () => {
   const run = (flow: Flow) => flow.signal('packed', { payload: z.object({ by: z.string() }) });
   expect(await toldOf(run)).toBe('the workflow is running and cannot finish: it waits for signal "packed"');
   expect(await toldOf(run, (test, job) => test.signal(job, '1', 'packed', { by: 7 }))).toBe(

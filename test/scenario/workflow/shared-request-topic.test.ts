@@ -41,7 +41,7 @@ async function started(handle: (delivery: Delivery) => Outcome, options: Handler
   return { workflows, after };
 }
 
-it("a slow reply wins over another subscription's dead letter, whose failure does not reach a later workflow with the same id", async () => {
+it("a slow remote step reply wins over another subscription's dead letter, which does not fail a later workflow with the same id", async () => {
   const { workflows, after } = await started((delivery) =>
     delivery.attempt === 1 ? retryAfter(minutes(20)) : stepResult(delivery, 'paid'),
   );

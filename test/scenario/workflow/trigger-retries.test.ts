@@ -15,7 +15,7 @@ const order = defineWorkflow({
   run: async (flow) => (await flow.signal('paid', { timeoutMs: seconds(10) })) ?? 'refunded',
 });
 
-it('a trigger message that waits for a retry still beats a signal timeout after another message succeeds', async () => {
+it('a signal from a trigger message that is being retried still arrives before the wait times out', async () => {
   const inner = memoryWorkflowStore();
   const failuresLeft = new Map([
     ['ann', 8],

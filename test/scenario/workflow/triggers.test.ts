@@ -51,26 +51,29 @@ it('topic triggers dead-letter invalid messages, but none because of a store out
   ]);
 });
 
-it.each(['worker', 'store'])('a trigger message beats a later timeout after an outage of the %s', async (what) => {
-  const wait = defineWorkflow({
-    name: 'wait',
-    version: 1,
-    input: z.null(),
-    triggers: [signalOn(items, { signal: 'added', id: ({ payload }) => payload.user })],
-    run: (flow) => flow.signal('added', { timeoutMs: minutes(1) }),
-  });
-  await using test = await testWorkflow(wait);
-  for (const id of ['ann', 'bob']) await test.start(wait, { id, input: null });
-  const restoreStore = test.isolateStore();
-  if (what === 'worker') test.kill();
-  for (let i = 0; i < 20; i++) await add(test, 'other', 'tea');
-  await add(test, 'ann', 'milk');
-  await test.advanceBy(minutes(5));
-  restoreStore();
-  if (what === 'worker') await test.restart();
-  expect(await test.result(wait, 'ann')).toMatchObject({ item: 'milk' });
-  expect(await test.result(wait, 'bob')).toBeUndefined();
-});
+it.each(['worker', 'store'])(
+  "a signal from a trigger message sent before the wait's timeout still arrives after an outage of the %s",
+  async (what) => {
+    const wait = defineWorkflow({
+      name: 'wait',
+      version: 1,
+      input: z.null(),
+      triggers: [signalOn(items, { signal: 'added', id: ({ payload }) => payload.user })],
+      run: (flow) => flow.signal('added', { timeoutMs: minutes(1) }),
+    });
+    await using test = await testWorkflow(wait);
+    for (const id of ['ann', 'bob']) await test.start(wait, { id, input: null });
+    const restoreStore = test.isolateStore();
+    if (what === 'worker') test.kill();
+    for (let i = 0; i < 20; i++) await add(test, 'other', 'tea');
+    await add(test, 'ann', 'milk');
+    await test.advanceBy(minutes(5));
+    restoreStore();
+    if (what === 'worker') await test.restart();
+    expect(await test.result(wait, 'ann')).toMatchObject({ item: 'milk' });
+    expect(await test.result(wait, 'bob')).toBeUndefined();
+  },
+);
 
 it("triggers that do not match the workflow's definition are rejected", async () => {
   const wrong = defineWorkflow({
