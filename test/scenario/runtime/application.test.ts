@@ -83,7 +83,7 @@ async function auditsOfOneOrder(config: PulseworkConfig): Promise<unknown[]> {
 }
 
 describe('the test kit', () => {
-  it('starts one config repeatedly, with its references and hooks and an empty workflow store', async () => {
+  it('can start one config repeatedly, each time with its references, hooks and an empty workflow store', async () => {
     const { shop, config } = createShop();
 
     expect(await auditsOfOneOrder(config)).toEqual(['accepted A-1', 'shipped A-1']);
@@ -137,7 +137,7 @@ describe('the test kit', () => {
 });
 
 describe('startApplication', () => {
-  it('sets listed references, and falls back to an older application when a newer one closes', async () => {
+  it('sets each listed RuntimeRef, which returns to the older runtime when a newer one closes', async () => {
     const reference = new RuntimeRef();
     const early = reference.get();
     const first = await startApplication({ references: [reference] }, embedded());

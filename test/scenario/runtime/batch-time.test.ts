@@ -90,7 +90,7 @@ describe('batch handler timeouts', () => {
     expect(world.backlog('orders', 's')).toBe(0);
   });
 
-  it('for acks do not run while a delivery waits for its batch', async () => {
+  it('exclude the wait for the batch from the ack timeout', async () => {
     await world.startBatches(() => success(), {
       batch: { maxWaitMs: seconds(5) },
       ackTimeoutMs: seconds(1),

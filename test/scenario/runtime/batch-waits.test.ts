@@ -80,13 +80,13 @@ describe('a delivery that waits for its batch', () => {
   });
 });
 
-describe('a disconnect while deliveries wait for their batch', () => {
+describe('a disconnect while a batch is being collected', () => {
   let cut: CutTransport;
   beforeEach(() => void (cut = new CutTransport(embedded({ broker: world.broker }))));
   const link = (): CutSubscription => cut.links[0] as CutSubscription;
 
   it.each(['none', 'key'] as const)(
-    'keeps them from starting until they are redelivered (ordering %s)',
+    'keeps the collected messages from running until they are redelivered (ordering %s)',
     async (ordering) => {
       const type = ordering === 'key' ? 'key-shared' : 'shared';
       const options = { type, ordering, batch: { maxWaitMs: 500 } } as const;
@@ -104,7 +104,7 @@ describe('a disconnect while deliveries wait for their batch', () => {
     },
   );
 
-  it('lets them run once if they are redelivered before the batch starts', async () => {
+  it('runs each collected message once if it is redelivered before the batch starts', async () => {
     await world.startBatches(() => success(), { batch: { maxWaitMs: 500 }, runtime: { transport: cut.transport } });
     await world.publishAll('a b');
     await world.clock.advanceBy(100);
@@ -117,7 +117,7 @@ describe('a disconnect while deliveries wait for their batch', () => {
     expect(world.backlog('orders', 's')).toBe(0);
   });
 
-  it('records no attempt for them', async () => {
+  it('records no attempt for the collected messages', async () => {
     const attemptStore = memoryAttemptStore();
     await world.startBatches(() => success(), {
       batch: { maxWaitMs: 500 },
@@ -134,7 +134,7 @@ describe('a disconnect while deliveries wait for their batch', () => {
     expect(world.settled).toEqual(['success#1']);
   });
 
-  it('does not pause the subscription permanently if one of them was an outage probe', async () => {
+  it('does not pause the subscription permanently if a collected message was an outage probe', async () => {
     let down = true;
     await world.startBatches(() => (down ? dependencyDown('db', { retryAfterMs: seconds(1) }) : success()), {
       batch: { maxMessages: 2, maxWaitMs: 500 },

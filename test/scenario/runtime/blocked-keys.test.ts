@@ -170,7 +170,7 @@ describe.each(['disabled', 'best-effort'] as const)(
       expect(subscription.release(Buffer.from('a'))).toBe(true);
     });
 
-    it('is the only kind that release and skip act on', async () => {
+    it('is required for release() and skip(), which return false for other keys', async () => {
       const { subscription } = await blocked({ orderedNegativeAck });
       expect([subscription.release('b'), subscription.skip('nobody'), subscription.skip('b')]).toEqual([
         false,

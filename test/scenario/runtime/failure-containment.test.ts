@@ -38,7 +38,7 @@ const hang = (): Promise<Outcome> => new Promise(() => undefined);
 const deadLetters = async (world: World): Promise<unknown[]> => (await world.deadLetters('t', 's')).map(payloadOf);
 const logged = (world: World, text: string): number => world.log.filter(({ message }) => message.includes(text)).length;
 
-describe('many waiting messages', { timeout: 180_000 }, () => {
+describe('many messages that wait for redelivery', { timeout: 180_000 }, () => {
   it.each([
     ['failed', {}, retryAfter(hours(1)), 0],
     ['deferred', {}, defer(hours(1)), 0],
@@ -92,7 +92,7 @@ describe('many waiting messages', { timeout: 180_000 }, () => {
   });
 });
 
-describe('messages that always throw an outage error', () => {
+describe('messages whose handler always throws a dependency outage error', () => {
   class QueryTimeout extends Error {}
   const options = { outage: [{ dependency: 'db', errors: [QueryTimeout] }] };
   const query: Handle = ({ payload }) => {
@@ -104,7 +104,7 @@ describe('messages that always throw an outage error', () => {
     ['t', 1],
     ['other', 1],
     ['t', 3],
-  ])('are dead-lettered once messages of topic %s succeed (%i)', async (name, count) => {
+  ])('are dead-lettered once other messages on topic %s succeed (%i failing)', async (name, count) => {
     const world = newWorld();
     const runtime = await world.start({ handlers: [handler(query, options), handler(query, options, 'other')] });
     for (let i = 0; i < count; i++) await world.publish('t', 'heavy');
@@ -118,7 +118,7 @@ describe('messages that always throw an outage error', () => {
     expect(runtime.health().map(({ state }) => state)).toEqual(['running', 'running']);
   });
 
-  it('use no attempts while no message succeeds', async () => {
+  it('are not dead-lettered while no other message shows that the dependency is up', async () => {
     const world = newWorld();
     await world.start({ handlers: [handler(query, { ...options, redelivery: { maxDeliveries: 1 } })] });
     for (let i = 0; i < 20; i++) await world.publish('t', 'heavy');

@@ -192,7 +192,7 @@ describe('with ordered nacks, a failed message', () => {
     expect(runtime.health()[0]).toMatchObject({ held: 1, kept: 0, waitingKeys: 0, state: 'running' });
   });
 
-  it('differs from a deferred one, which waits in memory with its key and is not nacked', async () => {
+  it('is nacked, whereas a deferred message waits in memory and blocks its key', async () => {
     let first = true;
     const { runs, runtime } = await start(({ payload }) => {
       if (payload !== 'A1' || !first) return success();

@@ -86,7 +86,7 @@ describe('a dependency outage', () => {
     await bank.world.end();
   });
 
-  it('pauses a subscription whose rule lists no errors, and its own errors stay ordinary failures', async () => {
+  it('also pauses a subscription that declares the dependency without error classes, whose own errors stay ordinary failures', async () => {
     const bank = new Bank();
     const along: number[] = [];
     const startMs = bank.world.clock.now();

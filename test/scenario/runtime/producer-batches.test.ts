@@ -147,7 +147,7 @@ describe('a graceful shutdown', () => {
   });
 });
 
-it('a producer batch interrupted by an unload is repeated in order, including the running message', async () => {
+it('a producer batch interrupted by an unload is redelivered and run in order, including the running message', async () => {
   await start({ type: 'key-shared', ordering: 'key' });
   await publish(range(4), 'a');
   await world.clock.advanceBy(210);

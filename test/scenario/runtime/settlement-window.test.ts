@@ -119,14 +119,14 @@ class Worker {
   }
 }
 
-describe('the settlement window', () => {
+describe('the settlement window (maxPendingSettlements)', () => {
   it.each<[HandlerOptions, number]>([
     [{}, 1_016],
     [{ type: 'exclusive' }, 1_001],
     [{ concurrency: 2, maxPendingSettlements: 5 }, 7],
     [{ concurrency: 2, maxPendingSettlements: 0 }, 2],
     [{ concurrency: 1, maxPendingSettlementBytes: 45 }, 5],
-  ])('with %j lets %i messages finish before the first receipt', async (options, expected) => {
+  ])('with %j lets %i handler runs finish before the first acknowledgement receipt', async (options, expected) => {
     const worker = await new Worker().send(expected + 20);
     await worker.start(done, options);
     expect(worker.runs).toEqual(range(expected));

@@ -85,7 +85,7 @@ describe('a transactional handler with ordering', () => {
     await world.drain(runtime);
   });
 
-  it('blocks a key only temporarily after a commit with an unknown outcome', async () => {
+  it('lets the next message of a key run some time after a commit with an unknown outcome', async () => {
     scripted.script.commit = [answerLost('TRANSACTION_OUTCOME_UNKNOWN', false)];
     const { runtime, runs } = await start(echo, { type: 'key-shared', ordering: 'key' });
     for (const value of [1, 2]) await world.publish('jobs', value, { key: 'k' });
