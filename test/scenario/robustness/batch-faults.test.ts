@@ -76,12 +76,15 @@ describe('a plugin around each delivery of a batch', () => {
           .then(() => Promise.resolve())
           .then(next),
     ],
-  ])("that %s only uses up each message's attempts", async (_, batches, aroundHandler) => {
-    const { world, ...left } = await through(aroundHandler);
-    expect(left).toEqual({ deadLetters: ['a', 'b', 'c', 'd'], drainedMs: 0, unhandled: [], backlog: 0 });
-    expect(world.batches).toHaveLength(batches);
-    expect(world.clock.pendingTimers).toEqual([]);
-  });
+  ])(
+    'that %s ends with every message dead-lettered and no backlog or timer left',
+    async (_, batches, aroundHandler) => {
+      const { world, ...left } = await through(aroundHandler);
+      expect(left).toEqual({ deadLetters: ['a', 'b', 'c', 'd'], drainedMs: 0, unhandled: [], backlog: 0 });
+      expect(world.batches).toHaveLength(batches);
+      expect(world.clock.pendingTimers).toEqual([]);
+    },
+  );
 
   it('that never returns has its runs abandoned, and shutdown still completes', async () => {
     const { world, ...left } = await through(never);
