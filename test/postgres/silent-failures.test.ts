@@ -233,7 +233,7 @@ describe('after a silent failover', () => {
     },
   );
 
-  test('the outbox leader gives up its connection, and can lead again', async ({ postgres }) => {
+  test('the outbox leader fails with OUTBOX_LEAD_LOST, and can acquire leadership again', async ({ postgres }) => {
     const { proxy, clock, options } = await proxied(postgres);
     const { store } = postgresOutbox(options);
     const lead = await store.lead();
