@@ -84,7 +84,7 @@ it('a transport that does not declare support cannot publish to an encrypted top
   expect(() => runtime.publisher(secrets)).toThrow('does not support "encryptWith"');
 });
 
-it('a fenced producer does not take the topic back', async () => {
+it('a fenced producer keeps failing and does not fence its successor', async () => {
   const transport = embedded();
   const log = topic('log', { producer: { accessMode: 'exclusive-with-fencing' } });
   const old = (await start(transport)).publisher(log);

@@ -31,7 +31,7 @@ function world() {
 }
 
 // Y-25: with the official client the only way to ask for redelivery is its own negative acknowledgement.
-it('with a nack every 10 ms, each message is redelivered within 250 ms', async () => {
+it('the nack queue gets each message redelivered within 250 ms when a nack arrives every 10 ms', async () => {
   const { clock, queue, backAtMs } = world();
   for (let i = 0; i < 300; i++) {
     void queue.add(`1:${i}`, idOf(i));
@@ -48,7 +48,7 @@ it('with a nack every 10 ms, each message is redelivered within 250 ms', async (
   ]);
 });
 
-it("without the queue, a nack every 10 ms starves the official client's nack timer", async () => {
+it("without the nack queue, a nack every 10 ms starves the official client's nack timer", async () => {
   const { clock, tracker, backAtMs } = world();
   for (let i = 0; i < 300; i++) {
     tracker.add(idOf(i));
@@ -82,7 +82,7 @@ it('a queued nack is dropped when its entry is forgotten (R7)', async () => {
   expect(handedOver).toEqual(['1:1']);
 });
 
-it('clearing the queue drops queued nacks but accepts later ones', async () => {
+it('clearing the nack queue drops queued nacks but accepts later ones', async () => {
   const { clock, queue, handedOver } = world();
   const first = queue.add('1:0', idOf(0));
   queue.clear();
@@ -92,7 +92,7 @@ it('clearing the queue drops queued nacks but accepts later ones', async () => {
   expect(handedOver).toEqual(['1:1']);
 });
 
-it('closing the queue resolves queued nacks without passing them to the client', async () => {
+it('closing the nack queue resolves queued nacks without passing them to the client', async () => {
   const { clock, queue, handedOver } = world();
   const request = queue.add('1:0', idOf(0));
   queue.close();

@@ -60,7 +60,7 @@ describe('a lost connection', () => {
     expect(await after(60_000)).toEqual([[1]]);
   });
 
-  it('or a Failover switch to standby cancels delayed nacks', async () => {
+  it('cancels delayed nacks, as does a Failover switch to standby', async () => {
     const { subscription, next, after, say, consumerId, settled } = await start({ type: 'failover' });
     subscription.negativeAcknowledge(await next(1));
     say('ACTIVE_CONSUMER_CHANGE', { consumerId, isActive: false });

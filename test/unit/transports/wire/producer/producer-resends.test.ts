@@ -49,7 +49,7 @@ it('a retry fails if a later sequence id has been stored meanwhile', async () =>
   await expect(publisher.publish(message('a'), 0)).rejects.toThrow('publish it with a new sequence id');
 });
 
-it("the half of a split batch fails if another key's higher sequence id was stored first", async () => {
+it("one half of a split batch fails if another key's higher sequence id was stored first", async () => {
   const { client } = await start(deduplicating());
   const publisher = await client.publisher(TOPIC, { batching: { byKey: true, maxBytes: 1_000_000 } });
 
