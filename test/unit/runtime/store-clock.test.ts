@@ -61,7 +61,7 @@ it('a jump of the local clock has no effect, and its start and end are logged', 
   expect(state.lines).toEqual([expect.stringContaining('synchronise'), expect.stringContaining('has ended')]);
 });
 
-it('slow responses and an outage of the store add no error', async () => {
+it('slow responses and store outages do not skew the store clock', async () => {
   const { time, state, clock, run } = await world(MINUTE);
   state.delayMs = 12_000;
   await run(60);
@@ -80,7 +80,7 @@ it("the time never decreases if the store's clock is set back, and then agrees w
   expect(clock.now()).toBe(time.now() - 20_000);
 });
 
-it('a chosen clock stays in use, and so does the system clock if the store cannot tell the time', async () => {
+it("a configured clock overrides the store's clock, and the system clock is used if the store has none", async () => {
   const [virtual, logger] = [new FakeClock(), consoleLogger()];
 
   expect(await followStoreTime({ name: 'db', now: async () => 0 }, virtual, logger)).toBe(virtual);

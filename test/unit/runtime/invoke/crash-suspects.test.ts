@@ -29,7 +29,7 @@ class Runs {
   }
 }
 
-describe('the crash suspect gate', () => {
+describe('scheduling of crash suspects (deliveries that were running during a crash)', () => {
   let runs: Runs;
   beforeEach(() => {
     runs = new Runs();

@@ -17,7 +17,7 @@ it.each([{ ledgerId: 8 }, { entryId: 21 }, { entryId: 36 }, { partition: 2 }])(
   },
 );
 
-it('acknowledgement times forget the latest entry on clear, and can store it again', () => {
+it('AcknowledgementTimes forgets the latest entry on clear, and can store it again', () => {
   const times = new AcknowledgementTimes();
   times.set(ENTRY, 100);
 
