@@ -121,7 +121,7 @@ describe('G-09: sticky ranges', () => {
     expect(test.broker.topics()).toEqual([]);
   });
 
-  it('and `allowOutOfOrder` are rejected on a Shared subscription', async () => {
+  it('are rejected on a Shared subscription, as is `allowOutOfOrder`', async () => {
     const asked = new TestBroker().connect('shared', 'x', { stickyRanges: LOWER, allowOutOfOrder: true });
     await expect(asked).rejects.toThrow('"stickyRanges" and "allowOutOfOrder" require a key-shared subscription');
   });
