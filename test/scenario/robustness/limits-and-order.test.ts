@@ -89,7 +89,7 @@ describe('an attempt', () => {
   });
 });
 
-describe('limits', () => {
+describe('runtime limits', () => {
   it('count messages in per-key queues towards maxHeldBytes', async () => {
     // Section 3: lane messages behind their head have maxLaneMessages and maxHeldBytes.
     await start(() => retry(), {
@@ -104,7 +104,7 @@ describe('limits', () => {
     expect(world.broker.stats('orders').subscriptions.get('s')!.unacked).toBeLessThan(150);
   });
 
-  it('prevent a tight probe loop when retryAfterMs is 0', async () => {
+  it('keep dependency outage probes from running in a tight loop when retryAfterMs is 0', async () => {
     // "doubling each time up to a minute": zero must not stay zero, nor become NaN after a thousand probes.
     let runs = 0;
     const runtime = await start(() => {
