@@ -77,8 +77,8 @@ describe('messages in a transaction', () => {
   });
 });
 
-describe.each<SubscriptionType>(['shared', 'key-shared'])('on %s', (type) => {
-  it('a transactional ack is final after a commit, and an abort redelivers the message with a higher count (T-17)', async () => {
+describe.each<SubscriptionType>(['shared', 'key-shared'])('transactional acks on %s', (type) => {
+  it('are final after a commit, and an abort redelivers the message with a higher count (T-17)', async () => {
     const { test, begin } = world();
     const subscription = await test.subscribe({ type });
     await test.publish(['a', 'b']);
@@ -93,7 +93,7 @@ describe.each<SubscriptionType>(['shared', 'key-shared'])('on %s', (type) => {
   });
 });
 
-describe.each<SubscriptionType>(['exclusive', 'failover'])('on %s', (type) => {
+describe.each<SubscriptionType>(['exclusive', 'failover'])('transactional acks on %s', (type) => {
   it('an abort redelivers every unacknowledged message, and so does a later request (T-17)', async () => {
     const { test, begin } = world();
     const subscription = await test.subscribe({ type });
