@@ -14,7 +14,7 @@ import { commonAttributes } from './span-attributes.js';
 const MAX_ERROR_TYPES = 50;
 
 export class Metering {
-  readonly #registry: MetricRegistry;
+  readonly #metrics: MetricRegistry;
   readonly #common: Attributes;
   readonly #maxHandlers: number;
   readonly #source: HealthSource;
@@ -25,8 +25,8 @@ export class Metering {
   readonly #errorTypes = new BoundedValues(MAX_ERROR_TYPES, names.OTHER_ERROR);
   readonly #runtime: RuntimeView;
 
-  constructor(registry: MetricRegistry, runtime: RuntimeView, options: ResolvedOptions) {
-    this.#registry = registry;
+  constructor(metrics: MetricRegistry, runtime: RuntimeView, options: ResolvedOptions) {
+    this.#metrics = metrics;
     this.#runtime = runtime;
     this.#common = commonAttributes(options);
     this.#maxHandlers = options.maxHandlers;
@@ -34,9 +34,9 @@ export class Metering {
     const attributesOf = (handler: string, subscription: string): Attributes =>
       this.#gaugeAttributes(handler, subscription);
     const outboxAttributesOf = (store: string): Attributes =>
-      registry.intern({ ...this.#common, [names.OUTBOX_STORE]: store });
-    this.#source = { runtime, attributes: registry.intern(this.#common), attributesOf, outboxAttributesOf };
-    registry.health.open(this.#source);
+      metrics.intern({ ...this.#common, [names.OUTBOX_STORE]: store });
+    this.#source = { runtime, attributes: metrics.intern(this.#common), attributesOf, outboxAttributesOf };
+    metrics.health.open(this.#source);
   }
 
   /** Epoch milliseconds. */
@@ -62,7 +62,7 @@ export class Metering {
   }
 
   record(histogram: 'process' | 'operation', durationMs: number, attributes: Attributes): void {
-    recordMs(this.#registry.instruments[histogram], durationMs, attributes);
+    recordMs(this.#metrics.instruments[histogram], durationMs, attributes);
   }
 
   errorType(type: string | undefined): string | undefined {
@@ -71,8 +71,8 @@ export class Metering {
 
   /** @param drainedMs how long the drain took; undefined where there was none */
   close(drainedMs: number | undefined): void {
-    if (drainedMs !== undefined) recordMs(this.#registry.instruments.drain, drainedMs, this.#common);
-    this.#registry.health.close(this.#source);
+    if (drainedMs !== undefined) recordMs(this.#metrics.instruments.drain, drainedMs, this.#common);
+    this.#metrics.health.close(this.#source);
   }
 
   #seriesOf(facts: Pick<RunStart, 'handler' | 'topic' | 'topicTemplate' | 'subscription'>): RunSeries {
@@ -85,7 +85,7 @@ export class Metering {
     this.#pairs += 1;
     const destination = topicTemplate === undefined ? names.DESTINATION_NAME : names.DESTINATION_TEMPLATE;
     const own = { [destination]: topic, [names.SUBSCRIPTION_NAME]: subscription, [names.HANDLER]: handler };
-    const series = new RunSeries(this.#registry, { ...this.#common, ...own });
+    const series = new RunSeries(this.#metrics, { ...this.#common, ...own });
     let topics = this.#runs.get(handler);
     if (topics === undefined) this.#runs.set(handler, (topics = new Map<string, RunSeries>()));
     topics.set(topic, series);
@@ -96,7 +96,7 @@ export class Metering {
     const known = this.#publishes.get(topic);
     if (known !== undefined) return known;
     if (this.#publishes.size >= this.#maxHandlers && topic !== names.OTHER) return this.#publishSeriesOf(names.OTHER);
-    const series = new PublishSeries(this.#registry, this.#common, topic);
+    const series = new PublishSeries(this.#metrics, this.#common, topic);
     this.#publishes.set(topic, series);
     return series;
   }
@@ -107,7 +107,7 @@ export class Metering {
       [names.HANDLER]: bounded,
       [names.SUBSCRIPTION_NAME]: bounded === handler ? subscription : names.OTHER,
     };
-    return this.#registry.intern({ ...this.#common, ...own });
+    return this.#metrics.intern({ ...this.#common, ...own });
   }
 }
 

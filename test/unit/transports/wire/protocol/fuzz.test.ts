@@ -221,7 +221,7 @@ describe('an entry', () => {
   it('that claims two billion messages is rejected, and uses as many permits as the broker counted', () => {
     expect(decode(entryOf(Buffer.alloc(10), { numMessagesInBatch: 2 ** 31 - 1 }))).toMatchObject({
       kind: 'unreadable',
-      charged: 2 ** 31 - 1,
+      permitsUsed: 2 ** 31 - 1,
       reason: 'invalid batch size 2147483647',
     });
   });
