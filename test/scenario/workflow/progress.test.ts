@@ -181,7 +181,7 @@ it('following a workflow yields its events from start to end, across processes',
   ]);
 });
 
-it('following waits for a workflow that has not started, and ends on its signal or with the runtime', async () => {
+it('an event stream that follows one workflow waits for it to start, and ends on its signal or with the runtime', async () => {
   const test = await testWorkflow(trial);
   const controller = new AbortController();
   const [first, second]: [WorkflowProgress[], WorkflowProgress[]] = [[], []];
