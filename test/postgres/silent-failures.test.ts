@@ -61,7 +61,7 @@ async function failureOf(call: Promise<unknown>, clock: FakeClock, stepMs: numbe
   return result;
 }
 
-describe('a lost worker', () => {
+describe('a worker whose connection goes silent', () => {
   const OPERATIONS: Readonly<Record<string, (options: PostgresStoreOptions) => Promise<unknown>>> = {
     'migrating the schema': (options) => postgresEffects(options).open(),
     'an effects transaction': async (options) => (await begin(postgresEffects(options))).commit(DONE),
