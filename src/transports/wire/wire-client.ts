@@ -1,15 +1,21 @@
 // The standalone client for Pulsar's binary protocol. `WireTransport` adapts it to the runtime.
+import { isSchemaRejection } from '../../core/client/message-copies.js';
 import { fullTopicName } from '../../core/message/topic-name.js';
 import { redeliversSingly } from '../../core/message/subscription-spec.js';
 import type { Transaction, TransactionOptions } from '../../ports/transaction.js';
 import type { TransportObserver } from '../../ports/transport.js';
 import { ClusterInspector } from './cluster/cluster-inspector.js';
+import { findEquivalentSchema } from './cluster/equivalent-schema.js';
 import { isTopicMissing } from './cluster/missing-topic.js';
 import { retryTransient } from './network/retry-transient.js';
-import { resolvePublisherOptions, type WirePublisherOptions } from './producer/publisher-options.js';
-import { alreadyClosed, connectionLost } from './network/server-errors.js';
+import {
+  resolvePublisherOptions,
+  type ResolvedPublisherOptions,
+  type WirePublisherOptions,
+} from './producer/publisher-options.js';
+import { alreadyClosed, connectionLost, requiredSubscriptionPrefix } from './network/server-errors.js';
 import { NamedTopics, PatternTopics } from './cluster/topic-source.js';
-import { fetchSchema, withoutVersion, type TopicSchema } from './cluster/topic-schema.js';
+import { fetchSchema, schemaData, withoutVersion, type TopicSchema } from './cluster/topic-schema.js';
 import { resolveTransactionOptions } from '../../transactions/transaction-options.js';
 import { WireTransactions } from './cluster/wire-transactions.js';
 import { ConsumerDeadLetters } from './consumer/dead-letter-policy.js';
@@ -31,14 +37,10 @@ import { WireReader } from './consumer/wire-reader.js';
 import { resolveReaderOptions, type WireReaderOptions } from './consumer/wire-reader-options.js';
 import { WireSubscription } from './consumer/wire-subscription.js';
 
-/** Pulsar's default, used until a broker reports its limit. */
-const DEFAULT_MAX_MESSAGE_BYTES = 5 * 1024 * 1024;
-
 export class WireClient {
   readonly #context: WireContext;
   readonly #open = new Set<{ close(): Promise<void> }>();
   readonly #transactions: WireTransactions;
-  #maxMessageBytes = DEFAULT_MAX_MESSAGE_BYTES;
   #closed = false;
 
   /**
@@ -57,7 +59,7 @@ export class WireClient {
 
   /** The broker's message size limit in bytes, or Pulsar's default before the first connection. */
   get maxMessageBytes(): number {
-    return this.#maxMessageBytes;
+    return this.#context.pool.maxMessageBytes;
   }
 
   /** Whether `experimentalOrderedNegativeAck` is set. A subscription's state shows whether the broker supports it. */
@@ -109,11 +111,19 @@ export class WireClient {
     this.#checkOpen();
     const full = this.#resolveTopic(topic);
     const resolved = resolvePublisherOptions(full, options);
-    await this.#fetchSizeLimit();
-    const publisher = await WirePublisher.open(this.#context, full, {
-      options: resolved,
-      maxMessageBytes: () => this.#maxMessageBytes,
-      forget: (closed) => void this.#open.delete(closed),
+    await this.#connect();
+    const open = (schema: ResolvedPublisherOptions['schema']): Promise<WirePublisher> =>
+      WirePublisher.open(this.#context, full, {
+        options: { ...resolved, schema },
+        maxMessageBytes: () => this.maxMessageBytes,
+        forget: (closed) => void this.#open.delete(closed),
+      });
+    const publisher = await open(resolved.schema).catch(async (error: unknown) => {
+      const registered = isSchemaRejection(error)
+        ? await findEquivalentSchema(options.schema, (version) => this.topicSchema(full, version))
+        : undefined;
+      if (registered === undefined) throw error;
+      return open(schemaData(registered));
     });
     return this.#track(publisher);
   }
@@ -129,8 +139,18 @@ export class WireClient {
     this.#checkOpen();
     const resolved = resolveReaderOptions(options, this.#context.options.random);
     this.#resolveTopic(options.topic);
-    await this.#fetchSizeLimit();
-    const reader = await WireReader.open(this.#context, resolved, (closed) => void this.#open.delete(closed));
+    await this.#connect();
+    const open = (subscription: string): Promise<WireReader> =>
+      WireReader.open(
+        this.#context,
+        { ...resolved, spec: { ...resolved.spec, subscription } },
+        (closed) => void this.#open.delete(closed),
+      );
+    const reader = await open(resolved.spec.subscription).catch((error: unknown) => {
+      const role = requiredSubscriptionPrefix(error);
+      if (role === undefined) throw error;
+      return open(`${role}-${resolved.spec.subscription}`);
+    });
     return this.#track(reader);
   }
 
@@ -143,8 +163,9 @@ export class WireClient {
   async topicSchema(topic: string, version?: string): Promise<TopicSchema | undefined> {
     this.#checkOpen();
     const full = this.#resolveTopic(topic);
-    const { options, pool } = this.#context;
-    return retryTransient(() => pool.askService((host) => fetchSchema(host, full, version)), options);
+    const { options, pool, migrations } = this.#context;
+    const [number, cluster] = migrations.locateSchema(full, version);
+    return retryTransient(() => pool.askService((host) => fetchSchema(host, full, number), { cluster }), options);
   }
 
   /**
@@ -208,7 +229,7 @@ export class WireClient {
     // A lookup does not create the topic.
     for (const topic of pattern === undefined ? spec.topics : [`${pattern.namespace}/lookup`])
       this.#resolveTopic(topic);
-    await this.#fetchSizeLimit();
+    await this.#connect();
     const source =
       pattern === undefined
         ? new NamedTopics(this.#context, spec.topics, resolved)
@@ -257,9 +278,9 @@ export class WireClient {
     return full;
   }
 
-  async #fetchSizeLimit(): Promise<void> {
+  async #connect(): Promise<void> {
     const { options, pool } = this.#context;
-    this.#maxMessageBytes = (await retryTransient(() => pool.toService(), options)).maxMessageBytes;
+    await retryTransient(() => pool.toService(), options);
   }
 
   /** Tracks a new resource, or closes it if `close()` was called while it was opening. */

@@ -27,6 +27,14 @@ interface Token {
   readonly expiresAtMs: number;
 }
 
+interface TokenEndpoint {
+  readonly url: string;
+  /** Whether the client's credentials go in an HTTP Basic header instead of the body. */
+  readonly usesBasic: boolean;
+  /** Whether the issuer lists no methods, so that it may support only Basic (RFC 6749, 2.3.1). */
+  readonly mayNeedBasic: boolean;
+}
+
 /**
  * Authenticates with the OAuth2 client credentials flow (RFC 6749, 4.4). Tokens are cached and renewed automatically.
  * @throws ConfigurationError with every problem.
@@ -42,7 +50,7 @@ class OAuth2Authentication implements Authentication {
   readonly #options: ResolvedOAuth2Options;
   readonly #request = new SharedRequest((abandoned) => this.#fetchWithTimeout(abandoned));
   #token: Token | undefined;
-  #endpoint: string | undefined;
+  #endpoint: TokenEndpoint | undefined;
 
   constructor(options: ResolvedOAuth2Options) {
     this.#options = options;
@@ -90,18 +98,13 @@ class OAuth2Authentication implements Authentication {
   }
 
   async #fetchToken(signal: AbortSignal): Promise<Token> {
-    const { clock, clientId, clientSecret, audience, scope } = this.#options;
-    const url = (this.#endpoint ??= await this.#findEndpoint(signal));
-    const obtainedAtMs = clock.now();
-    const form = new URLSearchParams({
-      grant_type: 'client_credentials',
-      client_id: clientId,
-      client_secret: clientSecret,
-    });
-    if (audience !== undefined) form.set('audience', audience);
-    if (scope !== undefined) form.set('scope', scope);
-    const headers = { 'content-type': 'application/x-www-form-urlencoded', accept: 'application/json' };
-    const answer = await this.#send({ method: 'POST', url, headers, body: form.toString(), signal });
+    const { url, usesBasic, mayNeedBasic } = (this.#endpoint ??= await this.#findEndpoint(signal));
+    const obtainedAtMs = this.#options.clock.now();
+    let answer = await this.#requestToken(url, usesBasic, signal);
+    if (mayNeedBasic && answer.status === 401) {
+      const second = await this.#requestToken(url, true, signal);
+      if (second.status === 200) [answer, this.#endpoint] = [second, { url, usesBasic: true, mayNeedBasic: false }];
+    }
     const fields = parseJsonObject(answer.body);
     if (REJECTED_STATUSES.includes(answer.status)) throw this.#rejectedBy(url, answer.status, fields);
     this.#checkStatus(url, answer.status);
@@ -117,14 +120,32 @@ class OAuth2Authentication implements Authentication {
     };
   }
 
-  async #findEndpoint(signal: AbortSignal): Promise<string> {
+  #requestToken(url: string, usesBasic: boolean, signal: AbortSignal): Promise<HttpAnswer> {
+    const { clientId, clientSecret, audience, scope } = this.#options;
+    const form = new URLSearchParams({
+      grant_type: 'client_credentials',
+      ...(!usesBasic && { client_id: clientId, client_secret: clientSecret }),
+    });
+    if (audience !== undefined) form.set('audience', audience);
+    if (scope !== undefined) form.set('scope', scope);
+    const headers = {
+      'content-type': 'application/x-www-form-urlencoded',
+      accept: 'application/json',
+      ...(usesBasic && { authorization: `Basic ${basicCredentials(this.#options)}` }),
+    };
+    return this.#send({ method: 'POST', url, headers, body: form.toString(), signal });
+  }
+
+  async #findEndpoint(signal: AbortSignal): Promise<TokenEndpoint> {
     const url = `${this.#options.issuerUrl.replace(/\/+$/, '')}/.well-known/openid-configuration`;
     const answer = await this.#send({ method: 'GET', url, headers: { accept: 'application/json' }, signal });
     this.#checkStatus(url, answer.status);
-    const endpoint = parseJsonObject(answer.body)['token_endpoint'];
+    const { token_endpoint: endpoint, token_endpoint_auth_methods_supported: methods } = parseJsonObject(answer.body);
     const problem = urlProblem(endpoint);
-    if (problem === undefined) return endpoint as string;
-    throw this.#unavailable(url, `its "token_endpoint" ${problem}`, false);
+    if (problem !== undefined) throw this.#unavailable(url, `its "token_endpoint" ${problem}`, false);
+    const isListed = Array.isArray(methods);
+    const usesBasic = isListed && methods.includes('client_secret_basic') && !methods.includes('client_secret_post');
+    return { url: endpoint as string, usesBasic, mayNeedBasic: !isListed };
   }
 
   async #send(request: Omit<HttpRequest, 'maxBytes'>): Promise<HttpAnswer> {
@@ -159,9 +180,17 @@ class OAuth2Authentication implements Authentication {
   /** Redacts and truncates external text that may echo the secret. */
   #redacted(text: string): string {
     const { clientSecret } = this.#options;
-    const encoded = new URLSearchParams({ s: clientSecret }).toString().slice(2);
-    return withoutSecrets(text, [clientSecret, encoded, encodeURIComponent(clientSecret)]).slice(0, MAX_ERROR_LENGTH);
+    const encodings = [formEncoded(clientSecret), encodeURIComponent(clientSecret), basicCredentials(this.#options)];
+    return withoutSecrets(text, [clientSecret, ...encodings]).slice(0, MAX_ERROR_LENGTH);
   }
+}
+
+function formEncoded(text: string): string {
+  return new URLSearchParams({ s: text }).toString().slice(2);
+}
+
+function basicCredentials({ clientId, clientSecret }: ResolvedOAuth2Options): string {
+  return btoa(`${formEncoded(clientId)}:${formEncoded(clientSecret)}`);
 }
 
 /** Parses a JSON object. Any other input yields an empty object. */

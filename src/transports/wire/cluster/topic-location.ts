@@ -1,16 +1,20 @@
 // Locates a topic's broker, using the previous broker's hint or a lookup. Follows cluster migrations.
+import type { ReceivedMessage } from '../../../core/message/message.js';
 import type { BrokerAddress, Connection } from '../network/connection.js';
 import type { HostPort } from '../network/service-url.js';
+import { withSchemaCluster } from './migrations.js';
 import type { WireContext } from './wire-context.js';
 
 export class TopicLocation {
   readonly #topic: string;
-  readonly #context: Pick<WireContext, 'lookup' | 'pool'>;
+  readonly #context: Pick<WireContext, 'lookup' | 'pool' | 'migrations'>;
   #assigned: BrokerAddress | undefined;
   #cluster: readonly HostPort[] | undefined;
+  /** Follows `#cluster` at the next connect. */
+  #connectedCluster: readonly HostPort[] | undefined;
   #rejectRegistration: (reason: Error) => void = () => undefined;
 
-  constructor(context: Pick<WireContext, 'lookup' | 'pool'>, topic: string) {
+  constructor(context: Pick<WireContext, 'lookup' | 'pool' | 'migrations'>, topic: string) {
     this.#context = context;
     this.#topic = topic;
   }
@@ -30,12 +34,20 @@ export class TopicLocation {
   /** Sends all future lookups to the topic's new cluster. */
   migratedTo(cluster: readonly HostPort[]): void {
     this.#cluster = cluster;
+    this.#context.migrations.record(this.#topic, cluster);
+  }
+
+  /** Marks the schema versions of messages that arrived from a cluster that the topic migrated to. */
+  withSchemaCluster(messages: readonly ReceivedMessage[]): readonly ReceivedMessage[] {
+    const cluster = this.#connectedCluster;
+    return cluster === undefined ? messages : messages.map((message) => withSchemaCluster(message, cluster));
   }
 
   /** Tries an assigned broker once. Later attempts use a lookup. @throws TransportError */
   connect(): Promise<Connection> {
     const assigned = this.#assigned;
     this.#assigned = undefined;
+    this.#connectedCluster = this.#cluster;
     const { lookup, pool } = this.#context;
     if (assigned === undefined) return lookup.connectionFor(this.#topic, this.#cluster);
     return pool.to(assigned.physical, assigned.proxyToBroker);

@@ -2,6 +2,7 @@
 import { TransportReports } from '../../../system/transport-reports.js';
 import { ConnectionPool } from '../network/connection-pool.js';
 import { Lookup } from './lookup.js';
+import { Migrations } from './migrations.js';
 import type { RetryOptions } from '../network/retry-transient.js';
 import { limitedLog } from '../network/wire-log.js';
 import type { ResolvedWireOptions } from '../network/wire-options.js';
@@ -23,6 +24,7 @@ export interface WireContext {
   readonly reports: TransportReports;
   readonly pool: ConnectionPool;
   readonly lookup: Lookup;
+  readonly migrations: Migrations;
   /** The byte budget for unconfirmed messages across all publishers. */
   readonly pendingBytes: PendingBytes;
   /** Producer and consumer ids: one counter for the client, so that they are unique on each of its connections. */
@@ -40,6 +42,7 @@ export function createWireContext(given: ResolvedWireOptions): WireContext {
     reports,
     pool,
     lookup: new Lookup(pool, options),
+    migrations: new Migrations(),
     pendingBytes: new PendingBytes(options.maxPendingBytes),
     nextId: () => ++lastId,
   };

@@ -481,7 +481,7 @@ export class TopicConsumer implements ConsumerListener {
   }
 
   #applyVerdict(verdict: Verdict, permitsUsed: number): void {
-    const messages = verdict.kind === 'deliver' ? verdict.messages : [];
+    const messages = verdict.kind === 'deliver' ? this.#location.withSchemaCluster(verdict.messages) : [];
     this.#permits.arrived(permitsUsed, messages.length);
     if (permitsUsed > 0) this.#unackedWatch?.recordEntrySize(permitsUsed);
     if (messages.length > 0) this.#owner.arrived(this, messages);

@@ -4,7 +4,7 @@ import { connect as connectPlain, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import { TransportError, isClosed, toError } from '../../../core/base/errors.js';
 import { socketError, tlsHandshakeError } from './connect-errors.js';
-import { Connection } from './connection.js';
+import { Connection, DEFAULT_MAX_MESSAGE_BYTES } from './connection.js';
 import { HostRotation, type ReachOptions } from './host-rotation.js';
 import { HttpDiscovery } from './http-discovery.js';
 import { isPermanent } from './retry-transient.js';
@@ -32,6 +32,7 @@ export class ConnectionPool {
   readonly discovery: HttpDiscovery | undefined;
   /** The connection to the broker that each HTTP host named, until it closes. */
   readonly #discovered = new Map<HostPort, Promise<Connection>>();
+  #maxMessageBytes = DEFAULT_MAX_MESSAGE_BYTES;
 
   constructor(options: ResolvedWireOptions) {
     this.#options = options;
@@ -39,6 +40,11 @@ export class ConnectionPool {
     this.discovery = options.serviceUrl.http && new HttpDiscovery(options, this.closed);
     // Every producer and consumer listens.
     setMaxListeners(0, this.closed);
+  }
+
+  /** The message size limit that a broker reported last. */
+  get maxMessageBytes(): number {
+    return this.#maxMessageBytes;
   }
 
   /** A connection to one of the hosts of the service URL. @throws TransportError, see `HostRotation`. */
@@ -50,7 +56,7 @@ export class ConnectionPool {
     if (this.discovery === undefined) return this.to(host);
     const known = this.#discovered.get(host);
     if (known !== undefined) return known;
-    const opening = this.discovery.brokerBehind(host).then((broker) => this.to(broker));
+    const opening = this.discovery.connect(host, (address) => this.to(address));
     this.#discovered.set(host, opening);
     const forget = (): void => void this.#discovered.delete(host);
     opening.then((connection) => connection.closed.then(forget), forget);
@@ -138,6 +144,7 @@ export class ConnectionPool {
     } finally {
       this.#opening.delete(abort);
     }
+    this.#maxMessageBytes = connection.maxMessageBytes ?? this.#maxMessageBytes;
     return connection;
   }
 

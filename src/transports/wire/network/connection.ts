@@ -22,7 +22,7 @@ import type { RequestId } from '../protocol/request-id.js';
 const PROTOCOL_VERSION = 20;
 const CLIENT_VERSION = `pulsework-${VERSION}`;
 /** Pulsar's default, used until a broker reports its limit. */
-const DEFAULT_MAX_MESSAGE_BYTES = 5 * 1024 * 1024;
+export const DEFAULT_MAX_MESSAGE_BYTES = 5 * 1024 * 1024;
 /** Brokers allow a frame to exceed the message limit by this much, to fit the command. */
 const FRAME_MARGIN_BYTES = 10 * 1024;
 
@@ -90,7 +90,7 @@ export class Connection {
   readonly silence: SilenceWatch;
   #hasAnswered = false;
   #features: BrokerFeatures = {};
-  #maxMessageBytes = DEFAULT_MAX_MESSAGE_BYTES;
+  #maxMessageBytes: number | undefined;
   readonly #options: ResolvedWireOptions;
   readonly #socket: Socket;
   readonly #writer: SocketWriter;
@@ -143,8 +143,8 @@ export class Connection {
     return this.#closeReason === undefined;
   }
 
-  /** The broker's message size limit, including metadata. */
-  get maxMessageBytes(): number {
+  /** The broker's message size limit, including metadata. A proxy's connection for lookups reports none. */
+  get maxMessageBytes(): number | undefined {
     return this.#maxMessageBytes;
   }
 
@@ -265,9 +265,9 @@ export class Connection {
   }
 
   #established(answer: CommandBody<'CONNECTED'>): void {
-    this.#maxMessageBytes = answer.maxMessageSize ?? DEFAULT_MAX_MESSAGE_BYTES;
+    this.#maxMessageBytes = answer.maxMessageSize;
     this.#features = answer.featureFlags ?? {};
-    this.#reader.maxFrameBytes = this.#maxMessageBytes + FRAME_MARGIN_BYTES;
+    this.#reader.maxFrameBytes = (answer.maxMessageSize ?? DEFAULT_MAX_MESSAGE_BYTES) + FRAME_MARGIN_BYTES;
     if ((answer.protocolVersion ?? 0) < 1) return; // Version 0 has no PING.
     const { clock, keepAliveMs } = this.#options;
     const onTimeout = (): void => this.#lost(`no response to a ping within ${keepAliveMs} ms`);

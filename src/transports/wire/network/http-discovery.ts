@@ -1,10 +1,11 @@
-// Finds a broker's binary address through an `http(s)://` service URL. Everything else then uses the binary protocol.
+// Finds the binary address of a broker or proxy through an `http(s)://` service URL. All else uses the binary protocol.
 import { evictOldest } from '../../../core/base/bounded.js';
 import { PulseworkError, TransportError, toError } from '../../../core/base/errors.js';
 import { HttpStatusError, getJson, topicPath } from './broker-http.js';
 import { socketError, tlsHandshakeError } from './connect-errors.js';
+import type { Connection } from './connection.js';
 import { alreadyClosed, connectionLost } from './server-errors.js';
-import { advertisedHost, hostPortText, type HostPort } from './service-url.js';
+import { PLAIN_PORT, TLS_PORT, advertisedHost, hostPortText, type HostPort } from './service-url.js';
 import type { ResolvedWireOptions } from './wire-options.js';
 
 const MAX_NAMES = 32;
@@ -19,6 +20,8 @@ export class HttpDiscovery {
   readonly #closed: AbortSignal;
   /** Without admin rights, a broker reveals its address only in the lookup of a topic that the client may use. */
   readonly #topics: Set<string> = new Set();
+  /** The hosts that are known to be proxies in front of unreachable brokers. */
+  readonly #proxies: Set<HostPort> = new Set();
 
   constructor(options: ResolvedWireOptions, closed: AbortSignal) {
     this.#options = options;
@@ -31,9 +34,48 @@ export class HttpDiscovery {
     evictOldest(this.#topics, MAX_NAMES);
   }
 
-  /** @throws TransportError */
-  async brokerBehind(host: HostPort): Promise<HostPort> {
-    const origin = `${this.#options.serviceUrl.tls ? 'https' : 'http'}://${hostPortText(host)}`;
+  /**
+   * Connects to a broker that the host names. Pulsar Proxy names brokers that clients usually cannot reach, and does not
+   * reveal its own binary port, so the standard port is tried next.
+   * @throws TransportError
+   */
+  async connect(host: HostPort, open: (address: HostPort) => Promise<Connection>): Promise<Connection> {
+    const { tls } = this.#options.serviceUrl;
+    const origin = `${tls ? 'https' : 'http'}://${hostPortText(host)}`;
+    const scheme = tls ? 'pulsar+ssl' : 'pulsar';
+    if (!this.#proxies.has(host)) {
+      const broker = await this.#findBroker(origin);
+      try {
+        if (broker !== undefined) return await open(broker);
+        const text = `${origin} advertises no ${scheme}:// address; use the broker's binary URL as "serviceUrl"`;
+        throw new TransportError('CONNECTION_LOST', text, { retriable: false });
+      } catch (error) {
+        if (!(await this.#isProxy(origin))) throw error;
+      }
+    }
+    const proxy = { host: host.host, port: tls ? TLS_PORT : PLAIN_PORT };
+    const problem = `${origin} is a Pulsar Proxy whose brokers cannot be reached directly`;
+    const remedy = `if its binary port is not ${proxy.port}, use its ${scheme}:// URL as "serviceUrl"`;
+    const connection = await open(proxy).catch((error: unknown) => {
+      if (!(error instanceof TransportError && error.code === 'CONNECTION_LOST')) throw error;
+      throw connectionLost(`${problem}, and ${error.message}; ${remedy}`, error);
+    });
+    // Only a broker reports a limit here, and it may belong to another cluster.
+    if (connection.maxMessageBytes !== undefined) throw connectionLost(`${problem}; ${remedy}`);
+    this.#proxies.add(host);
+    return connection;
+  }
+
+  /** Brokers lack this resource. A proxy shows it only to superusers. */
+  #isProxy(origin: string): Promise<boolean> {
+    return this.#get(new URL('/proxy-stats/logging', origin)).then(
+      (level) => typeof level === 'number',
+      (error: unknown) => error instanceof HttpStatusError && [401, 403].includes(error.status),
+    );
+  }
+
+  /** Undefined if the broker has no address with the client's use of TLS. */
+  async #findBroker(origin: string): Promise<HostPort | undefined> {
     let failure: PulseworkError = connectionLost(`no topic to look up at ${origin}`);
     for (const topic of this.#topics) {
       try {
@@ -46,18 +88,19 @@ export class HttpDiscovery {
     throw failure;
   }
 
-  async #lookUp(origin: string, topic: string): Promise<HostPort> {
-    const { clock, requestTimeoutMs, listenerName, serviceUrl } = this.#options;
+  async #lookUp(origin: string, topic: string): Promise<HostPort | undefined> {
+    const { listenerName, serviceUrl } = this.#options;
     const url = new URL(`/lookup/v2/topic/${topicPath(topic)}`, origin);
     if (listenerName !== undefined) url.searchParams.set('listenerName', listenerName);
+    const answer = (await this.#get(url)) as LookupAnswer | null;
+    return advertisedHost({ plain: answer?.brokerUrl, tls: answer?.brokerUrlTls }, serviceUrl.tls);
+  }
+
+  #get(url: URL): Promise<unknown> {
+    const { clock, requestTimeoutMs } = this.#options;
     const timeout = new AbortController();
     const timer = clock.setTimer(requestTimeoutMs, () => timeout.abort());
-    const request = getJson(url, this.#options, AbortSignal.any([timeout.signal, this.#closed]));
-    const answer = (await request.finally(() => timer.cancel())) as LookupAnswer | null;
-    const broker = advertisedHost({ plain: answer?.brokerUrl, tls: answer?.brokerUrlTls }, serviceUrl.tls);
-    if (broker !== undefined) return broker;
-    const text = `${origin} advertises no ${serviceUrl.tls ? 'pulsar+ssl' : 'pulsar'}:// address; use the broker's binary URL as "serviceUrl"`;
-    throw new TransportError('CONNECTION_LOST', text, { retriable: false });
+    return getJson(url, this.#options, AbortSignal.any([timeout.signal, this.#closed])).finally(() => timer.cancel());
   }
 
   #classify(what: string, error: Error): PulseworkError {

@@ -47,6 +47,7 @@ const ERROR_MAPPINGS: readonly ErrorMapping[] = [
 ];
 
 export const SERVER_ERROR = {
+  serviceNotReady: 6,
   quotaExceeded: 8,
   checksum: 9,
   topicNotFound: 11,
@@ -56,8 +57,14 @@ export const SERVER_ERROR = {
 
 /** Unknown errors are retriable. @param subject the request, e.g. `SUBSCRIBE of "persistent://…"`. */
 export function serverError(subject: string, number: number, message: string | undefined): TransportError {
-  const mapping = ERROR_MAPPINGS[number] ?? retriable(`error ${number}`);
-  const detail = message === undefined || message === '' ? '' : `, "${message}"`;
+  // A proxy wraps the broker's text in JSON, and reports most failed lookups as ServiceNotReady.
+  const forwarded = /^\{"errorMsg":"(.*)","reqId":/s.exec(message ?? '')?.[1];
+  const isMissing =
+    number === SERVER_ERROR.serviceNotReady &&
+    /\b(namespace|topic)\b.* (not found|does not exist)/i.test(forwarded ?? '');
+  const mapping = ERROR_MAPPINGS[isMissing ? SERVER_ERROR.topicNotFound : number] ?? retriable(`error ${number}`);
+  const reason = forwarded ?? message ?? '';
+  const detail = reason === '' ? '' : `, "${reason}"`;
   const remedy = mapping.remedy === undefined ? '' : `; ${mapping.remedy}`;
   const text = `${subject}: the broker answered ${mapping.name}${detail}${remedy}`;
   return new TransportError(mapping.code, text, { retriable: mapping.retriable });
@@ -66,6 +73,12 @@ export function serverError(subject: string, number: number, message: string | u
 /** Whether `serverError` created the error for a backlog quota with the policy `producer_exception`. */
 export function isQuotaException(error: Error): boolean {
   return error.message.includes('the broker answered ProducerBlockedQuotaExceededException');
+}
+
+/** The role that subscription names must start with, if a namespace with `subscriptionAuthMode=Prefix` caused the error. */
+export function requiredSubscriptionPrefix(error: unknown): string | undefined {
+  if (!(error instanceof TransportError)) return undefined;
+  return /prefixed by the authentication role, like (.+?)-xxxx/.exec(error.message)?.[1];
 }
 
 export function connectionLost(reason: string, cause?: unknown): TransportError {

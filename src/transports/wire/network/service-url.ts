@@ -13,8 +13,8 @@ export interface ServiceUrl {
   readonly hosts: readonly HostPort[];
 }
 
-const PLAIN_PORT = 6650;
-const TLS_PORT = 6651;
+export const PLAIN_PORT = 6650;
+export const TLS_PORT = 6651;
 
 /** Returns the parsed URL, or a description of the problem. */
 export function parseServiceUrl(url: unknown): ServiceUrl | string {

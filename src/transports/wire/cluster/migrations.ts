@@ -1,0 +1,44 @@
+// Remembers the clusters that topics migrated to. Each cluster numbers a topic's schema versions in its own way, so a
+// version must be fetched from the cluster that delivered the message. Consumers finish the old cluster's backlog while
+// producers and other partitions already use the new one.
+import { evictOldest } from '../../../core/base/bounded.js';
+import type { ReceivedMessage } from '../../../core/message/message.js';
+import { withoutPartition } from '../../../core/message/topic-name.js';
+import { hostPortText, type HostPort } from '../network/service-url.js';
+
+type Cluster = readonly HostPort[];
+
+const MAX_TOPICS = 100_000;
+
+export class Migrations {
+  readonly #clusters: Map<string, Cluster> = new Map();
+  readonly #latest: Map<string, Cluster> = new Map();
+
+  record(topic: string, cluster: Cluster): void {
+    this.#clusters.set(clusterName(cluster), cluster);
+    this.#latest.set(withoutPartition(topic), cluster);
+    evictOldest(this.#latest, MAX_TOPICS);
+  }
+
+  /**
+   * Splits a message's `schemaVersion` into the hexadecimal version and its cluster. The latest version is in the topic's
+   * newest cluster. The cluster is undefined for that of the service URL.
+   */
+  locateSchema(topic: string, schemaVersion: string | undefined): [string | undefined, Cluster | undefined] {
+    if (schemaVersion === undefined) return [undefined, this.#latest.get(withoutPartition(topic))];
+    const [version, cluster = ''] = schemaVersion.split('@');
+    return [version, this.#clusters.get(cluster)];
+  }
+}
+
+/** Appends the cluster that delivered the message to its `schemaVersion`. */
+export function withSchemaCluster(message: ReceivedMessage, cluster: Cluster): ReceivedMessage {
+  const { schemaVersion } = message;
+  return schemaVersion === undefined
+    ? message
+    : { ...message, schemaVersion: `${schemaVersion}@${clusterName(cluster)}` };
+}
+
+function clusterName(cluster: Cluster): string {
+  return cluster.map(hostPortText).join();
+}
