@@ -1,11 +1,10 @@
 // A codec for any topic, with the schema formats whose optional packages are installed.
 import { PulseworkError } from '../core/base/errors.js';
-import { textCodec, type Codec } from '../core/message/codec.js';
+import type { Codec } from '../core/message/codec.js';
 import { keyValueParts } from '../core/message/key-value-schema.js';
 import { autoCodec, type AutoCodec } from '../schemas/auto-codec.js';
-import { jsonFormat } from '../schemas/json-schema-codec.js';
-import { losslessJsonCodec, quoteLongFractions } from '../schemas/lossless-json-codec.js';
-import { loadedFormats, schemaCodec, type SchemaFormat } from '../schemas/schema-codec.js';
+import { storedJsonFormat } from '../schemas/json-schema-codec.js';
+import { loadedFormats, type SchemaFormat } from '../schemas/schema-codec.js';
 
 export async function installedAutoCodec(): Promise<AutoCodec> {
   return autoCodec(
@@ -25,15 +24,6 @@ export function writesJsonSchema(declared: Codec): boolean {
   const { key, value } = keyValueParts(schema);
   return [key.type, value.type].includes('json') && ![key, value].some(({ type }) => type.startsWith('protobuf'));
 }
-
-/** Reads JSON as it is stored. Applying the schema would add, drop and convert fields. */
-const storedJsonFormat: SchemaFormat = (schema) => {
-  const codec = jsonFormat(schema);
-  const hasDecimals = /"decimal"|BigDecimal/.test(schema.definition);
-  const decode = (bytes: Uint8Array): unknown =>
-    losslessJsonCodec.decode(hasDecimals ? textCodec.encode(quoteLongFractions(textCodec.decode(bytes))) : bytes);
-  return codec && schemaCodec(schema, { encode: (value) => codec.encode(value), decode });
-};
 
 /**
  * The path is a variable, because a bundler would follow a literal and fail on a package that is not installed. A bundle

@@ -2,6 +2,7 @@
 import { bytesCodec, jsonCodec, textCodec, type Codec, type EncodedPayload } from '../core/message/codec.js';
 import type { SchemaInfo } from '../core/message/schema-info.js';
 import type { Topic } from '../core/message/topic.js';
+import { UnknownFieldError } from '../schemas/edits.js';
 import { parseLossless, quoteLongFractions } from '../schemas/lossless-json-codec.js';
 import { installedAutoCodec, writesJsonSchema } from './installed-codec.js';
 
@@ -67,8 +68,7 @@ function checkFields(given: unknown, stored: unknown, path: string): void {
   if (typeof given !== 'object' || given === null) return;
   for (const [name, field] of Object.entries(given)) {
     const storedField = (stored as Record<string, unknown> | null)?.[name];
-    if (storedField === undefined && field !== null && field !== undefined)
-      throw new TypeError(`the topic's schema has no field "${path}${name}"`);
+    if (storedField === undefined && field !== null && field !== undefined) throw new UnknownFieldError(path + name);
     checkFields(field, storedField, `${path}${name}.`);
   }
 }

@@ -8,6 +8,7 @@ import { pairCodec } from './key-value-codec.js';
 import { losslessJsonCodec } from './lossless-json-codec.js';
 import { PRIMITIVE_CODECS } from './primitive-codecs.js';
 import { perSchema, schemaCodec, type SchemaCodec, type SchemaFormat } from './schema-codec.js';
+import { TIME_CODECS } from './time-codecs.js';
 
 export interface AutoCodec extends Codec {
   readonly pulsar: SchemaBinding<unknown>;
@@ -41,7 +42,9 @@ export function autoCodec(...formats: readonly SchemaFormat[]): AutoCodec {
     }
     const missing = OPTIONAL_FORMATS[schema.type];
     if (missing !== undefined) throw new PulseworkError('NOT_SUPPORTED', `pass ${missing} to autoCodec()`);
-    return PRIMITIVE_CODECS.find(({ name }) => name === schema.type) ?? schemaCodec(schema, bytesCodec);
+    return (
+      [...PRIMITIVE_CODECS, ...TIME_CODECS].find(({ name }) => name === schema.type) ?? schemaCodec(schema, bytesCodec)
+    );
   });
   return {
     name: 'auto',

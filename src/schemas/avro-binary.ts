@@ -1,13 +1,20 @@
 // Reads and writes Avro's binary encoding with avsc. Avro data contains no names, so avsc receives the schema with generated
 // ones: it rejects some names and defaults that Java and Python register, and it compiles names into code.
 import avsc from 'avsc';
+import { AVRO_OFFSET_PROPERTY } from '../core/message/schema-info.js';
 import type { AvroType } from '../core/message/avro-schema.js';
+import type { RecordSchema } from './record-schema.js';
 import { convert, toAvro, type ValueBuilder } from './record-values.js';
-import { asBuffer } from './schema-codec.js';
+import { asBuffer } from './scalar-values.js';
 
-/** An element of an array or map, as avsc sees it. */
+/** An element of an array or map. A map has the encoding of an array of pairs, in which no key is special to JavaScript. */
 export interface BinaryItem {
+  readonly key?: string | undefined;
   readonly item: unknown;
+}
+
+export interface BinaryMap {
+  readonly entries: readonly BinaryItem[];
 }
 
 const LONG: avsc.Type = avsc.types.LongType.__with({
@@ -51,30 +58,40 @@ export class AvroBinary {
   readonly root: AvroType;
   readonly #names: Map<AvroType, string> = new Map();
   readonly #type: avsc.Type;
-  readonly #builder: ValueBuilder = {
+  readonly #offset: number;
+  readonly builder: ValueBuilder = {
     scalar(value, type) {
       const converted = toAvro(value, type);
       return type.type === 'enum' ? memberName(type.symbols.indexOf(converted as string)) : converted;
     },
     record: (values) => Object.fromEntries(values.map((value, index) => [memberName(index), value])),
-    item: (item) => ({ item, counter: null }),
+    array: (items) => items.map((item) => ({ item, counter: null })),
+    map: (items) => ({ entries: Object.entries(items).map(([key, item]) => ({ key, item, counter: null })) }),
     branch: (value, type) => ({ [this.branchName(type)]: value }),
   };
 
-  constructor(root: AvroType) {
+  constructor({ root, schema }: RecordSchema) {
     this.root = root;
+    this.#offset = Number(schema.properties?.[AVRO_OFFSET_PROPERTY] ?? 0);
     const options = { wrapUnions: true, registry: { long: LONG }, logicalTypes: { counter: ItemCounter } };
     this.#type = avsc.Type.forSchema(this.#declare(root) as avsc.Schema, options);
   }
 
   encode(value: unknown): Uint8Array {
-    return this.#type.toBuffer(convert(value, this.root, this.#builder));
+    return this.write(convert(value, this.root, this.builder));
+  }
+
+  /** Encodes avsc's representation. @param original supplies the bytes before the record, which are zero otherwise. */
+  write(stored: unknown, original?: Uint8Array): Uint8Array {
+    const record = this.#type.toBuffer(stored);
+    if (this.#offset === 0) return record;
+    return Buffer.concat([original?.subarray(0, this.#offset) ?? Buffer.alloc(this.#offset), record]);
   }
 
   /** Returns avsc's representation; see `avroReader`. */
   decode(bytes: Uint8Array): unknown {
     itemsLeft = bytes.length + MAX_EMPTY_ITEMS;
-    return this.#type.fromBuffer(asBuffer(bytes));
+    return this.#type.fromBuffer(asBuffer(this.#offset === 0 ? bytes : bytes.subarray(this.#offset)));
   }
 
   /** The property that holds a union's value if it has this type. */
@@ -82,18 +99,28 @@ export class AvroBinary {
     return this.#names.get(type) ?? type.type;
   }
 
+  #newName(declared: AvroType): string {
+    const name = `T${this.#names.size}`;
+    this.#names.set(declared, name);
+    return name;
+  }
+
   #declare(declared: AvroType): unknown {
     const { type } = declared;
     if (type === 'union') return declared.branches.map((branch) => this.#declare(branch));
     if (type === 'array' || type === 'map') {
       const counter = { name: 'counter', type: { type: 'null', logicalType: 'counter' } };
-      const items = { type: 'record', fields: [{ name: 'item', type: this.#declare(declared.items) }, counter] };
-      return type === 'array' ? { type, items } : { type, values: items };
+      const key = type === 'map' ? [{ name: 'key', type: 'string' }] : [];
+      const fields = [...key, { name: 'item', type: this.#declare(declared.items) }, counter];
+      const list = { type: 'array', items: { type: 'record', fields } };
+      // A union may hold a map and an array, but not two arrays.
+      return type === 'array'
+        ? list
+        : { type: 'record', name: this.#newName(declared), fields: [{ name: 'entries', type: list }] };
     }
     if (type !== 'record' && type !== 'enum' && type !== 'fixed') return type;
     if (this.#names.has(declared)) return this.branchName(declared);
-    const name = `T${this.#names.size}`;
-    this.#names.set(declared, name);
+    const name = this.#newName(declared);
     if (type === 'fixed') return { type, name, size: declared.size };
     if (type === 'enum') return { type, name, symbols: declared.symbols.map((_, index) => memberName(index)) };
     const fields = declared.fields.map((field, index) => ({

@@ -1,6 +1,7 @@
 // The codec for Pulsar's AVRO schema.
 import type { StandardJSONSchemaV1 } from '@standard-schema/spec';
 import { AvroBinary } from './avro-binary.js';
+import { editAvro } from './avro-edit.js';
 import { avroReader } from './avro-reader.js';
 import {
   declaredSchema,
@@ -31,11 +32,12 @@ export const avroFormat: SchemaFormat = (schema) =>
   schema.type === 'avro' ? codecOf(registeredSchema(schema)) : undefined;
 
 function codecOf({ schema, root }: RecordSchema): SchemaCodec {
-  const binary = new AvroBinary(root);
+  const binary = new AvroBinary({ schema, root });
   return schemaCodec(schema, {
     encode: (value) => binary.encode(value),
     decode: avroReader(binary, root),
-    resolve: (writer) => avroReader(new AvroBinary(registeredSchema(writer).root), root),
+    resolve: (writer) => avroReader(new AvroBinary(registeredSchema(writer)), root),
+    edit: (bytes, shown, edited) => editAvro(binary, bytes, shown, edited),
   });
 }
 

@@ -7,8 +7,8 @@ import {
   type AvroRecord,
   type AvroType,
 } from '../core/message/avro-schema.js';
-import { memberName, type AvroBinary, type BinaryItem } from './avro-binary.js';
-import { FieldError, defaultValue, mapValues, type Fields } from './record-values.js';
+import { memberName, type AvroBinary, type BinaryItem, type BinaryMap } from './avro-binary.js';
+import { FieldError, defaultValue, type Fields } from './record-values.js';
 import { scalarOf } from './scalar-values.js';
 
 type Read = (value: unknown) => unknown;
@@ -43,8 +43,8 @@ class Resolution {
     if (from.type === 'enum' && to.type === 'enum') return enumReader(from.symbols, to.symbols, to.default);
     if (!('items' in from && 'items' in to)) return scalarReader(from, to);
     const read = this.#onFirstUse(from.items, to.items);
-    const item: Read = (value) => read((value as BinaryItem).item);
-    return from.type === 'map' ? (map) => mapValues(map as Fields, item) : (array) => (array as unknown[]).map(item);
+    if (from.type === 'array') return (array) => (array as BinaryItem[]).map(({ item }) => read(item));
+    return (map) => Object.fromEntries((map as BinaryMap).entries.map(({ key = '', item }) => [key, read(item)]));
   }
 
   /** Also ends the recursion of a recursive type. */
@@ -122,5 +122,6 @@ function scalarReader(from: AvroType, to: AvroType): Read {
   const scaled = from.logicalType === 'decimal' ? from : to;
   if (fromAvro !== undefined) return (value) => fromAvro(value, scaled);
   if (from.type === to.type) return unchanged;
+  if (to.type === 'float') return (value) => Math.fround(Number(value));
   return to.type === 'string' ? String : Number;
 }

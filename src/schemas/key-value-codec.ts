@@ -2,7 +2,10 @@
 import { OptionChecker } from '../core/base/options.js';
 import type { Codec, SchemaDecoder } from '../core/message/codec.js';
 import { joinPair, keyValueParts, keyValueSchema, splitPair } from '../core/message/key-value-schema.js';
+import type { MessageKey } from '../core/message/message.js';
 import type { SchemaInfo } from '../core/message/schema-info.js';
+import { UnknownFieldError, inField, isUnchanged } from './edits.js';
+import { isFields } from './record-values.js';
 import { perSchema, requireType, type SchemaCodec } from './schema-codec.js';
 
 /** Pulsar allows null on both sides. A null value usually marks a deleted row. */
@@ -44,8 +47,7 @@ export function pairCodec<K, V>(schema: SchemaInfo, key: Codec<K>, value: Codec<
     const parts = keyValueParts(writer);
     const [readKey, readValue] = [decoderOf(key, parts.key), decoderOf(value, parts.value)];
     return (payload, messageKey) => {
-      if (parts.isSeparated)
-        return { key: readKey(messageKey === undefined ? null : Buffer.from(messageKey)), value: readValue(payload) };
+      if (parts.isSeparated) return { key: readKey(keyBytesOf(messageKey)), value: readValue(payload) };
       if (payload === null) return null;
       const [keyBytes, valueBytes] = splitPair(payload);
       return { key: readKey(keyBytes), value: readValue(valueBytes) };
@@ -61,6 +63,17 @@ export function pairCodec<K, V>(schema: SchemaInfo, key: Codec<K>, value: Codec<
     encode: (pair) =>
       isSeparated ? value.encode(pair.value as V) : joinPair(encodePart(key, pair.key), encodePart(value, pair.value)),
     decode: (bytes) => decoderFor(schema)(bytes) as KeyValue<K, V>,
+    edit({ payload, key: messageKey }, shown, edited) {
+      if (!isFields(edited)) throw new TypeError('must be an object with a key and a value');
+      for (const name of Object.keys(edited)) if (name !== 'key' && name !== 'value') throw new UnknownFieldError(name);
+      const before = (shown ?? {}) as Partial<KeyValue<K, V>>;
+      const [keyBytes, valueBytes] =
+        isSeparated || payload === null ? [keyBytesOf(messageKey), payload] : splitPair(payload);
+      const newKey = inField('key', () => editPart(key, keyBytes, before.key, edited['key']));
+      const newValue = inField('value', () => editPart(value, valueBytes, before.value, edited['value']));
+      if (!isSeparated) return { payload: joinPair(newKey, newValue) };
+      return { key: newKey === keyBytes ? messageKey : (newKey ?? undefined), payload: newValue };
+    },
     pulsar: {
       schema,
       needsWriterSchema: true,
@@ -76,6 +89,17 @@ function schemaOf({ pulsar }: Codec): SchemaInfo {
 
 function encodePart<T>(codec: Codec<T>, part: T | null): Uint8Array | null {
   return part === null ? null : codec.encode(part);
+}
+
+function keyBytesOf(key: MessageKey | undefined): Uint8Array | null {
+  return key === undefined ? null : Buffer.from(key);
+}
+
+function editPart<T>(codec: Codec<T>, payload: Uint8Array | null, shown: unknown, edited: unknown): Uint8Array | null {
+  if (isUnchanged(shown, edited)) return payload;
+  const { edit } = codec as Partial<SchemaCodec>;
+  if (edited === null || edited === undefined) return null;
+  return edit === undefined ? codec.encode(edited as T) : edit({ payload }, shown, edited).payload;
 }
 
 function decoderOf<T>(codec: Codec<T>, writer: SchemaInfo): SchemaDecoder<T> {

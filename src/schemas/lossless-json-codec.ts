@@ -23,14 +23,16 @@ export class NumberText {
 }
 
 const LONG_DIGITS = /\d{16}/;
+const LONG_FRACTION = /[\d.]{17}/;
 const decoder = new TextDecoder();
 
-/** @param keepsFractions whether to return a NumberText for each number that is not written as an integer. */
-export function decodeJson(bytes: Uint8Array, keepsFractions: boolean): unknown {
+/** @param keepsFractions whether to return a NumberText for each number that is not written as an integer. With `long`, only if the text may hold a number that a double would round. */
+export function decodeJson(bytes: Uint8Array, keepsFractions: boolean | 'long'): unknown {
   // The native parser is several times faster, and its errors are already free of payload text.
   const value = jsonCodec.decode(bytes);
   const text = decoder.decode(bytes);
-  return keepsFractions || LONG_DIGITS.test(text) ? parseLossless(text, keepsFractions) : value;
+  const keeps = keepsFractions === 'long' ? LONG_FRACTION.test(text) : keepsFractions;
+  return keeps || LONG_DIGITS.test(text) ? parseLossless(text, keeps) : value;
 }
 
 export function parseLossless(text: string, keepsFractions = false): unknown {
@@ -38,9 +40,34 @@ export function parseLossless(text: string, keepsFractions = false): unknown {
     if (!/^-?\d+$/.test(digits)) return keepsFractions ? new NumberText(digits) : Number(digits);
     return Number.isSafeInteger(Number(digits)) ? Number(digits) : BigInt(digits);
   };
-  // The library would assign this key, and so replace the prototype of the object.
-  if (/__proto__|\\u00[5-7]/.test(text)) JSON.parse(text, rejectPrototypeKey);
-  return parse(text, null, { parseNumber, onDuplicateKey: ({ newValue }) => newValue });
+  const options = { parseNumber, onDuplicateKey: ({ newValue }: { newValue: unknown }) => newValue };
+  if (!/__proto__|\\u00[5-7]/.test(text)) return parse(text, null, options);
+  // The library would assign the key "__proto__", and so replace the object's prototype. A prefix on each key prevents that.
+  const prefixed = text.replace(/"([^"\\]*(?:\\.[^"\\]*)*"(\s*:)?)/g, (token, rest: string, colon?: string) =>
+    colon === undefined ? token : `"_${rest}`,
+  );
+  return mapJson(
+    parse(prefixed, null, options),
+    (value) => value,
+    (key) => key.slice(1),
+  );
+}
+
+/** Replaces each NumberText with a number, or with a string if a double would round it. */
+export function withoutNumberTexts(value: unknown): unknown {
+  return mapJson(value, (part) => (part instanceof NumberText ? numberOrDigits(part.text) : part));
+}
+
+/** Java sometimes writes a double with an exponent and up to 17 digits, although fewer would identify it. */
+function numberOrDigits(text: string): number | string {
+  return isSafeNumber(text) || /^-?\d\.\d{1,16}E-?\d+$/.test(text) ? Number(text) : text;
+}
+
+function mapJson(value: unknown, change: (scalar: unknown) => unknown, rename = (key: string) => key): unknown {
+  if (Array.isArray(value)) return value.map((item) => mapJson(item, change, rename));
+  if (typeof value !== 'object' || value === null || Object.getPrototypeOf(value) !== Object.prototype)
+    return change(value);
+  return Object.fromEntries(Object.entries(value).map(([key, part]) => [rename(key), mapJson(part, change, rename)]));
 }
 
 /** Keeps the digits of a decimal that a double would round. */
@@ -48,11 +75,6 @@ export function quoteLongFractions(text: string): string {
   return text.replace(/"[^"\\]*(?:\\.[^"\\]*)*"|(-?\d+\.\d+(?:e[+-]?\d+)?)/gi, (token, number?: string) =>
     number === undefined || isSafeNumber(number) ? token : `"${number}"`,
   );
-}
-
-function rejectPrototypeKey(key: string, value: unknown): unknown {
-  if (key === '__proto__') throw new SyntaxError('the key "__proto__" is not supported');
-  return value;
 }
 
 /**

@@ -1,7 +1,7 @@
 // Codecs for Pulsar's primitive schemas. Numbers are big-endian.
 import { textCodec } from '../core/message/codec.js';
-import { asBuffer, schemaCodec, type SchemaCodec } from './schema-codec.js';
-import { toLong } from './scalar-values.js';
+import { schemaCodec, type SchemaCodec } from './schema-codec.js';
+import { asBuffer, toLong } from './scalar-values.js';
 
 function fixedSize<T>(
   type: string,

@@ -3,18 +3,16 @@ import {
   create,
   createFileRegistry,
   fromBinary,
-  fromJson,
   toBinary,
-  toJson,
   type DescFile,
   type DescMessage,
-  type JsonValue,
   type MessageInitShape,
   type MessageShape,
 } from '@bufbuild/protobuf';
 import { FileDescriptorSetSchema } from '@bufbuild/protobuf/wkt';
 import { ConfigurationError } from '../core/base/errors.js';
 import type { SchemaInfo } from '../core/message/schema-info.js';
+import { addJsonNames, editMessage, messageToJson, parseMessage } from './protobuf-json.js';
 import { protobufSchema } from './protobuf-schema.js';
 import { loadedFormats, schemaCodec, type SchemaCodec, type SchemaFormat } from './schema-codec.js';
 
@@ -58,6 +56,7 @@ export const protobufFormat: SchemaFormat = (schema) => {
     const file = files.find((one) => one.name === name);
     if (file === undefined || ordered.has(file)) return;
     for (const dependency of file.dependency) add(dependency);
+    addJsonNames(file.extension, file.messageType);
     ordered.add(file);
   };
   add(rootFileDescriptorName);
@@ -65,16 +64,12 @@ export const protobufFormat: SchemaFormat = (schema) => {
   const message = registry.getMessage(rootMessageTypeName);
   if (message === undefined) throw new TypeError(`the schema does not define the message ${rootMessageTypeName}`);
   return schemaCodec<unknown>(schema, {
-    encode: (value) => toBinary(message, fromJson(message, withoutBigints(value), { registry })),
-    decode: (bytes) => toJson(message, fromBinary(message, bytes), { registry, alwaysEmitImplicit: true }),
+    encode: (value) => toBinary(message, parseMessage(message, value, registry)),
+    decode: (bytes) => messageToJson(message, fromBinary(message, bytes), registry),
+    edit: (bytes, shown, edited) =>
+      toBinary(message, editMessage(message, fromBinary(message, bytes), shown, edited, registry)),
   });
 };
-
-function withoutBigints(value: unknown): JsonValue {
-  return JSON.parse(
-    JSON.stringify(value, (_, part: unknown) => (typeof part === 'bigint' ? String(part) : part)),
-  ) as JsonValue;
-}
 
 function codecOf<D extends DescMessage>(
   message: D,

@@ -11,8 +11,8 @@ export interface ValueBuilder {
   /** @throws TypeError if the value does not have the type. */
   scalar(value: unknown, type: AvroType): unknown;
   record(values: unknown[], type: AvroRecord, given: Fields): unknown;
-  /** Wraps an element of an array or map. */
-  item?(value: unknown): unknown;
+  array?(items: unknown[]): unknown;
+  map?(items: Fields): unknown;
   branch?(value: unknown, type: AvroType): unknown;
   /** Whether to skip the conversion and keep the value as a scalar. */
   isOpaque?(type: AvroType): boolean;
@@ -44,20 +44,20 @@ export function convert(value: unknown, type: AvroType, builder: ValueBuilder): 
       fields,
     );
   }
-  const item = (part: unknown, name: string | number): unknown => {
-    const converted = inner(name, part, type.items);
-    return builder.item?.(converted) ?? converted;
-  };
-  if (type.type === 'map') return mapValues(asFields(value), item);
+  const item = (part: unknown, name: string | number): unknown => inner(name, part, type.items);
+  if (type.type === 'map') {
+    const items = mapValues(asFields(value), item);
+    return builder.map?.(items) ?? items;
+  }
   if (!Array.isArray(value)) throw new TypeError('must be an array');
-  return Array.from(value, item);
+  const items = Array.from(value, item);
+  return builder.array?.(items) ?? items;
 }
 
 function convertUnion(value: unknown, branches: readonly AvroType[], builder: ValueBuilder): unknown {
-  const others = branches.filter(({ type }) => type !== 'null');
-  if (value === null && others.length < branches.length) return null;
+  if (value === null && branches.some(({ type }) => type === 'null')) return null;
   let failure: unknown;
-  for (const branch of others.sort((a, b) => distance(value, a) - distance(value, b))) {
+  for (const branch of rankBranches(value, branches)) {
     try {
       const converted = convert(value, branch, builder);
       return builder.branch?.(converted, branch) ?? converted;
@@ -74,7 +74,11 @@ const EXACT_TYPES: Readonly<Record<string, readonly string[]>> = {
   bigint: ['long'],
 };
 
-/** Ranks union branches, so that the one that changes the value least is tried first. */
+/** The branches other than null, starting with the one that changes the value least. */
+export function rankBranches(value: unknown, branches: readonly AvroType[]): AvroType[] {
+  return branches.filter(({ type }) => type !== 'null').sort((a, b) => distance(value, a) - distance(value, b));
+}
+
 function distance(value: unknown, type: AvroType): number {
   if (type.type === 'record' && typeof value === 'object' && value !== null)
     return Object.keys(value).filter((key) => !type.fields.some(({ name }) => name === key)).length;
@@ -83,31 +87,49 @@ function distance(value: unknown, type: AvroType): number {
   return EXACT_TYPES[value instanceof NumberText ? 'number' : typeof value]?.includes(type.type) === true ? 0 : 0.5;
 }
 
-function asFields(value: unknown): Fields {
-  if (Object.prototype.toString.call(value) !== '[object Object]') throw new TypeError('must be a plain object');
-  return value as Fields;
+export function isFields(value: unknown): value is Fields {
+  return Object.prototype.toString.call(value) === '[object Object]';
 }
 
-function fieldValue(fields: Fields, field: AvroField): unknown {
+function asFields(value: unknown): Fields {
+  if (!isFields(value)) throw new TypeError('must be a plain object');
+  return value;
+}
+
+export function fieldValue(fields: Fields, field: AvroField): unknown {
   const has = (name: string): boolean => fields[name] !== undefined && typeof fields[name] !== 'function';
   const name = has(field.name) ? field.name : field.aliases.find(has);
   if (name !== undefined) return fields[name];
   return field.default === undefined ? null : defaultValue(field.default, field.type);
 }
 
+/** The types that a default can have, by its kind of JSON value. */
+const DEFAULT_TYPES: Readonly<Record<string, readonly string[]>> = {
+  boolean: ['boolean'],
+  number: ['int', 'long', 'float', 'double'],
+  bigint: ['long', 'float', 'double'],
+  string: ['string', 'bytes', 'fixed', 'enum'],
+  array: ['array'],
+  object: ['record', 'map'],
+};
+
 /** Converts a default from Avro's JSON notation to a new JavaScript value. */
 export function defaultValue(json: unknown, declared: AvroType): unknown {
-  const type = branchesOf(declared).find((branch) => branch.type !== 'null');
+  const branches = branchesOf(declared).filter((branch) => branch.type !== 'null');
+  const kinds = DEFAULT_TYPES[Array.isArray(json) ? 'array' : typeof json];
+  const type = branches.find((branch) => kinds?.includes(branch.type)) ?? branches[0];
   if (json === null || type === undefined) return null;
   if (type.type === 'record') {
     const given = json as Fields;
     const values = type.fields.map((field) =>
-      defaultValue(field.name in given ? given[field.name] : (field.default ?? null), field.type),
+      defaultValue(Object.hasOwn(given, field.name) ? given[field.name] : (field.default ?? null), field.type),
     );
     return plainRecord(values, type);
   }
   if (type.type === 'array') return (json as unknown[]).map((item) => defaultValue(item, type.items));
   if (type.type === 'map') return mapValues(json as Fields, (item) => defaultValue(item, type.items));
+  // JSON has no literal for NaN or Infinity, so these defaults are strings.
+  if (type.type === 'float' || type.type === 'double') return Number(json);
   return fromAvro(type.type === 'bytes' || type.type === 'fixed' ? Buffer.from(json as string, 'latin1') : json, type);
 }
 

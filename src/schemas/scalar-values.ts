@@ -1,6 +1,5 @@
 // Converts between JavaScript values and Avro's scalar types, including logical types.
 import type { AvroType } from '../core/message/avro-schema.js';
-import { asBuffer } from './schema-codec.js';
 
 interface Scalar {
   /** Completes "must be ...". */
@@ -32,10 +31,16 @@ const SCALARS: Readonly<Record<string, Scalar>> = {
     toAvro: (value, type) => ('symbols' in type ? type.symbols.find((symbol) => symbol === value) : undefined),
   },
 };
-const TIMESTAMP: Scalar = { expected: 'a valid Date', toAvro: toTimestamp, fromAvro: (ms) => validDate(Number(ms)) };
+/** A value that a Date cannot hold, such as Java's `Long.MAX_VALUE` for "never", stays an integer. So does such a date. */
+const TIMESTAMP: Scalar = {
+  expected: 'a valid Date',
+  toAvro: toTimestamp,
+  fromAvro: (ms) => (fitsDate(Number(ms)) ? new Date(Number(ms)) : BigInt(ms as bigint | number)),
+};
 const DATE: Scalar = {
   expected: 'a date such as "2024-12-31"',
   toAvro(value) {
+    if (typeof value === 'number') return (value | 0) === value && !fitsDate(value * DAY_MS) ? value : undefined;
     const days = typeof value === 'string' ? Date.parse(value) / DAY_MS : NaN;
     return Number.isInteger(days) && fromDays(days) === value ? days : undefined;
   },
@@ -80,21 +85,18 @@ function toBytes(value: unknown, type: AvroType): Buffer | undefined {
   return typeof value === 'string' && buffer.toString('base64') !== value ? undefined : buffer;
 }
 
-function toTimestamp(value: unknown): bigint | undefined {
+export function toTimestamp(value: unknown): bigint | undefined {
   if (typeof value === 'string' && /^[+-]?\d{4,6}-\d\d-\d\d/.test(value)) return toLong(Date.parse(value));
   return toLong(Object.prototype.toString.call(value) === '[object Date]' ? Number(value) : value);
 }
 
-function validDate(epochMs: number): Date {
-  const date = new Date(epochMs);
-  if (Number.isNaN(date.getTime())) throw new RangeError('is outside the range of a Date');
-  return date;
+export function fitsDate(epochMs: number): boolean {
+  return Math.abs(epochMs) <= 100_000_000 * DAY_MS;
 }
 
-function fromDays(days: unknown): string {
-  return validDate(Number(days) * DAY_MS)
-    .toISOString()
-    .replace(/T.*/, '');
+export function fromDays(days: unknown): string | number {
+  const epochMs = Number(days) * DAY_MS;
+  return fitsDate(epochMs) ? new Date(epochMs).toISOString().replace(/T.*/, '') : Number(days);
 }
 
 /** The unscaled value in two's complement, big-endian. */
@@ -133,4 +135,9 @@ function fromDecimal(value: unknown, { scale = 0 }: AvroType): string {
   const unscaled = BigInt.asIntN(bytes.length * 8, BigInt(`0x0${bytes.toString('hex')}`));
   const digits = String(unscaled < 0n ? -unscaled : unscaled).padStart(scale + 1, '0');
   return (unscaled < 0n ? '-' : '') + (scale === 0 ? digits : `${digits.slice(0, -scale)}.${digits.slice(-scale)}`);
+}
+
+/** A view, not a copy. */
+export function asBuffer(bytes: Uint8Array): Buffer {
+  return Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
 }

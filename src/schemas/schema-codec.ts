@@ -1,10 +1,17 @@
 // The parts that all codecs with a Pulsar schema share.
-import type { Codec, SchemaBinding, SchemaDecoder } from '../core/message/codec.js';
+import type { Codec, EncodedPayload, SchemaBinding, SchemaDecoder } from '../core/message/codec.js';
 import { schemaIdentity, type SchemaInfo } from '../core/message/schema-info.js';
+import { unwrapBytes } from './edits.js';
+import { withoutNumberTexts } from './lossless-json-codec.js';
 
 /** A codec that declares a schema to the broker. */
 export interface SchemaCodec<T = unknown> extends Codec<T> {
   readonly pulsar: SchemaBinding<T> & { readonly schema: SchemaInfo };
+  /**
+   * Encodes a changed value. The parts that equal `shown`, the decoded original, keep their stored form.
+   * @internal
+   */
+  readonly edit?: ((original: EncodedPayload, shown: unknown, edited: unknown) => EncodedPayload) | undefined;
 }
 
 /** Creates a codec for a registered schema, or returns undefined for a type that it does not handle. */
@@ -13,11 +20,13 @@ export type SchemaFormat = (schema: SchemaInfo) => SchemaCodec | undefined;
 interface Serializer<T> extends Pick<Codec<T>, 'encode' | 'decode'> {
   /** Creates a decoder for another version of the schema. Without it, `decode` reads every version. */
   readonly resolve?: (writer: SchemaInfo) => (bytes: Uint8Array) => T;
+  /** See `SchemaCodec.edit`. */
+  readonly edit?: (bytes: Uint8Array, shown: unknown, edited: unknown) => Uint8Array;
 }
 
 const MAX_CACHED_SCHEMAS = 1_000;
 
-export function schemaCodec<T>(schema: SchemaInfo, { encode, decode, resolve }: Serializer<T>): SchemaCodec<T> {
+export function schemaCodec<T>(schema: SchemaInfo, { encode, decode, resolve, edit }: Serializer<T>): SchemaCodec<T> {
   const decoderFor = perSchema((writer): SchemaDecoder<T> => {
     requireType(writer, schema.type);
     const read = resolve?.(writer) ?? decode;
@@ -27,6 +36,9 @@ export function schemaCodec<T>(schema: SchemaInfo, { encode, decode, resolve }: 
     name: schema.type,
     encode,
     decode,
+    edit: ({ payload }, shown, edited) => ({
+      payload: edit && payload ? edit(payload, shown, edited) : encode(withoutNumberTexts(unwrapBytes(edited)) as T),
+    }),
     pulsar: { schema, needsWriterSchema: resolve !== undefined, decoderFor: (writer) => decoderFor(writer ?? schema) },
   };
 }
@@ -49,11 +61,6 @@ export function perSchema<T>(create: (schema: SchemaInfo) => T): (schema: Schema
     byObject.set(schema, value);
     return value;
   };
-}
-
-/** A view, not a copy. */
-export function asBuffer(bytes: Uint8Array): Buffer {
-  return Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
 }
 
 /** The formats that need an optional package, by schema type. Each adds itself when its module loads. */

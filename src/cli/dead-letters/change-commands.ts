@@ -124,8 +124,8 @@ function routesText({ routes }: DeadLetterResult): string {
 
 async function editedPayload(cli: Cli, { payload, payloadFile }: RedriveFlags): Promise<unknown> {
   try {
-    if (payloadFile === undefined) return payload === undefined ? undefined : parseLossless(payload);
-    return parseLossless(await decodeText(createReadStream(resolve(cli.host.cwd, payloadFile))));
+    if (payloadFile === undefined) return payload === undefined ? undefined : parseLossless(payload, true);
+    return parseLossless(await decodeText(createReadStream(resolve(cli.host.cwd, payloadFile))), true);
   } catch (error) {
     throw new CliError(`cannot read the new payload as JSON: ${toError(error).message}`, EXIT.usage);
   }

@@ -4,7 +4,7 @@ import type { EncodedPayload } from '../message/codec.js';
 import type { EncodedMessage } from '../message/message.js';
 import type { ProducerOptions } from '../message/producer-options.js';
 import { copyProperties, type MessageProperties } from '../message/properties.js';
-import { SCHEMA_PROPERTY, schemaIdentity, type SchemaInfo } from '../message/schema-info.js';
+import { SCHEMA_PROPERTY, hasAvroOffset, schemaIdentity, type SchemaInfo } from '../message/schema-info.js';
 import type { SchemaRegistry } from './writer-schemas.js';
 
 /** A subset of `Publisher`, because core must not import ports. */
@@ -60,7 +60,9 @@ export async function withSchemaFallback<T>(
     return send({ ...copy, schema, properties });
   };
   try {
-    return await send(copy).catch((error: unknown) => {
+    // A broker ignores the properties of a schema whose definition it already has, so it could lose the offset.
+    const first = copy.schema !== undefined && hasAvroOffset(copy.schema) ? sendAs(copy.schema) : send(copy);
+    return await first.catch((error: unknown) => {
       if (!isSchemaRejection(error) || copy.schema === undefined) throw error;
       return sendAs(undefined);
     });

@@ -5,9 +5,15 @@ const PRIMITIVES = ['null', 'boolean', 'int', 'long', 'float', 'double', 'bytes'
 interface Annotated {
   /** The full name of a named type, otherwise the type. Unique within a union. */
   readonly name: string;
+  /** Former names of a named type. */
+  readonly aliases?: readonly string[] | undefined;
   readonly logicalType?: string | undefined;
   readonly scale?: number | undefined;
   readonly precision?: number | undefined;
+  /** The class that Java derived the type from. */
+  readonly javaClass?: string | undefined;
+  /** Whether Kafka Connect declared the type. Its JSON has other forms than Jackson's. */
+  readonly isConnect?: boolean | undefined;
   /** Whether a `long` is read as a number instead of a bigint. */
   readonly asNumber?: boolean | undefined;
 }
@@ -33,7 +39,9 @@ export type AvroType =
   | (Annotated & { readonly type: 'array' | 'map'; readonly items: AvroType })
   | (Annotated & { readonly type: 'union'; readonly branches: readonly AvroType[] });
 
-interface Declaration extends Partial<Annotated> {
+interface Declaration extends Partial<Omit<Annotated, 'scale' | 'precision'>> {
+  readonly scale?: unknown;
+  readonly precision?: unknown;
   readonly type?: unknown;
   readonly namespace?: string;
   readonly fields?: readonly (Partial<Omit<AvroField, 'type'>> & { readonly type?: unknown })[];
@@ -42,6 +50,7 @@ interface Declaration extends Partial<Annotated> {
   readonly size?: number;
   readonly items?: unknown;
   readonly values?: unknown;
+  readonly 'java-class'?: string;
 }
 
 /** @param definition parsed JSON. @throws TypeError if it is not an Avro schema. */
@@ -49,30 +58,43 @@ export function parseAvro(definition: unknown, namespace = '', named = new Map<s
   const parse = (inner: unknown): AvroType => parseAvro(inner, namespace, named);
   if (Array.isArray(definition)) return { type: 'union', name: 'union', branches: definition.map(parse) };
   const declared = (typeof definition === 'string' ? { type: definition } : (definition ?? {})) as Declaration;
-  const { type, logicalType, scale, precision, asNumber } = declared;
+  const { type } = declared;
   const primitive = PRIMITIVES.find((name) => name === type);
-  if (primitive !== undefined) return { type: primitive, name: primitive, logicalType, scale, precision, asNumber };
+  if (primitive !== undefined) return { type: primitive, name: primitive, ...annotations(declared) };
   if (type === 'array') return { type, name: type, items: parse(declared.items) };
   if (type === 'map') return { type, name: type, items: parse(declared.values) };
-  if (type === 'record' || type === 'enum' || type === 'fixed') return parseNamed(declared, namespace, named);
+  if (type === 'record' || type === 'error' || type === 'enum' || type === 'fixed')
+    return parseNamed(declared, namespace, named);
   const known = named.get(`${namespace}.${String(type)}`) ?? named.get(String(type));
   if (known === undefined) throw new TypeError(`unknown Avro type ${JSON.stringify(type)}`);
   return known;
 }
 
+/** Some tools write a decimal's numbers as strings. As in Avro, an invalid logical type is ignored. */
+function annotations(declared: Declaration): Omit<Annotated, 'name'> {
+  const [scale, precision] = [Number(declared.scale ?? 0), Number(declared.precision ?? Infinity)];
+  const isValid = declared.logicalType !== 'decimal' || (Number.isInteger(scale) && scale >= 0);
+  return {
+    ...(isValid && { logicalType: declared.logicalType, scale, precision }),
+    asNumber: declared.asNumber,
+    javaClass: declared['java-class'],
+    isConnect: 'connect.name' in declared,
+  };
+}
+
 function parseNamed(declared: Declaration, outer: string, named: Map<string, AvroType>): AvroType {
-  const { type, symbols, size, fields, logicalType, scale, precision } = declared;
+  const { type, symbols, size, fields, aliases } = declared;
   const name = fullName(declared, outer);
   const keep = <T extends AvroType>(parsed: T): T => {
     named.set(name, parsed);
     return parsed;
   };
   if (type === 'enum' && symbols !== undefined)
-    return keep({ type, name, symbols: symbols.map(checkedName), default: declared.default });
-  if (type === 'fixed' && size !== undefined) return keep({ type, name, size, logicalType, scale, precision });
-  if (type !== 'record' || fields === undefined)
+    return keep({ type, name, aliases, symbols: symbols.map(checkedName), default: declared.default });
+  if (type === 'fixed' && size !== undefined) return keep({ type, name, aliases, size, ...annotations(declared) });
+  if ((type !== 'record' && type !== 'error') || fields === undefined)
     throw new TypeError(`the Avro type ${name} lacks its "fields", "symbols" or "size"`);
-  const record = keep<AvroRecord>({ type, name, fields: [] });
+  const record = keep<AvroRecord>({ type: 'record', name, aliases, fields: [] });
   const namespace = name.split('.').slice(0, -1).join('.');
   for (const field of fields) {
     record.fields.push({
@@ -126,6 +148,7 @@ export function readingType(writer: AvroType, reader: AvroType): AvroType | unde
   if (reader.type !== 'union' && alike.length === 1) return reader;
   return (
     alike.find(({ name }) => name === writer.name) ??
+    alike.find(({ aliases = [] }) => aliases.some((alias) => [writer.name, shortName(writer.name)].includes(alias))) ??
     alike.find(({ name }) => shortName(name) === shortName(writer.name)) ??
     branches.find(({ type }) => PROMOTIONS[writer.type]?.includes(type))
   );

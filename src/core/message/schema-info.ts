@@ -32,8 +32,16 @@ function encodingOf(type: string): BufferEncoding {
   return type === 'key-value' ? 'base64' : 'utf8';
 }
 
-/** Holds the original schema, as JSON, of a dead letter or retry letter whose topic rejected that schema. */
+/** Holds the original schema, as JSON, of a dead letter or retry letter whose topic cannot register it. */
 export const SCHEMA_PROPERTY = 'pulsework-schema';
+
+/** A schema property with the number of bytes before each Avro record. Pulsar's Kafka Connect sources set it. */
+export const AVRO_OFFSET_PROPERTY = '__AVRO_READ_OFFSET__';
+
+/** Whether the schema, or a part of a `key-value` schema, is Avro with bytes before the record. */
+export function hasAvroOffset({ properties }: SchemaInfo): boolean {
+  return new RegExp(`${AVRO_OFFSET_PROPERTY}\\W+[1-9]`).test(JSON.stringify(properties ?? {}));
+}
 
 export function isSchemaInfo(value: unknown): value is SchemaInfo {
   const { type, definition } = (value ?? {}) as Partial<SchemaInfo>;

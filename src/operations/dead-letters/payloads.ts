@@ -1,12 +1,15 @@
 // Decodes the payloads of dead letters, and encodes edited ones.
 import { ConfigurationError, toError } from '../../core/base/errors.js';
 import { decodeMessage, jsonCodec, type Codec, type EncodedPayload } from '../../core/message/codec.js';
-import type { SchemaInfo } from '../../core/message/schema-info.js';
+import { schemaIdentity, type SchemaInfo } from '../../core/message/schema-info.js';
 import type { Transport } from '../../ports/transport.js';
 import { Undecodable, decodePayload } from '../../runtime/base/payload.js';
 import { WriterSchemas } from '../../core/client/writer-schemas.js';
 import type { AutoCodec } from '../../schemas/auto-codec.js';
-import { losslessJsonCodec } from '../../schemas/lossless-json-codec.js';
+import { isUnchanged } from '../../schemas/edits.js';
+import { editJson } from '../../schemas/json-edit.js';
+import { losslessJsonCodec, withoutNumberTexts } from '../../schemas/lossless-json-codec.js';
+import type { SchemaCodec } from '../../schemas/schema-codec.js';
 import { writesJsonSchema } from '../installed-codec.js';
 import { encodeEveryField } from '../json-encoder.js';
 import type { StoredLetter } from './stored-letter.js';
@@ -41,40 +44,87 @@ export class Payloads {
     if (typeof original === 'string') return { payload: undefined, payloadError: original, schema: undefined };
     const { schema } = original;
     try {
-      const declared = letter.reader?.codec;
-      const assumed = declared && writesJsonSchema(declared) ? declared.pulsar?.schema : undefined;
-      const codec = this.#codecFor(schema ?? assumed, declared) ?? this.#auto;
-      return { payload: decodeMessage(codec, original), payloadError: undefined, schema };
+      return { payload: this.#shown(original, letter.reader?.codec), payloadError: undefined, schema };
     } catch (error) {
       return { payload: undefined, payloadError: toError(error).message, schema };
     }
   }
 
-  /** @throws ConfigurationError if the value cannot be encoded, or if the handler would reject it. */
+  /**
+   * Encodes a changed payload. Fields that still have the value that `decode` returned keep their stored form.
+   * @throws ConfigurationError if the value cannot be encoded, or if the handler would reject it.
+   */
   async edit({ reader }: StoredLetter, original: EncodedPayload, value: unknown): Promise<EncodedPayload> {
-    try {
-      const edited = { ...original, ...this.#encode(value, original, reader?.codec) };
-      const decoded = reader && (await decodePayload(edited, reader));
-      if (decoded instanceof Undecodable) throw decoded.error;
-      return edited;
-    } catch (error) {
-      throw new ConfigurationError([`the new payload is invalid: ${toError(error).message}`]);
+    const declared = reader?.codec;
+    const own = declared?.pulsar?.schema;
+    const encoders = [(): EncodedPayload => this.encodeEdit(original, value, declared)];
+    // The handler's schema may have fields that the letter's lacks.
+    if (own !== undefined && original.schema !== undefined && schemaIdentity(own) !== schemaIdentity(original.schema))
+      encoders.push(() => this.#encodeWhole(value, own, declared));
+    let failure: unknown;
+    for (const encode of encoders) {
+      try {
+        const edited = { ...original, ...encode() };
+        const decoded = reader && (await decodePayload(edited, reader));
+        if (decoded instanceof Undecodable) throw decoded.error;
+        return edited;
+      } catch (error) {
+        failure = error;
+      }
     }
+    throw new ConfigurationError([`the new payload is invalid: ${toError(failure).message}`]);
   }
 
-  #encode(value: unknown, original: EncodedPayload, declared: Codec | undefined): EncodedPayload {
+  /** Like `edit`, with the letter's own schema and without validation. */
+  encodeEdit(original: EncodedPayload, value: unknown, declared: Codec | undefined): EncodedPayload {
     if (value instanceof Uint8Array) return { payload: value };
-    const schema = declared?.pulsar?.schema ?? original.schema;
-    const codec =
-      declared && writesJsonSchema(declared) ? declared : (this.#codecFor(schema, declared) ?? losslessJsonCodec);
-    return { ...encodeEveryField(value, codec), schema };
+    const own = declared?.pulsar?.schema;
+    const schema = original.schema ?? own;
+    let shown: unknown;
+    try {
+      shown = this.#shown(original, declared);
+    } catch {
+      return this.#encodeWhole(value, own ?? schema, declared);
+    }
+    if (isUnchanged(shown, value)) return original;
+    const edit = this.#editorFor(schema, declared);
+    return edit === undefined
+      ? this.#encodeWhole(value, schema, declared)
+      : { ...edit(original, shown, value), schema };
+  }
+
+  #editorFor(schema: SchemaInfo | undefined, declared: Codec | undefined): SchemaCodec['edit'] {
+    // Only the handler's own JSON codec knows which fields are optional rather than nullable.
+    const isOwnJson = schema?.type === 'json' && declared?.pulsar?.schema?.type === 'json';
+    const codec: Codec & Pick<SchemaCodec, 'edit'> = isOwnJson ? declared : this.#codecFor(schema, declared);
+    if (codec.writesPlainJson !== true) return codec.edit;
+    return ({ payload }, shown, edited) => {
+      const isJson = payload !== null && !(shown instanceof Uint8Array);
+      return { payload: isJson ? editJson(payload, shown, edited) : codec.encode(edited) };
+    };
+  }
+
+  #encodeWhole(value: unknown, schema: SchemaInfo | undefined, declared: Codec | undefined): EncodedPayload {
+    const codec = declared && writesJsonSchema(declared) ? declared : this.#codecFor(schema, declared);
+    return { ...encodeEveryField(withoutNumberTexts(value), codec), schema };
+  }
+
+  #shown(original: EncodedPayload, declared: Codec | undefined): unknown {
+    const schema = original.schema ?? (declared && writesJsonSchema(declared) ? declared.pulsar?.schema : undefined);
+    const isUnknown = schema === undefined && (declared === undefined || isAuto(declared));
+    return decodeMessage(isUnknown ? this.#auto : this.#codecFor(schema, declared), original);
   }
 
   /** Prefers the schema to the handler's codec, which may drop fields or be the cause of the failure. */
-  #codecFor(schema: SchemaInfo | undefined, declared: Codec | undefined): Codec | undefined {
-    if (schema === undefined) return declared === jsonCodec ? losslessJsonCodec : declared;
+  #codecFor(schema: SchemaInfo | undefined, declared: Codec | undefined): Codec {
+    if (schema === undefined)
+      return declared === undefined || declared === jsonCodec || isAuto(declared) ? losslessJsonCodec : declared;
     // A `protobuf` schema, unlike `protobuf-native`, does not describe the encoding.
-    if (schema.type === 'protobuf' && declared !== undefined) return declared;
+    if (schema.type === 'protobuf' && declared !== undefined && !isAuto(declared)) return declared;
     return this.#auto.codecFor(schema);
   }
+}
+
+function isAuto({ pulsar }: Codec): boolean {
+  return pulsar !== undefined && pulsar.schema === undefined;
 }

@@ -2,7 +2,6 @@
 import { isUtf8 } from 'node:buffer';
 import { isDeepStrictEqual } from 'node:util';
 import { ConfigurationError, toError } from '../../../core/base/errors.js';
-import { decodeMessage } from '../../../core/message/codec.js';
 import { DEAD_LETTER_PROPERTIES } from '../../../core/outcome/dead-letter.js';
 import { redactText } from '../../../core/outcome/redaction.js';
 import type { Transport } from '../../../ports/transport.js';
@@ -142,21 +141,20 @@ export class OpenedLetter {
   }
 
   async #survivesEditing(): Promise<boolean> {
-    const { payload: value, schema } = this.#decoded;
-    const payload = await this.#encodeRendered(this.#source.text);
-    if (this.#bytes.equals(payload)) return true;
-    // Avro has several encodings of the same array or map.
-    return (
-      schema?.type === 'avro' &&
-      isDeepStrictEqual(decodeMessage(await installedAutoCodec(), { payload, schema }), value)
-    );
+    return this.#bytes.equals(await this.#encodeRendered(this.#source.text));
   }
 
   async #encodeRendered(text: string): Promise<Uint8Array> {
     const { schema } = this.#decoded;
     const { reader, message } = this.stored;
-    const encoder = await jsonEncoder(schema === undefined ? reader : undefined, schema);
-    const { payload, key = message.key } = encoder.encode(text);
+    const { payload, key = message.key } =
+      schema === undefined || schema.type === 'protobuf'
+        ? (await jsonEncoder(schema === undefined ? reader : undefined, schema)).encode(text)
+        : this.#payloads.encodeEdit(
+            { payload: message.payload, key: message.key, schema },
+            parseLossless(text, true),
+            undefined,
+          );
     if (!isDeepStrictEqual(key, message.key)) throw new Error('the key cannot be changed');
     return payload ?? new Uint8Array();
   }

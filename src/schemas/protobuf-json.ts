@@ -1,0 +1,108 @@
+// Converts between Protobuf messages and their JSON mapping.
+import {
+  fromJson,
+  toJson,
+  type DescField,
+  type DescMessage,
+  type JsonValue,
+  type Message,
+  type Registry,
+} from '@bufbuild/protobuf';
+import { isReflectList, isReflectMap, isReflectMessage, reflect } from '@bufbuild/protobuf/reflect';
+import { FeatureSet_FieldPresence, type DescriptorProto, type FieldDescriptorProto } from '@bufbuild/protobuf/wkt';
+import { inField, isUnchanged, matchItems } from './edits.js';
+import { withoutNumberTexts } from './lossless-json-codec.js';
+import { isFields } from './record-values.js';
+
+/** The descriptors in generated Java, Python and C++ code omit every JSON name that follows from the field's name. */
+export function addJsonNames(fields: readonly FieldDescriptorProto[], messages: readonly DescriptorProto[]): void {
+  for (const field of fields)
+    field.jsonName ||= field.name.replace(/_+(.?)/g, (_, letter: string) => letter.toUpperCase());
+  for (const { field, extension, nestedType } of messages) addJsonNames([...field, ...extension], nestedType);
+}
+
+export function parseMessage(type: DescMessage, value: unknown, registry: Registry): Message {
+  const text = JSON.stringify(withoutNumberTexts(value), (_, part: unknown) =>
+    typeof part === 'bigint' ? String(part) : part,
+  );
+  return fromJson(type, JSON.parse(text) as JsonValue, { registry });
+}
+
+/**
+ * Some valid values of well-known types have no JSON form, such as an Any of a type that the schema lacks or a Timestamp
+ * after the year 9999. Such a value is returned with its fields, like an ordinary message.
+ */
+export function messageToJson(type: DescMessage, message: Message, registry: Registry): unknown {
+  try {
+    return toJson(type, message, { registry, alwaysEmitImplicit: true });
+  } catch {
+    const fields = reflect(type, message);
+    const shown = type.fields.filter(
+      (field) => fields.isSet(field) || field.presence === FeatureSet_FieldPresence.IMPLICIT,
+    );
+    return Object.fromEntries(shown.map((field) => [field.jsonName, valueToJson(fields.get(field), field, registry)]));
+  }
+}
+
+function valueToJson(value: unknown, field: DescField, registry: Registry): unknown {
+  if (isReflectMessage(value)) return messageToJson(value.desc, value.message, registry);
+  if (isReflectList(value)) return Array.from(value, (item) => valueToJson(item, field, registry));
+  if (isReflectMap(value))
+    return Object.fromEntries(Array.from(value, ([key, item]) => [String(key), valueToJson(item, field, registry)]));
+  if (value instanceof Uint8Array) return Buffer.from(value).toString('base64');
+  if (field.enum !== undefined) return field.enum.value[value as number]?.name ?? value;
+  return typeof value === 'bigint' || (typeof value === 'number' && !Number.isFinite(value)) ? String(value) : value;
+}
+
+/** Copies the unchanged fields of `stored`, and its unknown fields, which JSON does not show. */
+export function editMessage(
+  type: DescMessage,
+  stored: Message,
+  shown: unknown,
+  edited: unknown,
+  registry: Registry,
+): Message {
+  if (isUnchanged(shown, edited)) return stored;
+  // The JSON objects of these three types do not consist of their fields.
+  if (!isFields(shown) || !isFields(edited) || /^google\.protobuf\.(Any|Struct|Value)$/.test(type.typeName))
+    return parseMessage(type, edited, registry);
+  const before = reflect(type, stored);
+  const isReused = (field: DescField): boolean => {
+    const [was, is] = [shown[field.jsonName], edited[field.jsonName]];
+    if (!before.isSet(field) || is === undefined || is === null) return before.isSet(field) && was === is;
+    const hasMessages =
+      field.fieldKind === 'message' || (field.fieldKind === 'list' && field.message !== undefined && Array.isArray(is));
+    return hasMessages || isUnchanged(was, is);
+  };
+  const reused = type.fields.filter(isReused);
+  const changed = Object.entries(edited).filter(([name]) => !reused.some(({ jsonName }) => jsonName === name));
+  const after = reflect(type, parseMessage(type, Object.fromEntries(changed), registry));
+  for (const field of reused) {
+    if (field.oneof !== undefined && after.oneofCase(field.oneof) !== undefined)
+      throw new TypeError(`only one field of ${field.oneof.name} can be set`);
+    const [value, was, is] = [before.get(field) as unknown, shown[field.jsonName], edited[field.jsonName]];
+    const edit = (item: unknown, shownItem: unknown, editedItem: unknown): unknown => {
+      const itemType = field.message as DescMessage;
+      const result = isReflectMessage(item)
+        ? editMessage(itemType, item.message, shownItem, editedItem, registry)
+        : parseMessage(itemType, editedItem, registry);
+      return reflect(itemType, result);
+    };
+    inField(field.jsonName, () => {
+      if (isUnchanged(was, is)) after.set(field, value);
+      else if (field.fieldKind !== 'list' || !isReflectList(value)) after.set(field, edit(value, was, is));
+      else {
+        const [shownItems, items] = [was as unknown[], is as unknown[]];
+        for (const [to, from] of matchItems(shownItems, items).entries())
+          after.get(field).add(edit(value.get(from), shownItems[from], items[to]));
+      }
+    });
+  }
+  // Extensions are stored as unknown fields. Those that JSON shows were parsed again.
+  const extensions = new Set(Object.keys(shown).map((name) => registry.getExtension(name.slice(1, -1))?.number));
+  after.setUnknown([
+    ...(before.getUnknown() ?? []).filter(({ no }) => !extensions.has(no)),
+    ...(after.getUnknown() ?? []),
+  ]);
+  return after.message;
+}
