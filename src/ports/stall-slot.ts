@@ -4,6 +4,8 @@ import type { Stall } from './transport.js';
 
 /** A `Stall` with the additions that only the runtime's own parts use. */
 export interface RuntimeStall extends Omit<Stall, 'kind'>, Pick<StallHealth, 'kind' | 'handler'> {
+  /** What the operation waits for, such as `the broker`. Stalls of one kind and dependency are logged together. */
+  readonly dependency?: string | undefined;
   /** Replaces the default grace period. */
   readonly graceMs?: number | undefined;
   /** Not reported while the transport reports the same stall, because the transport knows the cause. */

@@ -99,7 +99,7 @@ export interface PublishStart {
   readonly topic: string;
   /** The message before telemetry changes it. Dead letters and retry letters carry the original properties. */
   readonly message: EncodedMessage;
-  /** The run that produced the message. Undefined outside handlers. */
+  /** The run that produced the message, which may have ended if the publish is a retry. Undefined outside handlers. */
   readonly run: RunObserver | undefined;
   /** The message was stored earlier, so the active context is unrelated to it. @default false */
   readonly isRelayed?: boolean | undefined;

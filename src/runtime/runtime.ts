@@ -372,7 +372,11 @@ export class Runtime {
     const { attemptStore: store, logger } = this.#plan.options;
     if (store === undefined) return;
     try {
-      const { records, suspects } = await this.#calls.run('opening the attempt store', () => store.open());
+      const { records, suspects } = await this.#calls.run(
+        'opening the attempt store',
+        () => store.open(),
+        'the attempt store',
+      );
       logger.info('attempt store opened', { store: store.name, records, suspects });
     } catch (error) {
       throw startFailed(`attempt store ${store.name}`, error);
@@ -389,10 +393,14 @@ export class Runtime {
     ];
     for (const [kind, store] of places)
       try {
-        await this.#calls.run(`opening the ${kind}`, async () => {
-          await store.open();
-          if (kind === 'outbox') await store.checkRelay?.();
-        });
+        await this.#calls.run(
+          `opening the ${kind}`,
+          async () => {
+            await store.open();
+            if (kind === 'outbox') await store.checkRelay?.();
+          },
+          `the ${kind} ${store.name}`,
+        );
       } catch (error) {
         throw startFailed(`${kind} ${store.name}`, error);
       }
@@ -494,7 +502,7 @@ export class Runtime {
   async #closeAll(shutdown: Shutdown): Promise<void> {
     const { transport, attemptStore, clock } = this.#plan.options;
     const closePort = (port: string, close: () => Promise<void>): Promise<boolean> =>
-      shutdown.close(port, () => this.#calls.run(`closing the ${port}`, close));
+      shutdown.close(port, () => this.#calls.run(`closing the ${port}`, close, `the ${port}`));
     this.#stalls.close();
     await closeHandlers(shutdown, this.#runners, this.#extensions);
     await shutdown.close('extension', () => Promise.allSettled(this.#startingExtensions.values()));

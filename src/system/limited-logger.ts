@@ -5,6 +5,7 @@ import { errorName } from '../core/outcome/failure-report.js';
 import { seconds } from '../core/base/options.js';
 import type { Clock, Timer } from '../ports/clock.js';
 import type { LineLevel, LogFields, Logger } from '../ports/logger.js';
+import { outageWarningCause } from './outage-logger.js';
 
 const DEFAULT_WINDOW_MS = seconds(10);
 /** Bounds memory if error names are generated dynamically. The oldest kind is evicted. */
@@ -56,7 +57,9 @@ export class LimitedLogger implements Logger {
   }
 
   warn(message: string, fields?: LogFields): void {
-    this.#write('warn', message, fields);
+    // The `OutageLogger` behind this one limits these warnings, across all handlers.
+    if (outageWarningCause(fields) !== undefined) this.#options.logger.warn(message, fields);
+    else this.#write('warn', message, fields);
   }
 
   error(message: string, fields?: LogFields): void {

@@ -109,7 +109,7 @@ export class ClientMachine implements ClientHost, RuntimeExtension {
   }
 
   storeOnce<T>(what: string, call: (store: WorkflowStore) => Promise<T>): Promise<T> {
-    return this.#calls.run(what, () => call(this.#store));
+    return this.#calls.run(what, () => call(this.#store), `the workflow store ${this.#store.name}`);
   }
 
   versions(name: string): readonly DeclaredWorkflow[] {

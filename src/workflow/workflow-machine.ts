@@ -225,7 +225,7 @@ export class WorkflowMachine implements ActivationParts, IntakeParts, RuntimeExt
   }
 
   storeOnce<T>(what: string, call: (store: WorkflowStore) => Promise<T>): Promise<T> {
-    return this.#calls.run(what, () => call(this.#options.store));
+    return this.#calls.run(what, () => call(this.#options.store), `the workflow store ${this.#options.store.name}`);
   }
 
   turn(): Promise<void> {

@@ -32,9 +32,9 @@ export class OperationStalls {
   }
 
   /** The stall lasts at least until the returned function is called, even if other calls succeed. Call it once. */
-  hanging(name: string, error: Error): () => void {
+  hanging(name: string, error: Error, dependency?: string): () => void {
     if (this.#closed) return () => undefined;
-    const operation = this.#operations.get(name) ?? this.#start(name, error);
+    const operation = this.#operations.get(name) ?? this.#start(name, error, dependency);
     operation.stall.error = error;
     operation.expiry?.cancel();
     operation.hanging += 1;
@@ -63,8 +63,8 @@ export class OperationStalls {
     for (const [name, operation] of this.#operations) this.#end(name, operation);
   }
 
-  #start(name: string, error: Error): Operation {
-    const stall = { ...this.#options.scope, error };
+  #start(name: string, error: Error, dependency: string | undefined): Operation {
+    const stall = { ...this.#options.scope, dependency, error };
     const operation = { stall, end: this.#options.stalls.stalled(stall), hanging: 0, expiry: undefined };
     this.#operations.set(name, operation);
     return operation;

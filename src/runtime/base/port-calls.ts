@@ -34,11 +34,14 @@ export class PortCalls {
     this.#timeoutMs = timeoutMs;
   }
 
-  /** Resolves with the result of `call`, or rejects with CALL_TIMED_OUT. A synchronous throw becomes a rejection. */
-  run<T>(what: string, call: () => Promise<T>): Promise<T> {
+  /**
+   * Resolves with the result of `call`, or rejects with CALL_TIMED_OUT. A synchronous throw becomes a rejection.
+   * @param dependency what `call` waits for, to name it if it is slow.
+   */
+  run<T>(what: string, call: () => Promise<T>, dependency = 'the broker'): Promise<T> {
     if (this.#closed) return Promise.reject(this.#closedError(what));
     return new Promise<T>((resolve, reject) => {
-      let deadline: Deadline = this.#untilSlow.add(() => (deadline = this.#awaitSlowCall(what, reject)));
+      let deadline: Deadline = this.#untilSlow.add(() => (deadline = this.#awaitSlowCall(what, dependency, reject)));
       const succeeded = (value: T): void => {
         deadline.remove();
         this.#slowCalls.clear(what);
@@ -71,9 +74,9 @@ export class PortCalls {
   }
 
   /** Reports the call as a stall and starts the rest of its timeout. */
-  #awaitSlowCall(what: string, reject: (error: Error) => void): Deadline {
-    const error = new Error(`${what} has not received a response; check the broker or the store`);
-    let release: (() => void) | undefined = this.#slowCalls.hanging(what, error);
+  #awaitSlowCall(what: string, dependency: string, reject: (error: Error) => void): Deadline {
+    const error = new Error(`${what} has not received a response from ${dependency}`);
+    let release: (() => void) | undefined = this.#slowCalls.hanging(what, error, dependency);
     const remove = (): void => {
       timeout.remove();
       release?.();

@@ -262,7 +262,7 @@ export class Effects<Tx extends object = object, P = unknown> {
   /** Starts the rollback directly, so that the connection is released even after the runtime has closed. */
   async #rollBack(transaction: EffectTransaction<Tx>, { calls }: GuardContext): Promise<void> {
     const ended = transaction.rollback();
-    await calls.run('rolling back in the effect store', () => ended).catch(() => undefined);
+    await calls.run('rolling back in the effect store', () => ended, 'the effect store').catch(() => undefined);
   }
 
   /** @throws PulseworkError the store's STORE_* error, or else STORE_COMMIT_UNKNOWN or STORE_FAILED. */
@@ -273,7 +273,7 @@ export class Effects<Tx extends object = object, P = unknown> {
   ): Promise<T> {
     const { store } = this.#options;
     try {
-      const answer = await calls.run(`${doing} in the effect store`, call);
+      const answer = await calls.run(`${doing} in the effect store`, call, 'the effect store');
       storeStalls?.clear(doing);
       return answer;
     } catch (error) {

@@ -336,7 +336,7 @@ class ClaimedKey {
   async #call<T>(doing: string, call: () => Promise<T>): Promise<T> {
     const { store } = this.#options;
     try {
-      const answer = await this.#context.calls.run(`${doing} an idempotency key`, call);
+      const answer = await this.#context.calls.run(`${doing} an idempotency key`, call, 'the idempotency store');
       this.#context.storeStalls?.clear(doing);
       return answer;
     } catch (error) {

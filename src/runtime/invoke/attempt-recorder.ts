@@ -13,6 +13,7 @@ import type { DeliveryRecord } from '../state/delivery-record.js';
 import { POSTPONED, type Disposition } from '../state/disposition.js';
 import { gateOf, type RunPermit, type SuspectGate } from './crash-suspects.js';
 
+const STORE = 'the attempt store';
 /** Retry interval for a failing store. Handlers cannot run until it recovers. */
 export const STORE_RETRY_MS = 5_000;
 
@@ -51,7 +52,8 @@ export class AttemptRecorder {
     let known: AttemptRecord | undefined;
     try {
       const found = store.find(key);
-      known = found instanceof Promise ? await this.#options.calls.run('reading an attempt', () => found) : found;
+      known =
+        found instanceof Promise ? await this.#options.calls.run('reading an attempt', () => found, STORE) : found;
       this.#options.stalls.clear('find');
     } catch (error) {
       return this.#storeFailed(record, 'find', error);
@@ -83,7 +85,7 @@ export class AttemptRecorder {
       return { postponed: POSTPONED };
     }
     try {
-      await calls.run('recording an attempt', () => store.begin(key, { attempt: record.attempt, alone }));
+      await calls.run('recording an attempt', () => store.begin(key, { attempt: record.attempt, alone }), STORE);
       stalls.clear('begin');
     } catch (error) {
       permit.release();
@@ -126,8 +128,10 @@ export class AttemptRecorder {
     const notBeforeMs = waits && Number.isFinite(record.dueMs) && record.dueMs > 0 ? record.dueMs : undefined;
     try {
       const end = { attempts: attempts, notBeforeMs };
-      await calls.run('recording the end of an attempt', () =>
-        disposition.kind === 'settled' ? store.delete(key) : store.end(key, end),
+      await calls.run(
+        'recording the end of an attempt',
+        () => (disposition.kind === 'settled' ? store.delete(key) : store.end(key, end)),
+        STORE,
       );
     } catch (error) {
       // The record stays open. After a crash, the message is suspected and runs alone once.

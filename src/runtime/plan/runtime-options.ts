@@ -19,6 +19,7 @@ import type { Telemetry } from '../../ports/telemetry.js';
 import type { Transport } from '../../ports/transport.js';
 import { consoleLogger } from '../../system/console-logger.js';
 import { systemEnvironment, type Environment } from '../../system/environment.js';
+import { OutageLogger } from '../../system/outage-logger.js';
 import { safeLogger } from '../../system/safe-logger.js';
 import { systemClock } from '../../system/system-clock.js';
 import type { HandlerResolver } from './handler-classes.js';
@@ -148,10 +149,12 @@ export interface ResolvedRuntimeOptions extends Omit<
 
 export function resolveRuntimeOptions(given: RuntimeOptions): ResolvedRuntimeOptions {
   const { handlers, resolve, random, ...options } = withDefaults(RUNTIME_OPTIONS, given);
+  const logger = safeLogger(options.logger ?? consoleLogger());
+  const clock = options.clock ?? options.transport.clock ?? systemClock;
   return {
     ...options,
-    logger: safeLogger(options.logger ?? consoleLogger()),
-    clock: options.clock ?? options.transport.clock ?? systemClock,
+    logger: options.maxLogRepeats === Infinity ? logger : new OutageLogger(logger, clock),
+    clock,
     environment: random === undefined ? systemEnvironment : { ...systemEnvironment, random },
   };
 }

@@ -106,10 +106,10 @@ export class OutboxRelay {
   }
 
   async #lead(): Promise<OutboxLead | undefined> {
-    const { calls, store } = this.#parts;
+    const { store } = this.#parts;
     let late: Promise<OutboxLead | undefined> | undefined;
     try {
-      return await calls.run('becoming the leader of the outbox', () => (late = store.lead()));
+      return await this.#call('becoming the leader of the outbox', () => (late = store.lead()));
     } catch (error) {
       // Release leadership that is granted after the timeout.
       void late?.then((lead) => lead?.end()).catch(() => undefined);
@@ -190,7 +190,7 @@ export class OutboxRelay {
   }
 
   #call<T>(what: string, call: () => Promise<T>): Promise<T> {
-    return this.#parts.calls.run(what, call);
+    return this.#parts.calls.run(what, call, `the outbox store ${this.#parts.store.name}`);
   }
 
   #wake(): void {

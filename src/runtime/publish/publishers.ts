@@ -165,8 +165,8 @@ export class Publishers {
     } catch (error) {
       return publishFailure(error, topic);
     }
-    const { kind, isRelayed } = publish;
-    const observed = this.#telemetry.startPublish({ kind, topic, message, run: observer, isRelayed });
+    const { kind, isRelayed, run = observer } = publish;
+    const observed = this.#telemetry.startPublish({ kind, topic, message, run, isRelayed });
     const sent = observed === undefined ? message : { ...message, properties: observed.properties };
     try {
       // Every try takes a new sequence id. Deduplication drops an old id once a later message is stored.

@@ -168,7 +168,9 @@ export class Outage implements DependencyWatcher {
   }
 
   #updatePause(): void {
-    this.#options.pauses.set('outage', this.#isDown || this.#isOutputStalled, { dependenciesDown: this.down });
+    // A broker outage pauses every handler, and its stall is already a warning.
+    const level = this.#isDown ? 'warn' : 'info';
+    this.#options.pauses.set('outage', this.#isDown || this.#isOutputStalled, { dependenciesDown: this.down }, level);
   }
 
   #endTrial({ kind }: Outcome): void {

@@ -50,11 +50,11 @@ export class Pauses {
   }
 
   /** @param cause is logged when the pause begins. @returns whether anything changed. */
-  set(reason: PauseReason, on: boolean, cause?: LogFields): boolean {
+  set(reason: PauseReason, on: boolean, cause?: LogFields, level: 'info' | 'warn' = 'warn'): boolean {
     if (this.#reasons.has(reason) === on) return false;
     if (on) this.#reasons.add(reason);
     else this.#reasons.delete(reason);
-    if (on) this.#logger.warn('subscription paused', { handler: this.#handler, reason, ...cause });
+    if (on) this.#logger[level]('subscription paused', { handler: this.#handler, reason, ...cause });
     else this.#logger.info('pause ended', { handler: this.#handler, reason, stillPaused: this.reasons });
     this.#target.changed(reason, on);
     this.#updateTarget();

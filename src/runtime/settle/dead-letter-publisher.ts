@@ -101,7 +101,11 @@ export class DeadLetterPublisher {
     const decide = typeof rule === 'function' ? rule : () => rule;
     try {
       const refusal = { topic, message, cause, error: failure.error, originId };
-      const decision = await calls.run('onDeadLetterRefused', async () => decide(refusal));
+      const decision = await calls.run(
+        'onDeadLetterRefused',
+        async () => decide(refusal),
+        "the application's callback",
+      );
       if (decision === 'hold') return failure;
       if (decision === 'acknowledge') {
         // A stale token or a missing topic is no reason to drop a message.
@@ -142,7 +146,8 @@ export class DeadLetterPublisher {
   ): void {
     const tries = pending.failures + 1;
     const fields = { ...this.#lineFields(record, pending, topic), cause, tries, forGood: isPermanent(failure) };
-    this.#options.logger.error('dead letter not published; keeping the message and retrying', {
+    const level = failure.kind === 'transient' ? 'warn' : 'error';
+    this.#options.logger[level]('dead letter not published; keeping the message and retrying', {
       ...fields,
       error: failure.error,
     });

@@ -5,6 +5,7 @@ import type { OutgoingMessage } from '../../core/message/topic.js';
 import { PreparedMessage } from '../../core/records/recorded-outcome.js';
 import { fullTopicName, localName } from '../../core/message/topic-name.js';
 import type { Clock } from '../../ports/clock.js';
+import type { RunObserver } from '../../ports/telemetry.js';
 import type { Transaction } from '../../ports/transaction.js';
 import type { DeliveryRecord } from '../state/delivery-record.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
@@ -69,8 +70,10 @@ export class FollowUps {
     pending: PendingSettlement,
   ): Promise<PublishFailure | undefined> {
     try {
-      pending.publishes ??= await this.#calls.run('encoding outgoing messages', () =>
-        Promise.all(messages.map((message, index) => this.#pending(record, message, index))),
+      pending.publishes ??= await this.#calls.run(
+        'encoding outgoing messages',
+        () => Promise.all(messages.map((message, index) => this.#pending(record, message, index, pending.observer))),
+        'a codec or a schema',
       );
     } catch (error) {
       // A schema that throws or never ends is a fault of the program, not of the message.
@@ -105,9 +108,14 @@ export class FollowUps {
     };
   }
 
-  async #pending(record: DeliveryRecord, outgoing: OutgoingMessage, index: number): Promise<PendingPublish> {
+  async #pending(
+    record: DeliveryRecord,
+    outgoing: OutgoingMessage,
+    index: number,
+    run: RunObserver | undefined,
+  ): Promise<PendingPublish> {
     const { topic, message } = await this.prepare(record, outgoing, index);
-    return { kind: 'message', topic: topic.name, message, receipt: undefined };
+    return { kind: 'message', topic: topic.name, message, run, receipt: undefined };
   }
 
   /** @throws PulseworkError PUBLISH_REFUSED */

@@ -176,7 +176,9 @@ const LOG_MESSAGES: Readonly<Record<SettlementReport['settlement'], string>> = {
 function levelOf({ settlement: { kind }, outcome }: PendingSettlement): Level {
   if (outcome.kind === 'success') return 'debug';
   if (isProgramFault(failureOf(outcome)?.error)) return 'error';
-  if (kind === 'redeliver' || outcome.kind === 'skip') return 'info';
+  // Skipping a message is routine, unless an error led to it.
+  if (outcome.kind === 'skip') return outcome.failure.error === undefined ? 'debug' : 'info';
+  if (kind === 'redeliver') return 'info';
   return kind === 'acknowledge' ? 'debug' : 'error';
 }
 

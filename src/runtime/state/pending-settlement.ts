@@ -68,6 +68,8 @@ export interface PendingPublish {
   /** Full topic name. */
   readonly topic: string;
   readonly message: EncodedMessage;
+  /** The run that returned the message. A publish that is repeated after a redelivery continues its trace. */
+  readonly run?: RunObserver | undefined;
   /** Whether the message was stored earlier and already carries its trace context. @default false */
   readonly isRelayed?: boolean | undefined;
   /** A subscription to create if missing, so that the broker retains the message. */

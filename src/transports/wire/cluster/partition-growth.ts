@@ -51,7 +51,9 @@ export class PartitionGrowth {
         this.#count = count;
       }
     } catch (error) {
-      options.logger?.warn(`${topic}: partition discovery failed and will be retried: ${toError(error).message}`);
+      options.logger?.warn(`${topic}: partition discovery failed and will be retried: ${toError(error).message}`, {
+        error,
+      });
     }
     this.#schedule();
   }

@@ -183,6 +183,7 @@ export class TopicList implements WatcherListener {
       const { logger } = this.#context.options;
       logger?.warn(
         `topics for pattern ${this.#pattern.text} could not be listed, will retry: ${toError(error).message}`,
+        { error },
       );
     }
     this.#schedule();

@@ -159,6 +159,6 @@ export class TopicConsumers {
   #reportFailure(count: number, reason: unknown): void {
     this.#parts.stall.set(toError(reason));
     const text = `${this.#parts.subject}: ${count} topics could not be subscribed to and will be retried`;
-    this.#options.logger?.warn(`${text}; first error: ${toError(reason).message}`);
+    this.#options.logger?.warn(`${text}; first error: ${toError(reason).message}`, { error: reason });
   }
 }

@@ -4,28 +4,26 @@ import type { LogFields } from '../../../../src/index.js';
 import { WireClient } from '../../../../src/wire.js';
 import { SocketClock, WireServer } from '../../../support/fakes/wire-server.js';
 
-it('a broker outage under a hundred subscriptions logs ten lines of each kind and counts the rest', async () => {
+it('a broker outage under a hundred subscriptions logs each cause once and counts the repeats', async () => {
   const clock = new SocketClock();
   const lines: { readonly message: string; readonly fields: LogFields | undefined }[] = [];
   const log = (message: string, fields?: LogFields): void => void lines.push({ message, fields });
   const logger = { debug: () => undefined, info: log, warn: log, error: log };
   const server = await WireServer.start();
-  const options = { clock, logger, random: () => 0.5, reconnectMinMs: 100, reconnectMaxMs: 1_000 };
+  const options = { clock, logger, random: () => 0.5, reconnectMinMs: 10_000, reconnectMaxMs: 20_000 };
   const client = new WireClient({ serviceUrl: server.url, ...options });
   const topics = Array.from({ length: 100 }, (_, i) => `topic-${i}`);
   for (const topic of topics) await client.subscribe({ topics: [topic], subscription: `s-${topic}` });
   await server.close();
-  const counts = (): typeof lines => lines.filter(({ message }) => message.startsWith('suppressed repeated log lines'));
-  await clock.advanceUntil(() => counts().length >= 2);
+  await clock.advanceUntil(() => lines.some(({ message }) => message === 'calls are still failing'));
 
-  const again = lines.filter(({ message }) => message.endsWith('reconnect failed'));
-  const lost = lines.filter(({ message }) => message === 'broker connection failed or was lost');
-  expect(again).toHaveLength(10);
-  expect(lost.length).toBeGreaterThan(0);
-  expect(lost.length).toBeLessThanOrEqual(11);
-  expect(counts().map(({ fields }) => fields?.['line'])).toContain(
-    'warn subscription # on # reconnect failed TransportError CONNECTION_LOST',
-  );
+  expect(lines.map(({ message }) => message).filter((message) => message !== 'progress is still stalled')).toEqual([
+    'broker connection failed or was lost',
+    'progress stalled',
+    'calls are still failing',
+  ]);
+  const failures = lines.find(({ message }) => message === 'calls are still failing')?.fields?.['failures'];
+  expect((failures as Record<string, number>)['subscription # on # reconnect failed']).toBeGreaterThanOrEqual(100);
   await client.close();
   expect(clock.pendingTimers.length).toBe(0);
 });

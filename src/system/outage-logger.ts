@@ -1,0 +1,105 @@
+// Keeps an outage from flooding the log. An outage fails every call in the same few ways, so only the first warning of
+// each cause is written. The repeats become debug lines and are counted in one summary per minute.
+import { evictOldest } from '../core/base/bounded.js';
+import type { ErrorCode } from '../core/base/errors.js';
+import { minutes } from '../core/base/options.js';
+import type { Clock } from '../ports/clock.js';
+import type { LineLevel, LogFields, Logger } from '../ports/logger.js';
+
+export const SUMMARY_INTERVAL_MS = minutes(1);
+/** Retries are at most a minute apart, so a cause that stays away for longer has ended. */
+const QUIET_MS = minutes(2);
+const MAX_ENTRIES = 100;
+const OUTAGE_CODES: readonly unknown[] = [
+  'CONNECTION_LOST',
+  'CALL_TIMED_OUT',
+  'BROKER_ERROR',
+  'CONSUMER_BUSY',
+  'PRODUCER_BUSY',
+  'TRANSACTIONS_UNAVAILABLE',
+  'TRANSACTION_ENDED',
+  'TRANSACTION_OUTCOME_UNKNOWN',
+] satisfies ErrorCode[];
+
+export class OutageLogger implements Logger {
+  readonly #logger: Logger;
+  readonly #clock: Clock;
+  /** When each cause last occurred. */
+  readonly #causes: Map<string, number> = new Map();
+  /** The repeats since the last summary, by message. */
+  readonly #repeats: Map<string, number> = new Map();
+  #summaryDueMs = 0;
+
+  constructor(logger: Logger, clock: Clock) {
+    this.#logger = logger;
+    this.#clock = clock;
+  }
+
+  isEnabled(level: LineLevel): boolean {
+    return this.#logger.isEnabled?.(level) ?? true;
+  }
+
+  debug(message: string, fields?: LogFields): void {
+    this.#logger.debug(message, fields);
+  }
+
+  info(message: string, fields?: LogFields): void {
+    this.#logger.info(message, fields);
+  }
+
+  /** The summary is written by the first repeat after it is due, so there is no timer to close. */
+  warn(message: string, fields?: LogFields): void {
+    const cause = outageWarningCause(fields);
+    if (cause === undefined) return this.#logger.warn(message, fields);
+    const nowMs = this.#clock.elapsedMs();
+    for (const [known, lastMs] of this.#causes) if (nowMs - lastMs >= QUIET_MS) this.#causes.delete(known);
+    if (this.#causes.size === 0) {
+      this.#repeats.clear();
+      this.#summaryDueMs = nowMs + SUMMARY_INTERVAL_MS;
+    }
+    const isRepeat = this.#causes.has(cause);
+    this.#causes.set(cause, nowMs);
+    evictOldest(this.#causes, MAX_ENTRIES);
+    if (!isRepeat) return this.#logger.warn(message, fields);
+
+    this.#logger.debug(message, fields);
+    const line = withoutDetails(message);
+    this.#repeats.set(line, (this.#repeats.get(line) ?? 0) + 1);
+    evictOldest(this.#repeats, MAX_ENTRIES);
+    if (nowMs < this.#summaryDueMs) return;
+    const reason = (fields?.['error'] as Error | undefined)?.message;
+    this.#logger.warn('calls are still failing', { failures: Object.fromEntries(this.#repeats), reason });
+    this.#repeats.clear();
+    this.#summaryDueMs = nowMs + SUMMARY_INTERVAL_MS;
+  }
+
+  error(message: string, fields?: LogFields): void {
+    this.#logger.error(message, fields);
+  }
+}
+
+/**
+ * The cause of a warning that `OutageLogger` limits. Stall warnings are already grouped by their cause, and a warning
+ * that names a transaction asks the operator to check that transaction.
+ */
+export function outageWarningCause(fields: LogFields | undefined): string | undefined {
+  return (fields?.['stallId'] ?? fields?.['transaction']) === undefined ? outageCause(fields?.['error']) : undefined;
+}
+
+/** Identifies the failure behind an error that an outage causes. Also reads the plain object that redaction returns. */
+export function outageCause(error: unknown): string | undefined {
+  try {
+    const { name, code, message } = (error ?? {}) as Partial<Record<'name' | 'code' | 'message', unknown>>;
+    if (!OUTAGE_CODES.includes(code)) return undefined;
+    // Any other error is the runtime's own timeout, and only its message tells the broker from a store.
+    return name === 'TransportError' ? String(code) : withoutDetails(String(message));
+  } catch {
+    // An error from user code can have getters that throw.
+    return undefined;
+  }
+}
+
+/** Replaces topics, addresses, quoted names and numbers, so that texts about the same event compare equal. */
+export function withoutDetails(text: string): string {
+  return text.replace(/\S+:\/\/\S+|"[^"]*"|[\w.-]*\d[\w.:-]*/g, '#');
+}
