@@ -77,7 +77,7 @@ export interface SubscriptionHealth {
   readonly throttled: number;
   /** Undefined without the option `deliveryPause`. */
   readonly deliveryPause: DeliveryPauseHealth | undefined;
-  /** The subscription's unacknowledged messages, if the transport reports them. */
+  /** The subscription's unacknowledged entries across all workers, if the transport reports them. */
   readonly backlog: number | undefined;
 }
 

@@ -56,7 +56,7 @@ export const GAUGES = {
   backlog: described(
     'pulsework.subscription.backlog',
     '{message}',
-    'Unacknowledged messages, if the transport reports them.',
+    'Unacknowledged entries of the whole subscription. Every worker reports the same value.',
   ),
   paused: described(
     'pulsework.subscription.paused',

@@ -5,6 +5,7 @@ import { pulsar as pulsarTransport, type OfficialModule } from 'pulsework/pulsar
 import { describe, expect } from 'vitest';
 import { test } from '../support/pulsar-client/addon-test.js';
 import type { SharedPulsar } from '../support/servers/real-pulsar/integration-test.js';
+import { pausingBeforeRewinds } from './pausing-before-rewinds.js';
 import { realBrokerHarness, runOnRealBroker } from './real-broker-harness.js';
 
 const PREFETCH_0 =
@@ -71,7 +72,7 @@ async function run(
   }: { module: OfficialModule; pulsar: SharedPulsar; java?: Parameters<typeof realBrokerHarness>[2] },
   skip: Parameters<typeof runOnRealBroker>[2],
 ): Promise<void> {
-  const newTransport = async () => pulsarTransport({ module, serviceUrl: pulsar.serviceUrl });
+  const newTransport = async () => pausingBeforeRewinds(pulsarTransport({ module, serviceUrl: pulsar.serviceUrl }));
   await runOnRealBroker(conformanceCase, realBrokerHarness(pulsar, newTransport, java), skip);
 }
 

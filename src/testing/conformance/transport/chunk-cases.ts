@@ -146,7 +146,6 @@ const redelivery: readonly TransportCase[] = [
       await publishChunked(world, topic, LARGE);
       await world.publish(topic, 'next');
       const [large] = await subscription.expectTexts(LARGE, 'next');
-      await world.letReadsFinish();
       await subscription.redeliver(large);
       await subscription.expectTexts(LARGE, 'next');
       await subscription.expectQuiet();

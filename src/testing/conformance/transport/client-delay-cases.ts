@@ -93,7 +93,6 @@ const forEachType: readonly TransportCase[] = forTypes(
       const deliverAtMs = world.clock.now() + 15_000;
       await world.publish(topic, delayed('late', deliverAtMs));
       await world.eventually(() => first.waiting === 1, 'the message is waiting for its delay');
-      await world.letReadsFinish();
       await first.drain();
       const second = await WatchedHandler.start(world, topic, options(type));
       await second.until('late1');

@@ -74,10 +74,7 @@ export class ConformanceWorld {
     return this.#harness.elapse(ms);
   }
 
-  /**
-   * Call this before a rewind or a change of the Failover consumer. Pulsar 4.0.7 starts its next read shortly after a
-   * delivery, and the subscription can stall if that read crosses the rewind.
-   */
+  /** @deprecated No case needs this pause. `wire()` recovers from the stall that it avoided. */
   letReadsFinish(): Promise<void> {
     return this.elapse(300);
   }
@@ -223,7 +220,6 @@ export class ConformanceWorld {
   ): Promise<TestSubscription> {
     const { transport, ...rest } = options;
     const client = transport ?? (await this.transport());
-    if (rest.type === 'failover') await this.letReadsFinish();
     const subscription = await client.subscribe({
       topics: typeof topics === 'string' ? [topics] : topics,
       subscription: 's',

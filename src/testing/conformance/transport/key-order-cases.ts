@@ -43,10 +43,7 @@ export const keyOrderCases: readonly TransportCase[] = [
       await publishRounds(world, topic, ['C', 'A'], [0, 1, 2, 3]);
       await free.expectTexts('A:0', 'A:1', 'A:2', 'A:3');
       await full.expectTexts('C:0', 'C:1');
-      // Keep the read of the new messages apart from the replays before and after it.
-      await world.letReadsFinish();
       await publishRounds(world, topic, ['C'], [4, 5]);
-      await world.letReadsFinish();
       await full.expectTexts('C:2', 'C:3', 'C:4', 'C:5');
       await full.expectQuiet();
     },

@@ -19,7 +19,6 @@ const rewinds: readonly TransportCase[] = forTypes(
       await world.publish(topic, 'a', 'b', 'c');
       const subscription = await world.subscribe(topic, { type });
       const [, , c] = await subscription.take(3);
-      await world.letReadsFinish();
       await subscription.redeliver(c);
       expectEqual(redeliveryCounts(await subscription.expectTexts('a', 'b', 'c')), [0, 0, 0], 'redelivery counts');
       await subscription.expectQuiet();
@@ -37,7 +36,6 @@ const rewinds: readonly TransportCase[] = forTypes(
       const subscription = await world.subscribe(topic, { type });
       const [a, b, c] = await subscription.take(4);
       await subscription.acknowledge(a, c);
-      await world.letReadsFinish();
       await subscription.redeliver(b);
       await subscription.expectTexts('b', 'd');
       await subscription.expectQuiet();
@@ -54,7 +52,6 @@ const rewinds: readonly TransportCase[] = forTypes(
       const subscription = await world.subscribe(topic, { type });
       const [, b, c] = await subscription.take(4);
       await subscription.acknowledgeCumulative(b);
-      await world.letReadsFinish();
       await subscription.redeliver(c);
       await subscription.expectTexts('c', 'd');
       await subscription.expectQuiet();
@@ -72,7 +69,6 @@ const rewinds: readonly TransportCase[] = forTypes(
       const subscription = await world.subscribe(topic, { type, prefetch: 10 });
       await world.publish(topic, ...Array.from({ length: 10 }, (_, i) => String(i)));
       const taken = await subscription.take(4);
-      await world.letReadsFinish();
       await subscription.redeliver(taken[0]);
       await subscription.expectTexts('0', '1', '2', '3', '4', '5', '6', '7', '8', '9');
       await subscription.expectQuiet();
@@ -166,7 +162,6 @@ const failover: readonly TransportCase[] = [
       await world.publish(topic, 'a', 'b', 'c');
       const [a] = await active.take(3);
       await active.acknowledge(a);
-      await world.letReadsFinish();
       await active.close();
       expectEqual(redeliveryCounts(await standby.expectTexts('b', 'c')), [0, 0], 'redelivery counts');
       await world.publish(topic, 'd');

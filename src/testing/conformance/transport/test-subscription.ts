@@ -8,7 +8,6 @@ import { ConformanceFailure, expectEqual, payloadText, payloadTexts } from './ex
 /** Waits in real or virtual time, whichever the harness uses. */
 interface Waiter {
   readonly timeoutMs: number;
-  letReadsFinish(): Promise<void>;
   until<T>(promise: Promise<T>, what: string): Promise<T>;
   comes(promise: Promise<unknown>, withinMs: number): Promise<boolean>;
 }
@@ -95,7 +94,6 @@ export class TestSubscription {
   }
 
   async seek(to: MessageId | Date | 'earliest' | 'latest'): Promise<void> {
-    await this.#waiter.letReadsFinish();
     await this.#waiter.until(this.port.seek(to), 'a seek');
   }
 

@@ -100,7 +100,6 @@ const partitioned: readonly TransportCase[] = [
       await world.publish(topic, ...['a', 'b', 'c', 'd'].map(keyed));
       const subscription = await world.subscribe(topic, { type: 'exclusive' });
       const [message] = await subscription.take(4);
-      await world.letReadsFinish();
       await subscription.redeliver(message);
       expectEqual(payloadTexts(await subscription.take(4)).sort(), ['a', 'b', 'c', 'd'], 'the redelivered messages');
       await subscription.expectQuiet();

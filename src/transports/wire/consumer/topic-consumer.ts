@@ -12,6 +12,7 @@ import { StallSlot } from '../../../ports/stall-slot.js';
 import { Attachment } from '../cluster/attachment.js';
 import type { BrokerAddress, Connection, ConsumerListener } from '../network/connection.js';
 import { DEFAULT_CHUNK_LIMITS } from '../../../chunks/chunk.js';
+import { DispatchWatch } from './dispatch-watch.js';
 import { EntryAcks, entryIdData } from './entry-acks.js';
 import { EntryArrivals } from './entry-arrivals.js';
 import type { Verdict } from './entry-intake.js';
@@ -70,6 +71,7 @@ export class TopicConsumer implements ConsumerListener {
   readonly #transactionalAcks: TransactionalAcks;
   #connection: Connection | undefined;
   #unackedWatch: UnackedWatch | undefined;
+  readonly #dispatchWatch: DispatchWatch | undefined;
   #withheld: WithheldMessages | undefined;
   #generation = 0;
   #state: SubscriptionState['state'] = 'lost';
@@ -124,6 +126,7 @@ export class TopicConsumer implements ConsumerListener {
       failed: () => undefined,
     };
     this.#attachment = new Attachment(parts, context.options);
+    this.#dispatchWatch = this.#createDispatchWatch();
   }
 
   get state(): SubscriptionState {
@@ -253,6 +256,11 @@ export class TopicConsumer implements ConsumerListener {
 
   /** Requests redelivery of all unacknowledged messages. */
   redeliverAll(): void {
+    this.#rewind();
+    this.#dispatchWatch?.start();
+  }
+
+  #rewind(): void {
     const connection = this.checkCanSettle();
     this.#acks.flush();
     this.#epoch += 1;
@@ -276,8 +284,13 @@ export class TopicConsumer implements ConsumerListener {
   /** @throws TransportError */
   async backlogExtent(): Promise<BacklogExtent> {
     const { last } = await this.lastMessage();
+    return { last, entries: await this.backlogEntries() };
+  }
+
+  /** The unacknowledged entries of the whole subscription. @throws TransportError */
+  async backlogEntries(): Promise<number | undefined> {
     const stats = await this.checkCanSettle().request('CONSUMER_STATS', { consumerId: this.#id }, this.topic);
-    return { last, entries: stats.name === 'CONSUMER_STATS_RESPONSE' ? stats.body.msgBacklog : undefined };
+    return stats.name === 'CONSUMER_STATS_RESPONSE' ? stats.body.msgBacklog : undefined;
   }
 
   /** Whether the topic was terminated and all of it is acknowledged. */
@@ -289,6 +302,7 @@ export class TopicConsumer implements ConsumerListener {
   async close(): Promise<void> {
     this.#closed = true;
     this.#attachment.close();
+    this.#dispatchWatch?.stop();
     this.#unackedWatch?.close();
     this.#nextRegistration.resolve();
     this.#arrivals.reset();
@@ -306,10 +320,16 @@ export class TopicConsumer implements ConsumerListener {
     const { ledgerId, entryId } = message.messageId;
     const position = { ledgerId, entryId, partition: this.#partition };
     this.#unackedWatch?.arrived(position);
+    if (this.#dispatchWatch !== undefined && (message.consumerEpoch ?? this.#epoch) >= this.#epoch) {
+      if (this.#active === false && this.#dispatchWatch.hasRestarted) this.activeChanged(true);
+      if (this.#active !== false) this.#dispatchWatch.stop();
+    }
     this.#arrivals.take(position, message, section, this.#generation);
   }
 
   activeChanged(active: boolean): void {
+    // An active consumer that is confirmed as active may hold messages.
+    if (this.#connection !== undefined && (!active || this.#active === false)) this.#dispatchWatch?.start();
     this.#active = active;
     // The broker redelivers all queued and unsettled messages to the new active consumer.
     if (!active) {
@@ -330,6 +350,7 @@ export class TopicConsumer implements ConsumerListener {
   detached(reason: Error, assigned?: BrokerAddress): void {
     this.#connection = undefined;
     this.#unackedWatch?.close();
+    this.#dispatchWatch?.stop();
     this.#location.left(reason, assigned);
     this.#arrivals.reset();
     const lost = connectionLost(`subscription "${this.#spec.subscription}": ${reason.message}`, reason);
@@ -401,6 +422,7 @@ export class TopicConsumer implements ConsumerListener {
     });
     this.#permits.reset();
     this.#entryAcks.registered();
+    this.#dispatchWatch?.start();
     this.#watchUnacked(connection);
     this.#changeState(lacksRequiredOrder(this.#spec, connection) ? 'suspended' : 'connected');
     if (this.#active !== undefined) this.#changeState(this.#active ? 'active' : 'standby');
@@ -433,6 +455,22 @@ export class TopicConsumer implements ConsumerListener {
     connection.consumers.delete(this.#id);
     this.#closeOnBroker(connection);
     this.detached(connectionLost(reason));
+  }
+
+  /** A reader or a compacted view can rightly leave messages after its mark-delete position undelivered. */
+  #createDispatchWatch(): DispatchWatch | undefined {
+    const { type, subscription, startOf, readCompacted = false } = this.#spec;
+    const { topic } = this;
+    if (redeliversSingly(type) || startOf !== undefined || readCompacted || !topic.startsWith('persistent:'))
+      return undefined;
+    return new DispatchWatch(this.#context, {
+      topic,
+      subscription,
+      wantsMessages: () => this.#connection !== undefined && this.#permits.areAvailable && !this.#seeks.isInFlight,
+      isStandby: () => this.#active === false,
+      lastMessage: () => this.lastMessage(),
+      redeliverAll: () => this.#rewind(),
+    });
   }
 
   /** Brokers limit unacknowledged messages only on Shared and Key_Shared subscriptions of persistent topics. */

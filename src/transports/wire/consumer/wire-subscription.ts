@@ -7,6 +7,7 @@ import { StateListener } from '../../../core/client/state-listener.js';
 import { redeliversSingly } from '../../../core/message/subscription-spec.js';
 import type { Subscription, SubscriptionState } from '../../../ports/transport.js';
 import { MAX_BATCH_SIZE } from '../../../core/client/ack-set.js';
+import { BacklogPoller } from './backlog-poller.js';
 import { FlowControl } from './flow-control.js';
 import type { LastMessage } from './last-message.js';
 import {
@@ -56,6 +57,7 @@ export class WireSubscription implements Subscription {
   readonly #suspensions: SuspensionLog;
   #watch: MessageWatch | undefined;
   readonly #flow: FlowControl;
+  readonly #backlog: BacklogPoller;
   #isOpen = false;
   #closed = false;
   /** Identifies the client whose transactions this subscription accepts. */
@@ -85,6 +87,7 @@ export class WireSubscription implements Subscription {
     };
     this.#consumers = new TopicConsumers(consumers, context.options);
     this.#flow = new FlowControl(spec, this.#consumers, this.#queue, context.options.clock);
+    this.#backlog = new BacklogPoller(context.options.clock, () => this.#consumers.all());
     this.#flow.setPaused(parts.paused === true);
   }
 
@@ -236,6 +239,11 @@ export class WireSubscription implements Subscription {
     return new Map(await Promise.all(consumers.map(async (one) => [one.topic, await one.lastMessage()] as const)));
   }
 
+  /** The unacknowledged entries across all consumers, as of the last poll. The first call starts the polling. */
+  backlog(): number | undefined {
+    return this.#backlog.read();
+  }
+
   /** The last message and the number of unacknowledged entries of each topic or partition. */
   async backlogExtents(): Promise<ReadonlyMap<string, BacklogExtent>> {
     this.#checkOpen();
@@ -281,6 +289,7 @@ export class WireSubscription implements Subscription {
     this.#queue.remove(() => true);
     this.#queue.resolveWaiter(undefined);
     this.#flow.close();
+    this.#backlog.close();
     this.#parts.forget(this);
     this.#parts.source.close();
     this.#suspensions.close();

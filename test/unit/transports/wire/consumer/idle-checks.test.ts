@@ -1,0 +1,123 @@
+// What a consumer asks the broker by itself: whether dispatch has stalled, and the size of the backlog.
+import { expect, it } from 'vitest';
+import type { Stall, SubscriptionSpec } from '../../../../../src/index.js';
+import {
+  ScriptedTopic,
+  TOPIC,
+  receiveTexts,
+  section,
+  startClient,
+} from '../../../../support/fakes/scripted-consumer.js';
+import { SocketClock, type Script } from '../../../../support/fakes/wire-server.js';
+
+async function start(type: SubscriptionSpec['type']) {
+  const clock = new SocketClock();
+  const broker: { last: number; markDelete: number; backlog: number | undefined } = {
+    last: 0,
+    markDelete: -1,
+    backlog: 7,
+  };
+  const script: Script = {
+    GET_LAST_MESSAGE_ID: ({ requestId }, peer) =>
+      peer.send('GET_LAST_MESSAGE_ID_RESPONSE', {
+        requestId,
+        lastMessageId: { ledgerId: 1, entryId: broker.last },
+        consumerMarkDeletePosition: { ledgerId: 1, entryId: broker.markDelete },
+      }),
+    CONSUMER_STATS: ({ requestId }, peer) =>
+      broker.backlog === undefined
+        ? peer.send('ERROR', { requestId, error: 6, message: 'unloading' })
+        : peer.send('CONSUMER_STATS_RESPONSE', { requestId, msgBacklog: broker.backlog }),
+  };
+  const { server, client } = await startClient(script, { clock });
+  const stalls = new Set<Stall>();
+  const ignore = () => undefined;
+  client.observe({
+    logger: { debug: ignore, info: ignore, warn: ignore, error: ignore },
+    stalled: (stall) => (stalls.add(stall), () => void stalls.delete(stall)),
+  });
+  const subscription = await client.openSubscription({ topics: [TOPIC], subscription: 's', type, prefetch: 10 });
+  const topic = new ScriptedTopic(server, (await server.command('SUBSCRIBE')).consumerId).face();
+  const pass = async (seconds: number): Promise<void> => {
+    for (let passed = 0; passed < seconds; passed += 3) {
+      await clock.advanceBy(3_000);
+      // One round trip for the request, and one for the command that its response causes.
+      await topic.settled();
+      await topic.settled();
+    }
+  };
+  const restarts = () => topic.all('REDELIVER_UNACKNOWLEDGED_MESSAGES').length;
+  return { ...topic, clock, client, broker, subscription, stalls, pass, restarts };
+}
+
+it.for(['exclusive', 'failover'] as const)(
+  'a consumer (%s) restarts a stalled dispatch, and stops at the first message',
+  async (type) => {
+    const { subscription, deliver, pass, restarts, stalls } = await start(type);
+
+    await pass(3);
+    expect(restarts()).toBe(0);
+    await pass(3);
+    expect(restarts()).toBe(1);
+    deliver(0, section('a'), { consumerEpoch: 1 });
+    expect(await receiveTexts(subscription, 1)).toEqual(['a']);
+    await pass(45);
+
+    expect([restarts(), stalls.size]).toEqual([1, 0]);
+  },
+);
+
+it('a redelivery that the broker never serves is repeated and then reported until a message arrives', async () => {
+  const { subscription, deliver, pass, stalls, restarts } = await start('exclusive');
+  deliver(0, section('a'));
+  const message = await subscription.receive(new AbortController().signal);
+
+  await subscription.redeliver([message!.id]);
+  await pass(15);
+  expect([...stalls].map(({ error }) => error.message)).toEqual([expect.stringContaining(`topics unload ${TOPIC}`)]);
+  deliver(0, section('a'), { consumerEpoch: restarts() });
+
+  expect([await receiveTexts(subscription, 1), stalls.size]).toEqual([['a'], 0]);
+});
+
+it('a standby that the broker made active without a notice takes over', async () => {
+  const { subscription, consumerId, say, deliver, settled, pass, restarts, stalls } = await start('failover');
+  say('ACTIVE_CONSUMER_CHANGE', { consumerId, isActive: false });
+  await settled();
+
+  await pass(60);
+  expect([restarts() > 2, stalls.size, subscription.states()[0]?.state]).toEqual([true, 0, 'standby']);
+  deliver(0, section('a'), { consumerEpoch: restarts() });
+
+  expect([await receiveTexts(subscription, 1), subscription.states()[0]?.state]).toEqual([['a'], 'active']);
+});
+
+it('a consumer requests no redelivery while the backlog is empty or is being acknowledged', async () => {
+  const { broker, pass, restarts, client, clock } = await start('failover');
+  broker.markDelete = broker.last;
+  await pass(21);
+  for (let n = 0; n < 15; n++) {
+    broker.markDelete = broker.last++;
+    await pass(3);
+  }
+  await client.close();
+
+  expect([restarts(), clock.pendingTimers]).toEqual([0, []]);
+});
+
+it('the backlog is polled only after a read, and keeps its value while the broker fails', async () => {
+  const { subscription, broker, pass, all, client, clock } = await start('exclusive');
+  broker.markDelete = broker.last;
+  await pass(3);
+  expect([all('CONSUMER_STATS').length, subscription.backlog()]).toEqual([0, undefined]);
+
+  await expect.poll(() => subscription.backlog()).toBe(7);
+  broker.backlog = undefined;
+  await pass(15);
+  expect([all('CONSUMER_STATS').length, subscription.backlog()]).toEqual([2, 7]);
+  broker.backlog = 0;
+  await pass(15);
+  expect(subscription.backlog()).toBe(0);
+  await client.close();
+  expect(clock.pendingTimers).toEqual([]);
+});
