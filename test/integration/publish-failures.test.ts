@@ -48,7 +48,9 @@ async function namespaceWith({ admin, serviceUrl }: SharedPulsar, policies: Reco
       },
     });
     const transport = wire({ serviceUrl, reconnectMaxMs: 500 });
-    const runtime = closedAfterTest(await Runtime.start({ transport, namespace, logger, handlers: [handler] }));
+    const runtime = closedAfterTest(
+      await Runtime.start({ transport, namespace, logger, maxLogRepeats: Infinity, handlers: [handler] }),
+    );
     const stalls = (): string =>
       runtime
         .stalls()

@@ -176,8 +176,6 @@ const LOG_MESSAGES: Readonly<Record<SettlementReport['settlement'], string>> = {
 function levelOf({ settlement: { kind }, outcome }: PendingSettlement): Level {
   if (outcome.kind === 'success') return 'debug';
   if (isProgramFault(failureOf(outcome)?.error)) return 'error';
-  // Skipping a message is routine, unless an error led to it.
-  if (outcome.kind === 'skip') return outcome.failure.error === undefined ? 'debug' : 'info';
   if (kind === 'redeliver') return 'info';
   return kind === 'acknowledge' ? 'debug' : 'error';
 }

@@ -116,20 +116,17 @@ it('a slow call names the dependency that it waits for', async () => {
   );
 });
 
-it('a skipped message is a debug line, unless an error caused the skip', async () => {
+it('a skipped message is a debug line', async () => {
   const world = new World();
-  const handle = ({ payload }: { payload: unknown }) => skip(payload === 1 ? 'not for us' : new Error('gone'));
+  const handle = () => skip('not for us');
   await world.start({
     handlers: [defineHandler({ name: 'charge', source: 'orders', subscription: 'billing', handle })],
   });
 
-  for (const order of [1, 2]) await world.publish('orders', order);
+  await world.publish('orders', 1);
   await world.clock.advanceBy(1_000);
 
-  expect(world.log.filter(({ fields }) => fields['outcome'] === 'skip').map(({ level }) => level)).toEqual([
-    'debug',
-    'info',
-  ]);
+  expect(world.log.filter(({ fields }) => fields['outcome'] === 'skip').map(({ level }) => level)).toEqual(['debug']);
 });
 
 it('a publish that is repeated after a redelivery continues the trace of its input', async () => {

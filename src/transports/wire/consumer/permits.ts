@@ -31,6 +31,12 @@ export class Permits {
     this.#queued += queued;
   }
 
+  /** Returns one permit to grant beyond the target. The next `take` makes up for it. */
+  takeExtra(): number {
+    this.#atBroker += 1;
+    return 1;
+  }
+
   /** Adopts the broker's own count. */
   correct(atBroker: number): void {
     this.#atBroker = atBroker;

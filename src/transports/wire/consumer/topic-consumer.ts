@@ -481,6 +481,11 @@ export class TopicConsumer implements ConsumerListener {
       ...{ topic: this.topic, partition: this.#partition, subscription, consumerId: this.#id, connection },
       isStarved: () => this.#permits.areAvailable && this.#permits.queued === 0,
       isSeeking: () => this.#seeks.isInFlight,
+      // Pulsar 4.0.7 can skip a Key_Shared replay and then wait for the next publish. Any grant makes it read again.
+      idleWithBacklog: () => {
+        if (type !== 'key-shared' || this.#target < 1) return;
+        connection.send('FLOW', { consumerId: this.#id, messagePermits: this.#permits.takeExtra() });
+      },
       permitsLost: (atBroker) => {
         this.#permits.correct(atBroker);
         this.grantUpTo(this.#target);

@@ -39,6 +39,8 @@ export interface UnackedWatchParts {
   readonly isSeeking: () => boolean;
   /** The broker has no permits left although the consumer counts some, as after a batch with damaged metadata. */
   readonly permitsLost: (atBroker: number) => void;
+  /** The consumer is idle although the backlog holds more than its own messages. Called once after each arrival. */
+  readonly idleWithBacklog: () => void;
 }
 
 /** Watches one registration of a Shared or Key_Shared consumer. */
@@ -55,6 +57,7 @@ export class UnackedWatch {
   readonly #messagesPerEntry: MovingAverage = new MovingAverage();
   #progressed = false;
   #arrivals = 0;
+  #arrivalsWhenIdle = 0;
   /** Whether the consumer may hold enough unacknowledged messages for a check to find something. */
   #mayHoldUnacked = false;
   #blocked = false;
@@ -132,9 +135,16 @@ export class UnackedWatch {
       return unackedLimitError('consumer', topic, 'maxUnackedMessagesPerConsumer');
     if (arrivals === this.#arrivals) this.#applyBrokerCounts(unacked, answer.body.availablePermits);
     if (backlog === 0) return undefined;
+    if (backlog > unacked) this.#reportIdle(arrivals);
     const isBlocked = await this.#queryAdminApi();
     if (isBlocked === undefined) return this.#inferLimit(unacked, backlog);
     return isBlocked ? unackedLimitError('subscription', topic, 'maxUnackedMessagesPerSubscription') : undefined;
+  }
+
+  #reportIdle(arrivals: number): void {
+    if (arrivals !== this.#arrivals || arrivals === this.#arrivalsWhenIdle || !this.#isRegistered()) return;
+    this.#arrivalsWhenIdle = arrivals;
+    if (this.#parts.isStarved()) this.#parts.idleWithBacklog();
   }
 
   /** Uses the broker's counts. No entry arrived while they were requested. */

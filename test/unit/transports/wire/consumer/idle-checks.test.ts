@@ -105,6 +105,19 @@ it('a consumer requests no redelivery while the backlog is empty or is being ack
   expect([restarts(), clock.pendingTimers]).toEqual([0, []]);
 });
 
+it.for([
+  ['key-shared', 11],
+  ['shared', 10],
+] as const)('an idle %s consumer with a backlog has granted %i permits', async ([type, permits]) => {
+  const { subscription, deliver, pass, granted } = await start(type);
+  deliver(0, section('a'));
+  await receiveTexts(subscription, 1);
+
+  await pass(12);
+
+  expect(granted()).toBe(permits);
+});
+
 it('the backlog is polled only after a read, and keeps its value while the broker fails', async () => {
   const { subscription, broker, pass, all, client, clock } = await start('exclusive');
   broker.markDelete = broker.last;
