@@ -1,9 +1,9 @@
 // Runs the application's handlers on dead letters. The runtime is an ordinary one, but its subscriptions are feeds, so it
 // never joins the real subscriptions or disturbs their workers.
-import { PulseworkError } from '../../core/base/errors.js';
+import { PulseworkError, TransportError } from '../../core/base/errors.js';
 import type { HandlerDefinition } from '../../core/handler/handler-definition.js';
 import type { Plugin } from '../../ports/plugin.js';
-import type { Transport } from '../../ports/transport.js';
+import type { Publisher, PublisherRequest, Transport } from '../../ports/transport.js';
 import { resolverOf } from '../../runtime/plan/handler-classes.js';
 import type { HandlerPlan } from '../../runtime/plan/handler-plan.js';
 import type { RuntimeOptions } from '../../runtime/plan/runtime-options.js';
@@ -88,7 +88,10 @@ export class LocalHandlers {
     });
     this.#runtime = await Runtime.start({
       ...this.#options,
-      transport: borrowed(transport, async ({ consumerName }) => this.#feed(consumerName)),
+      transport: borrowed(transport, {
+        subscribe: async ({ consumerName }) => this.#feed(consumerName),
+        publisher: (topic, request) => this.#openPublisher(topic, request),
+      }),
       handlers: await this.#definitions(),
       plugins: [...plugins.map(withoutProcessPlugin), observer],
       // These belong to the workers or to the caller, and a runtime would lock or close them.
@@ -103,6 +106,21 @@ export class LocalHandlers {
     if (scan.signal.aborted) this.#onAbort();
     else scan.signal.addEventListener('abort', this.#onAbort);
     return this.#runtime;
+  }
+
+  /** The workers keep their producers, so a redrive must not use their names, fence them or wait for them to close. */
+  async #openPublisher(topic: string, request: PublisherRequest = {}): Promise<Publisher> {
+    const { accessMode: declared = 'shared' } = request;
+    const accessMode = declared === 'shared' ? undefined : 'exclusive';
+    try {
+      return await this.#options.transport.publisher(topic, { ...request, producerName: undefined, accessMode });
+    } catch (error) {
+      const isTaken = error instanceof TransportError && ['PRODUCER_BUSY', 'PRODUCER_FENCED'].includes(error.code);
+      const problem = `the handler publishes to ${topic} with "accessMode: ${declared}", and another producer is connected; stop the worker, or redrive via "source"`;
+      if (isTaken && accessMode !== undefined)
+        this.#scan.fail(new PulseworkError('ILLEGAL_STATE', problem, { cause: error }));
+      throw error;
+    }
   }
 
   async #watch(runtime: Runtime): Promise<void> {
@@ -176,7 +194,7 @@ function withoutProcessPlugin(plugin: Plugin): Plugin {
 }
 
 /** Publishes through `transport`, but neither subscribes with it nor closes it. */
-function borrowed(transport: Transport, subscribe: Transport['subscribe']): Transport {
+function borrowed(transport: Transport, own: Pick<Transport, 'subscribe' | 'publisher'>): Transport {
   const { name, capabilities, clock, isVolatile, maxMessageBytes } = transport;
   return {
     name,
@@ -184,8 +202,7 @@ function borrowed(transport: Transport, subscribe: Transport['subscribe']): Tran
     clock,
     isVolatile,
     maxMessageBytes,
-    subscribe,
-    publisher: transport.publisher.bind(transport),
+    ...own,
     ...(transport.newTransaction && { newTransaction: transport.newTransaction.bind(transport) }),
     ...(transport.supportsSchema && { supportsSchema: transport.supportsSchema.bind(transport) }),
     ...(transport.schemaOf && { schemaOf: transport.schemaOf.bind(transport) }),
