@@ -1,7 +1,8 @@
 // Resolves the handlers and topics of an application without starting it.
 import { OptionChecker } from '../core/base/options.js';
 import type { HandlerDefinition } from '../core/handler/handler-definition.js';
-import { DEFAULT_NAMESPACE } from '../core/message/topic-name.js';
+import { DEFAULT_NAMESPACE, withoutPartition } from '../core/message/topic-name.js';
+import { subscribesTo } from '../core/message/topic-pattern.js';
 import { isTopic, topic, type Topic } from '../core/message/topic.js';
 import { ANY_TRANSPORT } from '../runtime/explain.js';
 import type { HandlerPlan } from '../runtime/plan/handler-plan.js';
@@ -54,6 +55,17 @@ export function planApplication(config: PulseworkConfig): ApplicationPlan {
       topic: fullName(eventTopic(name).name),
     })),
   };
+}
+
+/** How the application declares a topic or partition, by name or through a pattern. @param name a full name. */
+export function declaredTopic({ plans, topics }: ApplicationPlan, name: string): Topic<never> | undefined {
+  const byName = topics.get(withoutPartition(name));
+  const byPattern = plans
+    .filter(
+      ({ spec, definition }) => (definition.codec ?? definition.payload) && spec.pattern && subscribesTo(spec, name),
+    )
+    .map(({ definition: { codec, payload } }) => topic(name, { codec, payload }));
+  return byName ?? byPattern[0];
 }
 
 function topicsOf({ source, codec, payload, options }: HandlerDefinition): Topic<never>[] {

@@ -4,8 +4,7 @@ import { resolve } from 'node:path';
 import { Readable, addAbortSignal } from 'node:stream';
 import { Option, type Command } from 'commander';
 import { TransportError } from '../../core/base/errors.js';
-import { withoutPartition } from '../../core/message/topic-name.js';
-import { planApplication } from '../../operations/application-plan.js';
+import { declaredTopic, planApplication } from '../../operations/application-plan.js';
 import {
   publishJson,
   type PublishJsonOptions,
@@ -49,7 +48,7 @@ async function publish(cli: Cli, name: string, file: string, options: Options): 
   const { key, keyField, split, skip, dryRun = false, validate, property: properties } = options;
   const open = opener(cli, file, options.data);
   const topic = await cli.topic(name);
-  const declaration = planApplication(await cli.config()).topics.get(withoutPartition(topic));
+  const declaration = declaredTopic(planApplication(await cli.config()), topic);
   const transport = await cli.transport();
   const { signal } = cli;
   const input = { [Symbol.asyncIterator]: () => addAbortSignal(signal, open())[Symbol.asyncIterator]() };

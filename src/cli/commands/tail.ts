@@ -1,8 +1,7 @@
 // `pulsework tail`: prints the messages of a topic.
 import type { Command } from 'commander';
 import { shownKey } from '../../core/message/message-key.js';
-import { withoutPartition } from '../../core/message/topic-name.js';
-import { planApplication } from '../../operations/application-plan.js';
+import { declaredTopic, planApplication } from '../../operations/application-plan.js';
 import { tailTopic, type TailOptions, type TailedMessage } from '../../operations/tail-topic.js';
 import { consoleLogger } from '../../system/console-logger.js';
 import { pointInTime, positiveInteger } from '../arguments.js';
@@ -63,7 +62,7 @@ async function tail(cli: Cli, name: string, options: Options): Promise<void> {
 }
 
 async function ownCodec(cli: Cli, topic: string): Promise<TailOptions['codec']> {
-  const declared = planApplication(await cli.config()).topics.get(withoutPartition(topic))?.codec;
+  const declared = declaredTopic(planApplication(await cli.config()), topic)?.codec;
   // The writer's schema shows every field. Only custom codecs and PROTOBUF know more than the registry.
   const knowsMore = declared?.pulsar ? declared.pulsar.schema?.type === 'protobuf' : declared?.writesPlainJson !== true;
   return knowsMore ? declared : undefined;
