@@ -197,10 +197,11 @@ export class Runtime {
    * @throws PulseworkError SUBSCRIPTION_NOT_FOUND if no handler has this subscription on this topic.
    */
   subscription(subscription: string, topic: string): SubscriptionHandle {
-    const name = this.#plan.fullName(topic);
-    const runner = this.#runners.find(
-      ({ plan }) => plan.spec.subscription === subscription && subscribesTo(plan.spec, name),
-    );
+    const find = (name: string): SubscriptionHandle | undefined =>
+      this.#runners.find(({ plan }) => plan.spec.subscription === subscription && subscribesTo(plan.spec, name));
+    // The full names in `health()` have already passed through the `topics` function.
+    const name = find(topic) === undefined ? this.#plan.fullName(topic) : topic;
+    const runner = find(name);
     if (runner !== undefined) return runner;
     throw new PulseworkError(
       'SUBSCRIPTION_NOT_FOUND',
