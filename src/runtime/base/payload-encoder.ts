@@ -50,7 +50,8 @@ function encodeValid(
   // Ignore changes to fields that the validator strips.
   const lost = changes?.find(({ isLost, path }) => isLost && valueAt(result.value, path) !== undefined);
   if (lost !== undefined) throw publishRefused(topic.name, changeText(lost));
-  if (audience === undefined || (changes === undefined && topic.encode !== 'output')) return encoded;
+  const isTransformed = topic.encode === 'output' && topic.schema !== undefined;
+  if (audience === undefined || (changes === undefined && !isTransformed)) return encoded;
   return checkReadable(topic, encoded, changes ?? [], audience);
 }
 
