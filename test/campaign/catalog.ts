@@ -15,6 +15,7 @@ import { differentialCampaign } from './differential/differential-campaign.js';
 import { killCampaign } from './kill/kill-campaign.js';
 import { longOutagesCampaign } from './long-outages/long-outages-campaign.js';
 import { nackScheduleCampaign } from './nack-schedule/nack-schedule-campaign.js';
+import { optionPairsCampaign } from './option-pairs/option-pairs-campaign.js';
 import { orderingModelCampaign } from './ordering-model/ordering-model-campaign.js';
 import { otelLinesCampaign } from './otel-lines/otel-lines-campaign.js';
 import { orderingKillsCampaign } from './ordering-kills/ordering-kills-campaign.js';
@@ -52,6 +53,7 @@ export const CAMPAIGNS: readonly Campaign[] = [
   deadLettersCampaign,
   dashboardCampaign,
   differentialCampaign,
+  optionPairsCampaign,
   orderingModelCampaign,
   transactionsCampaign,
   transactionKillsCampaign,
