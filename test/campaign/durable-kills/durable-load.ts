@@ -28,7 +28,6 @@ const cumulative = await transport.subscribe({
   ...{ topics: [KILLED_TOPIC], subscription: 'cumulative', type: 'exclusive', initialPosition: 'earliest' },
   ...{ consumerName: life, prefetch: 500 },
 });
-console.log('open');
 
 const messageOf = (text: string) => ({ payload: encoder.encode(text), properties: { life } });
 
@@ -65,6 +64,7 @@ async function acknowledgeSingly(): Promise<never> {
 /** Everything that came before counts with it. */
 async function acknowledgeCumulatively(): Promise<never> {
   let waiting: string[] = [];
+  let isAnnounced = false;
   for (;;) {
     const received = await cumulative.receive(signal);
     if (received === undefined) throw new Error('it was closed');
@@ -75,6 +75,9 @@ async function acknowledgeCumulatively(): Promise<never> {
     for (const text of texts) tell(`acknowledging cumulative ${text}`);
     await cumulative.acknowledgeCumulative(received.id);
     for (const text of texts) tell(`acknowledged cumulative ${text}`);
+    // The countdown to the kill starts here, so that a run does some work however slow the machine is.
+    if (!isAnnounced) console.log('running');
+    isAnnounced = true;
   }
 }
 
