@@ -19,8 +19,11 @@ export interface PromiseScope {
   race<T>(entries: readonly unknown[], create: () => Promise<T>): Promise<T>;
   /** Whether only races that are already decided wait for the promise. */
   hasLostRace(promise: Promise<unknown>): boolean;
-  /** The reasons of rejected promises that nothing has awaited. */
-  unhandled(): readonly unknown[];
+  /**
+   * The reasons of rejected promises that nothing has awaited.
+   * @param includesRaceLosers also those that only an already settled combinator was waiting for
+   */
+  unhandled(includesRaceLosers?: boolean): readonly unknown[];
 }
 
 export interface GlobalGuard {

@@ -7,6 +7,7 @@ import type {
   WorkflowKey,
   WorkflowRecord,
   WorkflowVersion,
+  WorkflowWrite,
 } from './workflow-store.js';
 
 /** A record without its wake time, which stores index separately. */
@@ -37,6 +38,11 @@ export function endsLease(
   hasEventBehind: (seq: number) => boolean,
 ): boolean {
   return hasEnded(status) || (release !== undefined && !hasEventBehind(release.seen));
+}
+
+/** The condition of `WorkflowWrite.unlessNewEvent`. @param newestSeq reads the `seq` of the newest unconsumed event */
+export function isRejected({ unlessNewEvent, release }: WorkflowWrite, newestSeq: () => number): boolean {
+  return unlessNewEvent === true && newestSeq() > (release?.seen ?? 0);
 }
 
 /** The condition of `WorkflowStore.restore`. */

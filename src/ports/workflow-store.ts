@@ -72,6 +72,8 @@ export interface WorkflowRecord extends WorkflowKey {
   readonly run: number;
   /** How often the workflow was retried. Absent if never. */
   readonly retries?: number | undefined;
+  /** For a child that started over under the same id: the number of earlier runs, which `flow.run` does not count. */
+  readonly runOffset?: number | undefined;
   readonly input?: unknown;
   readonly seed: string;
   readonly attributes: Readonly<Record<string, string>>;
@@ -185,6 +187,17 @@ export interface WorkflowWrite {
   readonly release?: { readonly seen: number; readonly wakeMs?: number | undefined } | undefined;
   /** Asks for `inboxSeq` in the answer, which can save an inbox read. A store may ignore this. @default false */
   readonly reportsInbox?: boolean | undefined;
+  /**
+   * For a write that ends the workflow: keeps the event ids and the unconsumed events until the workflow is deleted or
+   * restored. The answer has an `inboxSeq` above `release.seen` if an event arrived since. Requires the `guardsLastWrite`
+   * capability. @default the inbox is emptied
+   */
+  readonly keepsInbox?: boolean | undefined;
+  /**
+   * For a write that ends the workflow: if an unconsumed event arrived after `release.seen`, nothing changes, and the
+   * answer has `released: false` and the current version. Requires the `guardsLastWrite` capability. @default false
+   */
+  readonly unlessNewEvent?: boolean | undefined;
 }
 
 export interface WriteAnswer {
@@ -256,6 +269,7 @@ export interface RestoredWorkflow {
 export interface WorkflowStoreCapabilities {
   readonly updatesAttributes?: boolean | undefined;
   readonly listsNewestFirst?: boolean | undefined;
+  readonly guardsLastWrite?: boolean | undefined;
 }
 
 /**

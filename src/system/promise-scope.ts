@@ -18,7 +18,7 @@ let isInstalled = false;
 
 export class SystemPromiseScope implements PromiseScope {
   readonly graph = new PromiseGraph();
-  readonly #rejections = new Map<PromiseNode, unknown>();
+  readonly #rejections = new Map<PromiseNode, { readonly reason: unknown; readonly subscribers: number }>();
 
   run(code: () => void): void {
     install();
@@ -40,8 +40,10 @@ export class SystemPromiseScope implements PromiseScope {
     return nodesOf([promise]).some(hasLostRace);
   }
 
-  unhandled(): readonly unknown[] {
-    return [...this.#rejections].filter(([node]) => node.subscribers.length === 0).map(([, reason]) => reason);
+  unhandled(includesRaceLosers = false): readonly unknown[] {
+    return [...this.#rejections]
+      .filter(([node, { subscribers }]) => node.subscribers.length === (includesRaceLosers ? subscribers : 0))
+      .map(([, { reason }]) => reason);
   }
 
   combine<T>(entries: readonly unknown[], create: () => Promise<T>, isRace: boolean): Promise<T> {
@@ -57,7 +59,9 @@ export class SystemPromiseScope implements PromiseScope {
     const node = new PromiseNode();
     tracked.set(promise, { scope: this, node });
     const onRejected = (reason: unknown): void => {
-      if (node.subscribers.length === 0) this.#rejections.set(node, reason);
+      const { subscribers } = node;
+      if (subscribers.every(({ isSettled }) => isSettled))
+        this.#rejections.set(node, { reason, subscribers: subscribers.length });
     };
     try {
       void within(undefined, () => Promise.prototype.then.call(promise, undefined, onRejected));

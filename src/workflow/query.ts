@@ -1,5 +1,6 @@
 // Answers a query by replaying the workflow's journal and then its pending events. No commands are performed.
 import { toError } from '../core/base/errors.js';
+import { hasEnded } from '../core/records/workflow-journal.js';
 import type { WorkflowKey } from '../ports/workflow-store.js';
 import { Execution } from './replay/execution.js';
 import { plainValue } from './define/plain-value.js';
@@ -24,7 +25,7 @@ export async function runQuery(machine: WorkflowMachine, key: WorkflowKey, name:
   const execution = new Execution(workflow, snapshot.record, machine);
   await execution.replay(snapshot.journal);
   if (execution.problem !== undefined) throw execution.problem;
-  await applyPendingEvents(execution, new Inbox(snapshot.inbox), machine);
+  await applyPendingEvents(execution, new Inbox(hasEnded(snapshot.record.status) ? [] : snapshot.inbox), machine);
   const answer = execution.queries.get(name);
   if (answer === undefined) {
     const known = [...execution.queries.keys()].join(', ') || 'none';

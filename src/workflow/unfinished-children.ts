@@ -10,16 +10,22 @@ import { keyText } from './events/workflow-ids.js';
 const MAX_WAIT_MS = 10_000;
 const POLL_MS = 200;
 
+interface Child {
+  readonly key: WorkflowKey;
+  /** Until this time, a child that does not exist may still have its start among the parent's unsent messages. */
+  readonly appearsByMs: number;
+}
+
 /** @throws WorkflowError ILLEGAL_STATE if a child or one of its descendants does not end in time */
 export async function awaitChildren(host: ClientHost, workflow: WorkflowSnapshot): Promise<void> {
   const deadlineMs = host.clock.elapsedMs() + MAX_WAIT_MS;
   const seen = new Set([keyText(workflow.record)]);
   const parents = [workflow];
   for (const parent of parents) {
-    for (const key of childrenWithoutResult(parent)) {
+    for (const { key, appearsByMs } of childrenWithoutResult(host, parent)) {
       if (seen.has(keyText(key))) continue;
       seen.add(keyText(key));
-      const child = await readOnceEnded(host, key, parent.record, deadlineMs);
+      const child = await readOnceEnded(host, { key, appearsByMs }, parent.record, deadlineMs);
       if (child === undefined) continue;
       const { status } = child.record;
       if (!hasEnded(status)) {
@@ -31,26 +37,34 @@ export async function awaitChildren(host: ClientHost, workflow: WorkflowSnapshot
   }
 }
 
-function childrenWithoutResult({ journal }: WorkflowSnapshot): readonly WorkflowKey[] {
-  const completed = new Set(journal.flatMap((entry) => (entry.kind === 'completed' ? entry.at : [])));
-  return journal.flatMap((entry) =>
-    entry.kind === 'command' && entry.child !== undefined && !completed.has(entry.at)
-      ? { name: entry.name, id: entry.child }
-      : [],
+function childrenWithoutResult({ names }: ClientHost, { record, journal }: WorkflowSnapshot): readonly Child[] {
+  const results = new Map(
+    journal.flatMap((entry) =>
+      entry.kind === 'completed' || entry.kind === 'failed' ? [[entry.at, entry.kind] as const] : [],
+    ),
   );
+  return journal.flatMap((entry) => {
+    if (entry.kind !== 'command' || entry.child === undefined || results.get(entry.at) === 'completed') return [];
+    const mayAppear = !results.has(entry.at) && names.includes(entry.name);
+    const appearsByMs = mayAppear ? (record.endedMs ?? 0) + MAX_WAIT_MS : -Infinity;
+    return { key: { name: entry.name, id: entry.child }, appearsByMs };
+  });
 }
 
 /** Returns the child as it is at the deadline, or undefined if this parent has no such child. */
 async function readOnceEnded(
   host: ClientHost,
-  key: WorkflowKey,
+  { key, appearsByMs }: Child,
   parent: WorkflowRecord,
   deadlineMs: number,
 ): Promise<WorkflowSnapshot | undefined> {
   for (;;) {
     const child = await host.storeOnce('reading a workflow', (store) => store.read(key));
-    if (child?.record.parent?.name !== parent.name || child.record.parent.id !== parent.id) return undefined;
-    if (hasEnded(child.record.status) || host.clock.elapsedMs() >= deadlineMs) return child;
+    const isLate = host.clock.elapsedMs() >= deadlineMs;
+    if (child === undefined) {
+      if (isLate || host.clock.now() >= appearsByMs) return undefined;
+    } else if (child.record.parent?.name !== parent.name || child.record.parent.id !== parent.id) return undefined;
+    else if (isLate || hasEnded(child.record.status)) return child;
     await sleep(host.clock, POLL_MS);
   }
 }

@@ -10,7 +10,8 @@ import { checkedStored, checkedValue } from './define/planned-workflow.js';
 import { recordedCause } from './define/recorded-error.js';
 import { WorkflowError, invalid, keyOf, notFound, wrongState } from './define/workflow-errors.js';
 import type { EventSender } from './event-sender.js';
-import { findAnswer, updateSignal } from './events/update-events.js';
+import { decodeEvent, itemsOfKind } from './events/inbox-item.js';
+import { answersIn, updateSignal } from './events/update-events.js';
 import { nextChange } from './follow.js';
 import { readWorkflow } from './rerun.js';
 
@@ -78,7 +79,9 @@ function answerIn(
   updateId: string,
 ): UpdateAnswer | undefined {
   if (snapshot === undefined) throw notFound(key);
-  const answer = findAnswer(snapshot, `${updateSignal(name)}/${updateId}`);
+  const carried = itemsOfKind(snapshot.inbox.map(decodeEvent), 'answers').flatMap(({ answers }) => answers);
+  const eventId = `${updateSignal(name)}/${updateId}`;
+  const answer = [...snapshot.journal.flatMap(answersIn), ...carried].find(({ id }) => id === eventId);
   const { status } = snapshot.record;
   if (answer !== undefined || !hasEnded(status)) return answer;
   throw wrongState(key, `has ended (${status}) and did not answer update ${JSON.stringify(name)}`);

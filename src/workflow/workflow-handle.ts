@@ -1,7 +1,7 @@
 // The handle used to control and inspect one workflow.
 import { hasEnded, type JournalEntry, type WorkflowStatus } from '../core/records/workflow-journal.js';
 import { PulseworkError, type ErrorCode } from '../core/base/errors.js';
-import { OptionChecker } from '../core/base/options.js';
+import { OptionChecker, seconds } from '../core/base/options.js';
 import type { WorkflowProgress } from '../ports/workflow-progress.js';
 import type { WorkflowKey, WorkflowRecord } from '../ports/workflow-store.js';
 import type {
@@ -91,6 +91,8 @@ export interface HandleOf<W> extends WorkflowHandle<WorkflowResult<W>> {
 
 /** The shortest interval between reads after a store error, or if the store does not report changes. */
 const MIN_POLL_MS = 50;
+/** A trigger or a schedule may still start a missing workflow, so `result` warns instead of failing. */
+const MISSING_WARNING_MS = seconds(5);
 
 /** Implements `WorkflowHandle.result`. */
 export async function resultOf(host: ClientHost, key: WorkflowKey, options: ResultOptions = {}): Promise<unknown> {
@@ -100,6 +102,7 @@ export async function resultOf(host: ClientHost, key: WorkflowKey, options: Resu
   check.throwIfAny();
   const { clock } = host;
   let hasExisted = false;
+  let warnAfterMs = MISSING_WARNING_MS;
   const startedMs = clock.elapsedMs();
   const untilMs = startedMs + (options.timeoutMs ?? Infinity);
   let cause: unknown;
@@ -132,7 +135,15 @@ export async function resultOf(host: ClientHost, key: WorkflowKey, options: Resu
           `workflow ${keyOf(key)} did not end within ${options.timeoutMs} ms${cause === undefined ? timeoutReason(record) : ''}`,
           { cause },
         );
-      await pause(readIntervalMs(host, clock.elapsedMs() - startedMs, cause !== undefined));
+      const waitedMs = clock.elapsedMs() - startedMs;
+      const isMissing = record === undefined && cause === undefined;
+      if (isMissing && waitedMs >= warnAfterMs) {
+        const about = { workflow: key.name, id: key.id, waitedMs };
+        host.logger.warn('result() is waiting for a workflow that does not exist; check its name and id', about);
+        warnAfterMs = 10 * waitedMs;
+      }
+      const intervalMs = readIntervalMs(host, waitedMs, cause !== undefined);
+      await pause(isMissing ? Math.min(intervalMs, warnAfterMs - waitedMs) : intervalMs);
     }
   } finally {
     unwatch();

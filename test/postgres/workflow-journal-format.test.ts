@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { defineWorkflow, type Flow, type WorkflowHistory } from 'pulsework/workflow';
 import { expect } from 'vitest';
 import { z } from 'zod';
-import { formatMarker, markedFormat } from '../../src/core/records/workflow-journal.js';
+import { JOURNAL_FORMAT, formatMarker, markedFormat } from '../../src/core/records/workflow-journal.js';
 import { eventually, onEveryStore, type Fleet } from '../support/workflow/every-store.js';
 import { FORMAT_1_WORKFLOWS } from '../support/workflow/format-1-workflows.js';
 
@@ -58,7 +58,7 @@ onEveryStore('format 1 histories keep their results and are upgraded only when n
 onEveryStore('a journal in a newer format blocks the workflow', async (fleet) => {
   const newer = histories
     .slice(0, 1)
-    .map((history) => ({ ...history, journal: [...history.journal, formatMarker(3, 0)] }));
+    .map((history) => ({ ...history, journal: [...history.journal, formatMarker(JOURNAL_FORMAT + 1, 0)] }));
   const workflows = await workerWith(fleet, newer);
 
   await eventually(async () => (await workflows.describe('keys', '1'))?.error?.message).toContain(

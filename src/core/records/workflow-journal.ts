@@ -94,6 +94,8 @@ export type JournalEntry =
       readonly timedOut?: true | undefined;
       /** Set if the result was kept from an earlier run: when it was first recorded. */
       readonly keptMs?: number | undefined;
+      /** A fork copied the result from a workflow that relies on it, so the fork does not compensate the step. */
+      readonly shared?: true | undefined;
     }
   /** A command failed permanently. */
   | {
@@ -116,7 +118,12 @@ export type JournalEntry =
       readonly status: WorkflowEndStatus;
       readonly value?: unknown;
       readonly error?: JournalError | undefined;
+      /** The `at` of each command whose error the method threw, directly or as a cause. */
+      readonly causes?: readonly number[] | undefined;
     };
+
+/** The format of new runs. */
+export const JOURNAL_FORMAT = 3;
 
 export type CommandEntry = Extract<JournalEntry, { kind: 'command' }>;
 
@@ -126,7 +133,7 @@ export type JournalNote =
   | { readonly kind: 'answers'; readonly answers: readonly UpdateAnswer[]; readonly isCarried?: true | undefined }
   /** All search attributes, after a change. */
   | { readonly kind: 'attributes'; readonly attributes: Readonly<Record<string, string>> }
-  /** The signals that were left in the inbox when the run ended without a result. A retry receives them. */
+  /** The signals that were left in the inbox when the workflow ended. A retry receives them. */
   | { readonly kind: 'unread'; readonly signals: readonly UnreadSignal[] }
   /** A retry or fork took another path than its origin, so the next results are skipped. */
   | { readonly kind: 'new-path' };
@@ -228,7 +235,8 @@ export function formatMarker(format: number, atMs: number): CommandEntry {
 
 /** Notes exist since format 2. They are stored on markers, so they do not affect the numbering of commands. */
 export function noteEntry(note: JournalNote, atMs: number): CommandEntry {
-  return { ...formatMarker(2, atMs), note };
+  // An origin is the first entry of its run, and so determines the run's format.
+  return { ...formatMarker(note.kind === 'origin' ? JOURNAL_FORMAT : 2, atMs), note };
 }
 
 export function noteOf(entry: JournalEntry | undefined): JournalNote | undefined {

@@ -73,7 +73,7 @@ export function newWorkflow(key: WorkflowKey, workflow: NewWorkflow, nowMs: numb
 /** Applies an accepted write. The caller handles the lease and outgoing messages. */
 export function changeWorkflow(
   kept: KeptWorkflow,
-  { change, entries, consumed, nowMs, attributes }: WorkflowWrite,
+  { change, entries, consumed, nowMs, attributes, keepsInbox }: WorkflowWrite,
 ): void {
   kept.state = changedState(kept.state, change, nowMs);
   if (attributes !== undefined) kept.state = { ...kept.state, attributes };
@@ -83,7 +83,10 @@ export function changeWorkflow(
     kept.journal = [];
     forgetConsumed(kept);
   }
-  if (!hasEnded(kept.state.status)) return;
+  if (hasEnded(kept.state.status) && keepsInbox !== true) clearInbox(kept);
+}
+
+export function clearInbox(kept: KeptWorkflow): void {
   kept.inbox = [];
   kept.eventIds.clear();
 }

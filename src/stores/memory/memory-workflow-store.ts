@@ -25,9 +25,10 @@ import type {
   WriteAnswer,
 } from '../../ports/workflow-store.js';
 import type { WorkflowCount } from '../../ports/workflow-progress.js';
-import { endsLease, hasVersion, isStill, mayRestore } from '../../ports/workflow-state.js';
+import { endsLease, hasVersion, isRejected, isStill, mayRestore } from '../../ports/workflow-state.js';
 import {
   changeWorkflow,
+  clearInbox,
   compareWakes,
   keyText,
   matches,
@@ -49,7 +50,11 @@ export function memoryWorkflowStore(): WorkflowStore {
 
 class InMemory implements WorkflowStore {
   readonly name = 'memory';
-  readonly capabilities: WorkflowStore['capabilities'] = { updatesAttributes: true, listsNewestFirst: true };
+  readonly capabilities: WorkflowStore['capabilities'] = {
+    updatesAttributes: true,
+    listsNewestFirst: true,
+    guardsLastWrite: true,
+  };
   readonly changes: WorkflowChanges = { watch: (key, _intervalMs, listener) => this.#watch(keyText(key), listener) };
   readonly #listeners: Map<string, Set<(news: WorkflowNews) => void>> = new Map();
   readonly #workflows = new Map<string, KeptWorkflow>();
@@ -93,8 +98,8 @@ class InMemory implements WorkflowStore {
     const kept = this.#workflows.get(keyText(key));
     const arrived = { ...structuredClone(event), seq: ++this.#lastSeq, atMs: nowMs };
     if (kept === undefined) return event.kind === 'signal' ? this.#keep(key, arrived, nowMs + keepMs) : 'unknown';
-    if (hasEnded(kept.state.status)) return 'ended';
     if (kept.eventIds.has(event.eventId)) return 'known';
+    if (hasEnded(kept.state.status)) return 'ended';
     this.#put(kept, arrived);
     this.#setWakeTime(kept, Math.max(nowMs, kept.leaseUntilMs));
     this.#notify(key, { ended: false, inboxSeq: arrived.seq });
@@ -126,7 +131,7 @@ class InMemory implements WorkflowStore {
     if (kept === undefined || kept.epoch !== epoch || kept.owner === undefined) return undefined;
     kept.leaseUntilMs = nowMs + leaseMs;
     this.#setWakeTime(kept, kept.leaseUntilMs);
-    return { inboxSeq: kept.inbox.at(-1)?.seq ?? 0 };
+    return { inboxSeq: newestSeq(kept) };
   }
 
   async inbox(key: WorkflowKey, afterSeq: number): Promise<readonly InboxEvent[]> {
@@ -143,9 +148,14 @@ class InMemory implements WorkflowStore {
     if (kept.writeVersion === write.expectedVersion + 1 && kept.lastWrite?.epoch === write.epoch)
       return kept.lastWrite.answer;
     if (kept.writeVersion !== write.expectedVersion || hasEnded(kept.state.status)) throw leaseLost(key);
+    if (isRejected(write, () => newestSeq(kept))) return { writeVersion: kept.writeVersion, released: false };
     changeWorkflow(kept, structuredClone(write));
     this.#outgoing.add(key, structuredClone(write.outgoing));
-    const answer = { writeVersion: ++kept.writeVersion, released: this.#released(kept, write) };
+    const answer = {
+      writeVersion: ++kept.writeVersion,
+      released: this.#released(kept, write),
+      ...(write.keepsInbox === true && { inboxSeq: newestSeq(kept) }),
+    };
     kept.lastWrite = { epoch: write.epoch, answer };
     if (hasEnded(kept.state.status)) this.#notify(key, { ended: true, inboxSeq: 0 });
     return answer;
@@ -231,6 +241,7 @@ class InMemory implements WorkflowStore {
     const kept = existing ?? newWorkflow(record, record, record.createdMs);
     kept.state = record;
     kept.journal = [...journal];
+    clearInbox(kept);
     for (const event of inbox) this.#put(kept, { ...event, seq: ++this.#lastSeq, atMs: record.runStartedMs });
     kept.writeVersion += 1;
     kept.lastWrite = undefined;
@@ -293,6 +304,10 @@ class InMemory implements WorkflowStore {
       ? new PulseworkError('ALREADY_CLOSED', 'the workflow store (in memory) is closed')
       : new PulseworkError('ILLEGAL_STATE', 'the workflow store (in memory) is not open yet; call open() first');
   }
+}
+
+function newestSeq({ inbox }: KeptWorkflow): number {
+  return inbox.at(-1)?.seq ?? 0;
 }
 
 function snapshotOf(kept: KeptWorkflow, journal: readonly JournalEntry[] = kept.journal): WorkflowSnapshot {

@@ -58,8 +58,12 @@ export class PostgresWorkflowStore implements WorkflowStore {
   readonly name: string;
   readonly [STORE_DATABASE]: StoreDatabase;
   readonly changes: WorkflowChanges;
-  readonly capabilities: WorkflowStoreCapabilities = { updatesAttributes: true, listsNewestFirst: true };
   readonly now?: () => Promise<number>;
+  readonly capabilities: WorkflowStoreCapabilities = {
+    updatesAttributes: true,
+    listsNewestFirst: true,
+    guardsLastWrite: true,
+  };
   readonly #database: PostgresDatabase;
   readonly #schema: string;
   readonly #statements: WorkflowStatements;
@@ -109,8 +113,8 @@ export class PostgresWorkflowStore implements WorkflowStore {
     for (;;) {
       if (await this.#isAppended(call)) return 'added';
       const [found] = await this.#query('storing a workflow event', this.#statements.look(key, event.eventId));
-      if (found?.['ended'] === true) return 'ended';
       if (found?.['known'] === true) return 'known';
+      if (found?.['ended'] === true) return 'ended';
       if (found === undefined) {
         if (event.kind !== 'signal') return 'unknown';
         const kept = await this.#keep(key, event.eventId, eventText(event, nowMs), { nowMs, keepMs });
@@ -154,13 +158,12 @@ export class PostgresWorkflowStore implements WorkflowStore {
     const [written] = await this.#grouped('write', writeCall(key, write, current && String(current['beginning'])));
     if (written !== undefined) return answerOf(write, written);
     const [last] = await this.#query(doing, this.#statements.lastWrite(key));
+    if (last === undefined || Number(last['epoch']) !== write.epoch) throw leaseLost(key);
+    const writeVersion = Number(last['write_version']);
+    if (write.unlessNewEvent === true && writeVersion === write.expectedVersion)
+      return { writeVersion, released: false };
     // Writes within an epoch are sequential, so a match can only be a retry of the last write.
-    const isRepeat =
-      last !== undefined &&
-      Number(last['epoch']) === write.epoch &&
-      Number(last['last_epoch']) === write.epoch &&
-      Number(last['write_version']) === write.expectedVersion + 1;
-    if (!isRepeat) throw leaseLost(key);
+    if (Number(last['last_epoch']) !== write.epoch || writeVersion !== write.expectedVersion + 1) throw leaseLost(key);
     return answerOf(write, last);
   }
 
@@ -192,9 +195,7 @@ export class PostgresWorkflowStore implements WorkflowStore {
 
   async read(key: WorkflowKey): Promise<WorkflowSnapshot | undefined> {
     const [row] = await this.#query('reading a workflow', this.#statements.read(key));
-    if (row === undefined) return undefined;
-    // Hide events that arrived during the workflow's final write.
-    return snapshotOf(recordOf(row), row['ended_ms'] === null ? row : { ...row, inbox: null });
+    return row && snapshotOf(recordOf(row), row);
   }
 
   async list(filter: WorkflowFilter): Promise<readonly WorkflowRecord[]> {
@@ -290,5 +291,9 @@ async function run(client: PostgresQuerier, { text, values }: Statement): Promis
 
 function answerOf(write: WorkflowWrite, row: PostgresRow): WriteAnswer {
   const [writeVersion, released] = [write.expectedVersion + 1, row['was_released'] === true];
-  return { writeVersion, released, ...(write.reportsInbox === true && { inboxSeq: Number(row['last_event']) }) };
+  return {
+    writeVersion,
+    released,
+    ...((write.reportsInbox === true || write.keepsInbox === true) && { inboxSeq: Number(row['last_event']) }),
+  };
 }

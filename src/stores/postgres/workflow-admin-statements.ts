@@ -30,15 +30,17 @@ export function restoreStatement(schema: string, workflow: RestoredWorkflow): St
       : `UPDATE ${table} SET (${columns}) = (${given}), result = NULL, error = NULL, ended_ms = NULL,
           write_version = write_version + 1, last_epoch = 0, last_event = CASE ${count} WHEN 0 THEN 0 ELSE last_event + ${count} END
         WHERE key = ${key} AND ended_ms IS NOT NULL AND seed = ${put(json(replacesSeed), 'text')}`;
+  // Counting the old events deletes them first, which frees their ids for the new inbox.
   const text = `WITH target AS (${stored} RETURNING number, last_event),
     old_entries AS (${deleteRows(`${table}_entry`)}),
-    old_events AS (${deleteRows(`${table}_event`)}),
+    old_events AS (${deleteRows(`${table}_event`)} RETURNING 1),
     old_attributes AS (${deleteRows(`${table}_attribute`)} AND attribute <> ALL (${attributes})),
     attributes AS (INSERT INTO ${table}_attribute (attribute, workflow)
       SELECT a, number FROM target, unnest(${attributes}) a ON CONFLICT DO NOTHING),
     events AS (INSERT INTO ${table}_event (workflow, seq, event_id, event)
       SELECT number, last_event - ${count} + given.place, given.id, given.event
-      FROM target, unnest(${put(eventIds, 'text[]')}, ${put(events, 'text[]')}) WITH ORDINALITY AS given (id, event, place)),
+      FROM target, unnest(${put(eventIds, 'text[]')}, ${put(events, 'text[]')}) WITH ORDINALITY AS given (id, event, place)
+      WHERE (SELECT count(*) FROM old_events) >= 0),
     entries AS (INSERT INTO ${table}_entry (workflow, entry) SELECT number, given.entry
       FROM target, unnest(${put(entries, 'text[]')}) WITH ORDINALITY AS given (entry, place) ORDER BY given.place)
     SELECT number FROM target`;

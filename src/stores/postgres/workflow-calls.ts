@@ -53,7 +53,7 @@ export function acquireCall(key: WorkflowKey, request: AcquireRequest): Workflow
 
 /** @param beginning the current value of that column, if the write replaces the attributes in it */
 export function writeCall(key: WorkflowKey, write: WorkflowWrite, beginning: string = '{}'): WorkflowCall {
-  const { change, consumed, entries, outgoing, release, attributes } = write;
+  const { change, consumed, entries, outgoing, release, attributes, keepsInbox, unlessNewEvent } = write;
   const continued = change.status === 'continued';
   const ends = !continued && hasEnded(change.status);
   const call = keyCall(key, {
@@ -62,7 +62,9 @@ export function writeCall(key: WorkflowKey, write: WorkflowWrite, beginning: str
     // Readers join the rows of a journal with commas, so one row can hold all entries of a write.
     entries: continued || entries.length === 0 ? undefined : JSON.stringify(entries).slice(1, -1),
     consumed,
-    seen: ends ? undefined : release?.seen,
+    seen: release?.seen,
+    keeps_inbox: keepsInbox,
+    unless_new_event: unlessNewEvent,
     wake_ms: ends ? undefined : release?.wakeMs?.toString(),
     ...changedColumns(change, write.nowMs),
     ...(attributes !== undefined && {
@@ -76,7 +78,7 @@ export function writeCall(key: WorkflowKey, write: WorkflowWrite, beginning: str
     }),
   });
   const parts = {
-    events: ends || consumed.length > 0,
+    events: (ends && keepsInbox !== true) || consumed.length > 0,
     continued,
     outgoing: outgoing.length > 0,
     attributes: attributes !== undefined,

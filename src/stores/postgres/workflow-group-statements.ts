@@ -16,6 +16,11 @@ const WRITE_PARTS: readonly WritePart[] = ['events', 'continued', 'outgoing', 'a
 /** With `IS NULL`, stale statistics can make the planner read the whole index of unfinished workflows. */
 const IS_UNFINISHED = 'num_nulls(w.ended_ms) = 1';
 /**
+ * A write with `keepsInbox` marks its workflow with a negative lease expiry. Any other last write deletes the inbox, but
+ * cannot see the events that arrived while it waited for the row lock. Readers hide those.
+ */
+export const HAS_INBOX = `(${IS_UNFINISHED} OR w.until_ms < 0)`;
+/**
  * A workflow's first epoch is the 64-bit transaction id. Every later epoch uses up a transaction id too, so a reused
  * workflow id starts above all epochs of its deleted predecessor. A sequence would need DDL privileges on upgrade.
  */
@@ -62,7 +67,7 @@ export class WorkflowGroupStatements {
         return `SELECT w.key, CASE WHEN w.last_event > c.seen THEN (
             SELECT string_agg('[' || e.seq || ',' || e.event || ']', ',' ORDER BY e.seq) FROM ${this.#events} e
             WHERE e.workflow = w.number AND e.event IS NOT NULL AND e.seq > c.seen) END AS inbox
-          FROM ${callRows('seen bigint')} JOIN ${this.#workflows} w USING (key) WHERE ${IS_UNFINISHED}`;
+          FROM ${callRows('seen bigint')} JOIN ${this.#workflows} w USING (key) WHERE ${HAS_INBOX}`;
       case 'get':
         return `SELECT key, ${RECORD_COLUMNS} FROM ${callRows()} JOIN ${this.#workflows} USING (key)`;
     }
@@ -124,7 +129,8 @@ export class WorkflowGroupStatements {
   #write(locked: LockedRows, parts: readonly WritePart[]): string {
     const fields = `epoch bigint, write_version bigint, entries text, consumed bigint[], seen bigint, wake_ms float8,
       status text, waits text, error text, result text, ended_ms float8, run_started_ms float8, input text, seed text,
-      version bigint, sender text, message_ids text[], messages text[], beginning text, attributes text[]`;
+      version bigint, sender text, message_ids text[], messages text[], beginning text, attributes text[],
+      keeps_inbox boolean, unless_new_event boolean`;
     const events = `${this.#events} e WHERE e.workflow = w.number`;
     const handled = `CASE WHEN c.seen IS NOT NULL AND NOT EXISTS (
         SELECT 1 FROM ${events} AND e.event IS NOT NULL AND e.seq > c.seen AND e.seq <> ALL (c.consumed))
@@ -141,15 +147,17 @@ export class WorkflowGroupStatements {
         SET status = g.status, waits = g.waits, result = g.result, ended_ms = g.ended_ms,
           error = CASE WHEN g.seed IS NULL THEN g.error ELSE w.error END,
           write_version = w.write_version + 1, last_epoch = w.epoch, was_released = ${releases},
-          ${onRelease('owner', 'NULL')}, ${onRelease('until_ms', '0')}, ${onRelease('wake_ms', 'g.wake_ms')}
+          ${onRelease('owner', 'NULL')}, ${onRelease('until_ms', 'CASE WHEN g.keeps_inbox THEN -1 ELSE 0 END')}, ${onRelease('wake_ms', 'g.wake_ms')}
           ${parts.includes('continued') ? nextRun : ''}
           ${parts.includes('attributes') ? ', beginning = coalesce(g.beginning, w.beginning)' : ''}
         FROM given g
         WHERE w.number = g.number AND w.epoch = g.epoch AND w.write_version = g.write_version AND ${IS_UNFINISHED}
+          AND (g.unless_new_event IS NOT TRUE OR w.last_event <= g.handled)
         RETURNING g.*, w.was_released, w.last_event),
       ${parts.map((part) => `${this.#writePart(part)},`).join(' ')}
       added AS (INSERT INTO ${this.#entries} (workflow, entry) SELECT number, entries FROM written WHERE entries IS NOT NULL)
-      SELECT key, was_released, last_event FROM written`;
+      SELECT key, was_released, CASE WHEN keeps_inbox AND last_event <= handled THEN 0 ELSE last_event END AS last_event
+      FROM written`;
   }
 
   #writePart(part: WritePart): string {
@@ -157,10 +165,10 @@ export class WorkflowGroupStatements {
     switch (part) {
       case 'events':
         return `gone AS (DELETE FROM ${this.#events} e USING written w
-            WHERE e.workflow = w.number AND w.ended_ms IS NOT NULL AND w.last_event > 0),
+            WHERE e.workflow = w.number AND w.ended_ms IS NOT NULL AND w.keeps_inbox IS NOT TRUE AND w.last_event > 0),
           consumed AS (UPDATE ${this.#events} e SET event = NULL FROM written w
             WHERE e.workflow = w.number AND e.event IS NOT NULL AND e.seq = ANY (w.consumed)
-              AND w.ended_ms IS NULL AND w.seed IS NULL)`;
+              AND (w.ended_ms IS NULL OR w.keeps_inbox) AND w.seed IS NULL)`;
       // A statement cannot both update and delete a row, so events that are consumed and pruned together are only deleted.
       case 'continued':
         return `continued AS MATERIALIZED (SELECT w.number, w.consumed, coalesce((SELECT e.seq FROM ${this.#events} e

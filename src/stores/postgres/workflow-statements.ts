@@ -4,6 +4,7 @@ import { storedText } from '../../core/records/stored-text.js';
 import { WORKFLOW_STATUSES } from '../../core/records/workflow-journal.js';
 import { keyColumn } from './key-column.js';
 import { quotedName } from './postgres-format.js';
+import { HAS_INBOX } from './workflow-group-statements.js';
 import { RECORD_COLUMNS, attributeText, inboxText, journalText, outgoingKey, workflowKey } from './workflow-rows.js';
 
 export interface Statement {
@@ -39,7 +40,7 @@ export class WorkflowStatements {
   /** Finds out why `append` added nothing. */
   look(key: WorkflowKey, eventId: string): Statement {
     const text = `SELECT w.ended_ms IS NOT NULL AS ended, EXISTS (
-        SELECT 1 FROM ${this.#events} e WHERE e.workflow = w.number AND e.event_id = $2) AS known
+        SELECT 1 FROM ${this.#events} e WHERE e.workflow = w.number AND e.event_id = $2 AND ${HAS_INBOX}) AS known
       FROM ${this.workflows} w WHERE w.key = $1`;
     return { text, values: [workflowKey(key), keyColumn(eventId)] };
   }
@@ -125,7 +126,7 @@ export class WorkflowStatements {
 
   /** A single statement, so that the journal, inbox and record come from one snapshot. */
   read(key: WorkflowKey): Statement {
-    const text = `SELECT ${RECORD_COLUMNS}, ${journalText(this.#entries, 'w.number')} AS journal, ${inboxText(this.#events, 'w.number')}
+    const text = `SELECT ${RECORD_COLUMNS}, ${journalText(this.#entries, 'w.number')} AS journal, ${inboxText(this.#events, `w.number AND ${HAS_INBOX}`)}
       FROM ${this.workflows} w WHERE w.key = $1`;
     return { text, values: [workflowKey(key)] };
   }

@@ -42,6 +42,7 @@ export class StepLedger {
     const ends = write.entries.filter((entry) => entry.kind === 'completed' || entry.kind === 'failed');
     const record = ends.length > 0 ? await store.get(key) : undefined;
     const answer = await store.write(key, write);
+    if (answer.writeVersion === write.expectedVersion) return answer;
     this.entries += write.entries.length;
     if (record !== undefined)
       for (const { at } of ends) this.#ended.add(idempotencyKeyOf({ record, idSeed: record.seed }, at));

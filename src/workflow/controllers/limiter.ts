@@ -3,6 +3,7 @@ import { minutes } from '../../core/base/options.js';
 import { hasEnded } from '../../core/records/workflow-journal.js';
 import type { WorkflowKey } from '../../ports/workflow-store.js';
 import { nextPollMs, type Controller, type ControllerTurn } from '../events/controller-record.js';
+import { decodeEvent, itemsOfKind } from '../events/inbox-item.js';
 import type { WorkflowLimit } from '../define/limit-options.js';
 import type { ActivationParts } from '../worker/activation-parts.js';
 import type { IntakeParts } from '../worker/event-intake.js';
@@ -10,7 +11,6 @@ import {
   LIMITER_PREFIX,
   TYPE_LIMITER,
   grantEvent,
-  grantsIn,
   ticketOf,
   type LimiterCommand,
   type Waiter,
@@ -121,7 +121,8 @@ class LimiterTurn {
       (await this.#ticket(permit.id)) === undefined
         ? []
         : await this.#parts.store('reading workflow events', (store) => store.inbox(key, 0));
-    if (!grantsIn(inbox).some((grant) => grant.limiter === this.#id)) permit.status = 'returned';
+    if (!itemsOfKind(inbox.map(decodeEvent), 'permit').some(({ limiter: id }) => id === this.#id))
+      permit.status = 'returned';
   }
 
   async #isCurrent({ id, ticket }: Waiter): Promise<boolean> {

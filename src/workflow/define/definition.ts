@@ -346,7 +346,7 @@ export type RaceResult<Entries extends Readonly<Record<string, PromiseLike<unkno
 export interface Flow {
   /** The workflow id. */
   readonly id: string;
-  /** The run number. Starts at 1 and increases with each `continueAsNew`. */
+  /** The run number. Starts at 1 and increases with each `continueAsNew` and each `retry()`. */
   readonly run: number;
   /** Aborted once a cancellation has reached the method. */
   readonly cancelled: AbortSignal;

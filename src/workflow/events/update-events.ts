@@ -1,11 +1,11 @@
 // Updates travel as signals with reserved names, so every store can hold them.
 import { minutes } from '../../core/base/options.js';
 import { noteOf, type JournalEntry, type UpdateAnswer } from '../../core/records/workflow-journal.js';
-import type { WorkflowEvent, WorkflowSnapshot } from '../../ports/workflow-store.js';
+import type { WorkflowEvent } from '../../ports/workflow-store.js';
 
 const UPDATE_PREFIX = 'pulsework/update/';
 /** `continueAsNew` empties the journal. This signal takes recent answers to the next run, for callers that still wait. */
-const ANSWERS_SIGNAL = 'pulsework/answers';
+export const ANSWERS_SIGNAL = 'pulsework/answers';
 const CARRY_MS = minutes(10);
 const MAX_CARRIED = 1_000;
 
@@ -14,7 +14,7 @@ interface NamedEvent {
   readonly name?: string | undefined;
 }
 
-interface CarriedAnswers {
+export interface CarriedAnswers {
   readonly run: number;
   readonly answers: readonly UpdateAnswer[];
 }
@@ -40,17 +40,7 @@ export function answersEvent(all: readonly UpdateAnswer[], run: number, nowMs: n
   return { kind: 'signal', name: ANSWERS_SIGNAL, eventId: `answers-${run}`, payload: { run, answers } };
 }
 
-/** The ids of callers' signals contain a slash, so a caller cannot send such an event. */
-export function carriedAnswers({ name, eventId, payload }: WorkflowEvent): CarriedAnswers | undefined {
-  return name === ANSWERS_SIGNAL && !eventId.includes('/') ? (payload as CarriedAnswers) : undefined;
-}
-
-export function findAnswer({ journal, inbox }: WorkflowSnapshot, id: string): UpdateAnswer | undefined {
-  const answers = [...journal.flatMap(answersIn), ...inbox.flatMap((event) => carriedAnswers(event)?.answers ?? [])];
-  return answers.find((answer) => answer.id === id);
-}
-
-function answersIn(entry: JournalEntry): readonly UpdateAnswer[] {
+export function answersIn(entry: JournalEntry): readonly UpdateAnswer[] {
   const note = noteOf(entry);
   return note?.kind === 'answers' ? note.answers : [];
 }

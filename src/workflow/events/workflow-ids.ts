@@ -13,8 +13,13 @@ export function keyText({ name, id }: WorkflowKey): string {
 }
 
 /** @param at the command index, with a suffix if the command sends several messages */
-export function messageIdOf({ record: { name, id, run }, idSeed }: Run, at: number | string): string {
-  return `workflow/${name}/${withoutSlashes(id)}/${run}/${at}${suffixOf(idSeed)}`;
+export function messageIdOf({ record, idSeed }: Run, at: number | string): string {
+  return `${messageIdPrefix(record)}${record.run}/${at}${suffixOf(idSeed)}`;
+}
+
+/** The start of all message ids of one workflow. */
+export function messageIdPrefix({ name, id }: WorkflowKey): string {
+  return `workflow/${name}/${withoutSlashes(id)}/`;
 }
 
 /** Escapes slashes, so that different workflow ids cannot produce the same message id. */

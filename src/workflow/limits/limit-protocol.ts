@@ -2,6 +2,7 @@
 // second, so a busy key holds no permit of the type. A permit is a signal that stays unconsumed in the workflow's
 // inbox: it survives `continueAsNew` and ends with the workflow.
 import type { WorkflowEvent, WorkflowRecord } from '../../ports/workflow-store.js';
+import { PERMIT_SIGNAL, type Grant } from '../events/inbox-item.js';
 import { SeededValues } from '../replay/seeded-values.js';
 
 /** Followed by the workflow name. */
@@ -10,7 +11,6 @@ export const LIMITER_PREFIX = 'pulsework/limiter/';
 export const TYPE_LIMITER = 'type';
 /** Keys share this many limiters, which bounds the number of records. Part of the stored format. */
 const KEY_LIMITERS = 256;
-const PERMIT_SIGNAL = 'pulsework/permit';
 
 export interface Waiter {
   /** The workflow id. */
@@ -23,12 +23,6 @@ export type LimiterCommand = Waiter & { readonly atMs: number } & (
     | { readonly kind: 'request'; readonly key: string }
     | { readonly kind: 'begun' | 'ending' }
   );
-
-export interface Grant {
-  readonly limiter: string;
-  /** The limiter has a rate, and needs a `begun` command. */
-  readonly isTimed: boolean;
-}
 
 /** Distinguishes a run from a retry, and from a later workflow with the same id. */
 export function ticketOf({ seed, run, runStartedMs }: WorkflowRecord): string {
@@ -46,8 +40,4 @@ export function grantEvent(grant: Grant, ticket: string): WorkflowEvent {
     eventId: `${PERMIT_SIGNAL}/${grant.limiter}/${ticket}`,
     payload: grant,
   };
-}
-
-export function grantsIn(inbox: readonly WorkflowEvent[]): Grant[] {
-  return inbox.filter(({ name }) => name === PERMIT_SIGNAL).map(({ payload }) => payload as Grant);
 }

@@ -102,7 +102,9 @@ export class Command {
   stuckError: JournalError | undefined;
   /** A cancellation arrived during an attempt, so the step is not retried. */
   isCancelled = false;
-  /** Issued while a retry or fork was still receiving kept results, so a child's start is not sent with the command. */
+  /** The command outlived a cancellation, which the code that awaits it must still receive. */
+  owesCancellation = false;
+  /** Issued while a retry or fork was still receiving reused results, so a child's start is not sent with the command. */
   isStartDeferred = false;
   /** The stored result of the latest attempt that succeeded after its timeout. */
   late: { readonly value?: unknown } | undefined;

@@ -24,6 +24,7 @@ interface FlowHost {
   readonly commands: readonly Command[];
   readonly values: SeededValues;
   readonly queries: Map<string, () => unknown>;
+  readonly run: number;
   readonly nowMs: number;
   readonly cancelled: AbortSignal;
   readonly promises: PromiseScope;
@@ -52,7 +53,7 @@ export function createFlow(execution: FlowHost): Flow {
   };
   const flow = {
     id: record.id,
-    run: record.run - (record.retries ?? 0),
+    run: execution.run,
     get cancelled() {
       return execution.cancelled;
     },

@@ -1,6 +1,7 @@
 // Runs a workflow method against a journal. After each entry the method gets one turn to run as far as it can. Replayed
 // and new entries take the same path, so both behave alike. The activation performs the requested commands.
 import {
+  JOURNAL_FORMAT,
   markedFormat,
   noteOf,
   originOf,
@@ -17,11 +18,22 @@ import { Compensations, compensationWork } from './compensations.js';
 import { createFlow } from './create-flow.js';
 import { checkedStored, type PlannedWorkflow } from '../define/planned-workflow.js';
 import { ReusedResults } from './reused-results.js';
+import { Cancellation } from './cancellation.js';
+import { FailureCauses } from './failure-causes.js';
+import { flowRun } from './run-origin.js';
+import {
+  acceptsCancellation,
+  acceptsCommands,
+  closingAction,
+  isFailure,
+  type Ending,
+  type RunState,
+} from './run-state.js';
 import { SearchAttributes } from './search-attributes.js';
 import { Updates } from './updates.js';
 import { SeededValues } from './seeded-values.js';
 import { crashBackoffMs, attemptEndEntry, type AttemptEnd, type StepEnvironment } from './step-end.js';
-import { JOURNAL_FORMAT, JournalFormat } from './journal-format.js';
+import { JournalFormat, type ReplayRule } from './journal-format.js';
 import { rememberUnstorable, unstorableProblem } from './unstorable-results.js';
 import type { WorkflowMethod } from '../define/definition.js';
 import { revivedValue, snapshot } from '../define/plain-value.js';
@@ -37,12 +49,6 @@ import {
 
 /** Average memory per entry, including the command and its promise but not the result. */
 const ENTRY_BYTES = 500;
-
-/** The outcome of the method, after pending work and compensations have finished. */
-export type Ending =
-  | { readonly kind: 'completed'; readonly value: unknown }
-  | { readonly kind: 'failed' | 'cancelled'; readonly error: unknown }
-  | { readonly kind: 'continued'; readonly input: unknown };
 
 /** The services that an execution needs. */
 export interface ExecutionHost {
@@ -77,7 +83,8 @@ export class Execution {
   /** Commands that may be open. Settled commands are pruned on each read. */
   #open: Command[] = [];
   readonly #compensations = new Compensations();
-  readonly #cancelled = new AbortController();
+  readonly #cancellation = new Cancellation(this);
+  readonly #causes = new FailureCauses();
   /** The journal's commands, which are compared with those that the method issues. */
   #recorded: readonly CommandEntry[] = [];
   /** Number of journal entries still to replay. */
@@ -86,18 +93,9 @@ export class Execution {
   #characters = 0;
   #timeMs: number;
   #isTurn = false;
-  #hasMethodEnded = false;
-  /** The method has returned, and its pending steps and children are being awaited. */
-  #waitsForChildren = false;
-  /** The method has not seen the cancellation yet, so its next operation rejects. */
-  #cancelsNext = false;
-  /** A cancellation prevented `continueAsNew`, so the run has no result of its own. */
-  #endsCancelled = false;
-  #commandsAtCancel: number | undefined;
-  /** Resumes `#whenSettled`. */
+  #state: RunState = { phase: 'running' };
+  /** Resumes `#close` once no command is open. */
   #onSettled: (() => void) | undefined;
-  #continued: { readonly input: unknown } | undefined;
-  ending: Ending | undefined;
   /** Why the workflow is blocked. */
   problem: Error | undefined;
 
@@ -112,9 +110,23 @@ export class Execution {
     this.attributes = new SearchAttributes(record.attributes);
   }
 
-  /** Part of idempotency keys and message ids. Runs that started in format 1 keep their ids without it. */
+  /** Whether a rule applies to this journal. */
+  has(rule: ReplayRule): boolean {
+    return this.#format.has(rule);
+  }
+
+  /** Part of idempotency keys and message ids. */
   get idSeed(): string | undefined {
-    return this.#format.initial > 1 ? this.record.seed : undefined;
+    return this.has('seededIds') ? this.record.seed : undefined;
+  }
+
+  get run(): number {
+    return flowRun(this.record, this.#format);
+  }
+
+  /** How the run ended, once its pending work and compensations have finished. */
+  get ending(): Ending | undefined {
+    return this.#state.phase === 'ended' ? this.#state.ending : undefined;
   }
 
   get nowMs(): number {
@@ -122,12 +134,12 @@ export class Execution {
   }
 
   get cancelled(): AbortSignal {
-    return this.#cancelled.signal;
+    return this.#cancellation.signal;
   }
 
   /** Whether `continueAsNew` was called. New events then belong to the next run. */
   get continues(): boolean {
-    return this.#continued !== undefined;
+    return this.#state.ending?.kind === 'continued';
   }
 
   /** Whether the execution has ended or is blocked. */
@@ -137,8 +149,7 @@ export class Execution {
 
   /** Whether a cancellation can still reach the method or its pending work. */
   get acceptsCancellation(): boolean {
-    const reaches = !this.#hasMethodEnded || this.#waitsForChildren;
-    return reaches && !this.#cancelled.signal.aborted && this.#continued === undefined;
+    return !this.cancelled.aborted && acceptsCancellation(this.#state, this);
   }
 
   /** True while the method runs; false inside a step or after awaiting a non-flow promise. */
@@ -170,13 +181,16 @@ export class Execution {
   }
 
   get acceptsUpdates(): boolean {
-    return !this.#hasMethodEnded && this.#continued === undefined && !this.#cancelsNext;
+    if (this.#state.phase !== 'running' || this.#cancellation.isPending) return false;
+    return !this.cancelled.aborted || !this.open.some(({ owesCancellation }) => owesCancellation);
   }
 
   /** Starts the method and runs it to the end of the journal, or until `problem` is set. */
   async replay(journal: readonly JournalEntry[]): Promise<void> {
     if (journal.some((entry) => (markedFormat(entry) ?? 1) > JOURNAL_FORMAT)) {
-      this.block('a newer version of Pulsework wrote this history; upgrade this worker');
+      this.block(
+        `a newer version of Pulsework wrote this history; upgrade this worker, which reads format ${JOURNAL_FORMAT}`,
+      );
       return;
     }
     this.#format = new JournalFormat(journal);
@@ -191,11 +205,12 @@ export class Execution {
     const method = await this.workflow.method().catch((error: unknown) => void (this.problem = toError(error)));
     if (method === undefined) return;
     // A run that inherited a cancellation is cancelled before its method starts.
-    const isCancelled = this.reused === undefined && this.#format.initial > 1 && journal[1]?.kind === 'cancelled';
+    const isCancelled =
+      this.reused === undefined && this.has('inheritsCancellation') && journal[1]?.kind === 'cancelled';
     if (isCancelled) this.#cancel();
     const start = isCancelled ? 2 : Number(this.reused !== undefined);
     this.#replayRemaining -= start;
-    await this.#runTurn(() => void this.#program(method, input.value));
+    await this.#runTurn(() => void this.#runMethod(method, input.value));
     for (const entry of journal.slice(start)) {
       if (this.problem !== undefined) return;
       this.abandoned.length = 0;
@@ -230,9 +245,9 @@ export class Execution {
     const waits = open.filter(({ work, name: own }) => work.command === 'signal' && !work.condition && own === name);
     if (waits.length === 0) return undefined;
     // If every open wait has lost a race, the method can continue only through a callback of such a wait.
-    // Runs that started in format 1 always deliver signals to losing waits, as they did when they were recorded.
     return (
-      waits.find((wait) => !hasLost(wait)) ?? (this.#format.initial === 1 || open.every(hasLost) ? waits[0] : undefined)
+      waits.find((wait) => !hasLost(wait)) ??
+      (!this.has('losingWaitsSkipSignals') || open.every(hasLost) ? waits[0] : undefined)
     );
   }
 
@@ -241,7 +256,7 @@ export class Execution {
     this.reused?.applied(entry);
     const format = markedFormat(entry);
     if (format !== undefined) {
-      this.#format.current = format;
+      this.#format.applyMarker(format);
       return this.#applyNote(noteOf(entry), entry.atMs);
     }
     this.#entries += 1;
@@ -256,11 +271,14 @@ export class Execution {
   /** Registers a command and compares it with the journal, if it is recorded there. */
   issue(name: string, work: CommandWork): Command {
     if (!this.#isTurn) return this.#outOfTurn(name, work);
-    if (this.#cancelsNext && work.command !== 'compensate' && work.command !== 'patched') {
-      this.#cancelsNext = false;
-      const rejected = this.#newCommand(name, work);
-      rejected.reject(workflowCancelled());
-      return rejected;
+    if (work.command !== 'compensate' && work.command !== 'patched') {
+      // The command never settles. A rejection would make a retry loop in the branch spin.
+      if (!acceptsCommands(this.#state, this)) return this.#newCommand(name, work);
+      if (this.#cancellation.isPending) {
+        const intercepted = this.#newCommand(name, work);
+        this.#cancellation.intercept(intercepted);
+        return intercepted;
+      }
     }
     if (work.command !== 'patched') this.#skipRemovedPatches();
     const command = this.#newCommand(name, work);
@@ -274,7 +292,7 @@ export class Execution {
   /** True if the patch is recorded here, or replay has reached the end of the journal. Later calls get that answer. */
   patched(change: string): boolean {
     const known = this.#patches.get(change);
-    if (known !== undefined && this.#format.initial > 1) return known;
+    if (known !== undefined && this.has('recordsPatchOnce')) return known;
     // Format 1 records every call that returned true, and those calls must replay as recorded.
     const next = this.#recorded[this.commands.length];
     const isRecorded = next?.command === 'patched' && next.name === change;
@@ -289,12 +307,12 @@ export class Execution {
 
   continueAsNew(input: unknown): Promise<never> {
     // The next run would not know about the cancellation.
-    if (this.cancelled.aborted && this.#format.current > 1) {
-      this.#cancelsNext = false;
-      this.#endsCancelled = true;
+    if (this.cancelled.aborted && this.has('cancellationPersists')) {
+      if (!this.has('cancelsEveryBranch')) this.#cancellation.isPending = false;
+      this.#cancellation.hasStoppedContinue = true;
       return Promise.reject(workflowCancelled());
     }
-    this.#continued ??= { input };
+    void this.#close({ kind: 'continued', input });
     return new Promise(() => undefined);
   }
 
@@ -405,9 +423,12 @@ export class Execution {
         return;
       case 'completed':
         return this.#complete(command, entry);
-      case 'failed':
+      case 'failed': {
         command.inDoubt = false;
-        return this.#cancellationTurn(() => this.#fail(command, failureOf(command, entry)));
+        const error = failureOf(command, entry);
+        this.#causes.add(error, command.at);
+        return this.#cancellationTurn(() => this.#fail(command, error));
+      }
     }
   }
 
@@ -415,20 +436,22 @@ export class Execution {
     Object.assign(command, { inDoubt: false, nextMs: entry.nextMs, dueMs: undefined });
     if (entry.spent) Object.assign(command, { failures: command.failures + 1, uncountedFailures: 0 });
     else command.uncountedFailures += 1;
-    if (command.isCancelled && this.#format.current > 1)
+    if (command.isCancelled && this.has('cancellationPersists'))
       await this.#cancellationTurn(() => this.#fail(command, workflowCancelled()));
+    // The end of the turn withdraws the step.
+    else if (!acceptsCommands(this.#state, this)) await this.#runTurn();
   }
 
   /** Compensates a late success first, because the method may catch the error and assume that nothing happened. */
   #fail(command: Command, error: Error): void {
-    if (command.isCancelled && isCancellation(error) && this.#format.current > 1) this.#cancelsNext = false;
+    this.#cancellation.settling(command, error);
     const compensate = command.step?.compensate;
     if (command.late === undefined || compensate === undefined) return command.reject(error);
     command.state = 'settled';
     const step = compensationWork(compensate, revivedValue(command.late.value));
-    void this.issue(command.name, { command: 'compensate', step, undoes: command.at }).promise.then(() =>
-      command.reject(error),
-    );
+    const compensation = this.issue(command.name, { command: 'compensate', step, undoes: command.at });
+    compensation.owesCancellation = command.owesCancellation && !isCancellation(error);
+    void compensation.promise.then(() => command.reject(error));
   }
 
   async #complete(command: Command, entry: Extract<JournalEntry, { kind: 'completed' }>): Promise<void> {
@@ -440,7 +463,8 @@ export class Execution {
       return;
     }
     const { value } = checked;
-    if (command.work.command === 'step') this.#compensations.add(command, value);
+    if (command.work.command === 'step' && entry.shared !== true) this.#compensations.add(command, value);
+    this.#cancellation.settling(command);
     return this.#runTurn(() => command.resolve(value));
   }
 
@@ -450,96 +474,93 @@ export class Execution {
     this.promises.run(act);
     await this.#host.turn();
     this.#isTurn = false;
+    const intercepted = this.#cancellation.endTurn();
+    if (intercepted.length > 0) return this.#runTurn(() => intercepted.forEach(rejectAsCancelled));
+    if (this.has('bugBlocksAtOnce') && this.#blockOnBug(true)) return;
     const onSettled = this.#onSettled;
     if (onSettled !== undefined) this.#withdrawPending();
     if (onSettled !== undefined && this.open.length === 0) {
       this.#onSettled = undefined;
       return this.#runTurn(onSettled);
     }
-    if (this.#continued !== undefined && !this.#hasMethodEnded) this.#continue(this.#continued.input);
-    if (this.problem !== undefined || this.ending !== undefined || this.open.length > 0) return;
+    if (this.isOver || this.open.length > 0) return;
     this.problem = diverged(
       `the workflow method is awaiting a non-flow promise, or one that can never settle${this.#last()}; wrap other asynchronous work in flow.step()`,
     );
   }
 
-  /** Continues as new only after pending work settles, so that no step result is lost. */
-  #continue(input: unknown): void {
-    for (const command of this.open) if (command.isWait) command.state = 'withdrawn';
-    if (this.open.length > 0) return;
-    this.#hasMethodEnded = true;
-    this.ending = { kind: 'continued', input };
+  /** Looks for a programming error that no code has awaited. @returns whether there is one */
+  #blockOnBug(includesRaceLosers: boolean): boolean {
+    const bug = this.promises.unhandled(includesRaceLosers).find(isProgrammingError);
+    if (bug !== undefined) this.problem ??= methodProblem(bug);
+    return bug !== undefined;
   }
 
-  async #program(method: WorkflowMethod<never, unknown>, input: unknown): Promise<void> {
+  async #runMethod(method: WorkflowMethod<never, unknown>, input: unknown): Promise<void> {
     try {
       const value = await this.#watched(() => method(createFlow(this), input as never));
-      if (this.#continued !== undefined) return;
-      await this.#returned(value);
+      const { isPending, hasStoppedContinue } = this.#cancellation;
+      if (hasStoppedContinue || (isPending && this.has('cancellationPersists'))) throw workflowCancelled();
+      // Pending branches may still change the returned object.
+      void this.#close({ kind: 'completed', value: this.has('copiesResultOnReturn') ? snapshot(value) : value });
     } catch (error) {
-      if (isProgrammingError(error)) {
-        this.problem ??= methodProblem(error);
-        return;
-      }
-      if (this.#continued !== undefined || this.problem !== undefined) return;
-      await this.#whenSettled(false);
-      // In-doubt steps have now been retried and settled, so it is safe to compensate.
-      for (const { command, undo } of this.#compensations.reversed())
-        await this.issue(command.name, { command: 'compensate', step: undo, undoes: command.at }).promise;
-      this.ending ??= { kind: isCancellation(error) ? 'cancelled' : 'failed', error };
+      if (isProgrammingError(error)) this.problem ??= methodProblem(error);
+      if (this.problem !== undefined) return;
+      void this.#close({ kind: isCancellation(error) ? 'cancelled' : 'failed', error, causes: this.#causes.of(error) });
     }
   }
 
-  /** Completes the workflow. @throws a cancellation or a bug that the method has not seen */
-  async #returned(value: unknown): Promise<void> {
-    if (this.#endsCancelled || (this.#cancelsNext && this.#format.current > 1)) throw workflowCancelled();
-    // Pending branches may still change the returned object.
-    const result = this.#format.current > 1 ? snapshot(value) : value;
-    await this.#whenSettled(true);
-    // Report a bug in an async function that the method never awaited.
-    const bug = this.promises.unhandled().find(isProgrammingError);
-    if (bug !== undefined && this.#format.initial > 1) throw bug;
-    this.ending ??= { kind: 'completed', value: result };
+  /** The only way out of the `running` phase. The first ending wins. */
+  async #close(ending: Ending): Promise<void> {
+    if (this.#state.phase !== 'running') return;
+    this.#state = { phase: 'closing', ending };
+    if (ending.kind !== 'completed' && this.has('exitFailsUpdates')) this.updates.close();
+    await this.#pendingWork(ending);
+    if (ending.kind === 'completed' && this.has('bugBlocksOnReturn') && this.#blockOnBug(false)) return;
+    if (isFailure(ending)) {
+      this.#state = { phase: 'compensating', ending };
+      for (const { command, undo } of this.#compensations.reversed())
+        await this.issue(command.name, { command: 'compensate', step: undo, undoes: command.at }).promise;
+    }
+    this.#state = { phase: 'ended', ending };
   }
 
-  /** Waits for pending work after the method ends. Withdraws sleeps and signals, and children if it failed. */
-  async #whenSettled(waitsForChildren: boolean): Promise<void> {
-    this.#hasMethodEnded = true;
-    this.#waitsForChildren = waitsForChildren;
-    this.#withdrawPending();
-    // A parallel branch may issue its next command many microtasks later, so format 2 decides at the end of a turn.
-    if (this.#format.current > 1) await new Promise<void>((resolve) => (this.#onSettled = resolve));
+  /** Resolves once no command is open, so that no step result is lost. */
+  async #pendingWork({ kind }: Ending): Promise<void> {
+    // After `continueAsNew`, the rest of the turn may still use its waits.
+    if (kind !== 'continued') this.#withdrawPending();
+    if (kind === 'continued' || this.has('closesAtEndOfTurn'))
+      await new Promise<void>((resolve) => (this.#onSettled = resolve));
     while (this.open.length > 0) await Promise.allSettled(this.open.map(({ promise }) => promise));
-    this.#waitsForChildren = false;
   }
 
   #withdrawPending(): void {
+    const { ending } = this.#state;
     for (const command of this.open) {
-      const isLeft = command.isWait || (command.kind === 'child' && !this.#waitsForChildren);
-      if (isLeft) command.state = 'withdrawn';
-      if (isLeft && command.kind === 'child') this.abandoned.push(command);
+      if (ending === undefined || closingAction(command, ending, this) === 'await') continue;
+      command.state = 'withdrawn';
+      if (command.kind === 'child') this.abandoned.push(command);
+      if (command.late !== undefined) this.#compensations.add(command, revivedValue(command.late.value));
     }
   }
 
   /** Runs a turn that may deliver the cancellation. */
   async #cancellationTurn(act: () => void): Promise<void> {
     await this.#runTurn(act);
-    // The rejection reached only work in the background, while the method itself waits for a running step.
-    const isUnnoticed =
-      this.commands.length === this.#commandsAtCancel && this.open.some(({ kind }) => kind === 'step');
-    if (isUnnoticed && this.#format.current > 1) this.#cancelsNext = true;
+    this.#cancellation.afterRejections(this.commands.length, this.open);
   }
 
   /** Rejects pending waits once. A running step is aborted, and its result is recorded first. */
   #cancel(): void {
-    this.#commandsAtCancel = this.commands.length;
-    this.#cancelled.abort(workflowCancelled());
-    this.#cancelsNext = true;
+    this.#cancellation.request(this.commands.length);
     for (const command of this.open) {
       command.isCancelled = command.kind === 'step' && !command.isSent && command.step?.rerunsOnCancel !== true;
-      if (command.kind === 'compensate' || command.kind === 'publish' || command.inDoubt) continue;
+      if (command.kind === 'compensate' || command.kind === 'publish' || command.inDoubt) {
+        this.#cancellation.postpone(command);
+        continue;
+      }
       if (command.kind === 'child') this.abandoned.push(command);
-      this.#cancelsNext = false;
+      this.#cancellation.isPending = false;
       this.#fail(command, workflowCancelled());
     }
   }
@@ -561,6 +582,10 @@ export class Execution {
     const last = this.commands.at(-1);
     return last === undefined ? '' : ` after ${commandText(last)}`;
   }
+}
+
+function rejectAsCancelled(command: Command): void {
+  if (command.state === 'open') command.reject(workflowCancelled());
 }
 
 /** Applies an attempt entry. Only remote attempts get `dueMs`; `StepRun` times out local ones. */

@@ -1,23 +1,62 @@
 // Tracks which replay rules apply to a journal. A journal has format 1 up to its first format marker.
-//
-// Format 2 adds tagged values, error fields, late results and the rules that keep a cancellation from being lost. A run
-// that starts in format 2 also has its seed in its ids, and records each patch once.
-import { formatMarker, markedFormat, type JournalEntry } from '../../core/records/workflow-journal.js';
+import { JOURNAL_FORMAT, formatMarker, markedFormat, type JournalEntry } from '../../core/records/workflow-journal.js';
 import { hasTaggedValue } from '../define/plain-value.js';
 
-export const JOURNAL_FORMAT = 2;
+/** Rules that hold for a whole run, with the first format in which a run must have started. */
+const RUN_RULES = {
+  /** Idempotency keys and message ids contain the run's seed. */
+  seededIds: 2,
+  /** Unanswered remote steps and remote children are sent again. */
+  repeatsRequests: 2,
+  recordsPatchOnce: 2,
+  /** A cancellation that the previous run left in the inbox takes effect before the method starts. */
+  inheritsCancellation: 2,
+  losingWaitsSkipSignals: 2,
+  /** A bug in a branch that nothing awaited blocks the workflow when the method returns. */
+  bugBlocksOnReturn: 2,
+  /** A bug in any branch, including the loser of a race, blocks the workflow in the same turn. */
+  bugBlocksAtOnce: 3,
+  /** After the method throws, nothing new starts and no step is retried. */
+  failureStopsWork: 3,
+  /** Each branch receives the cancellation, and pending work receives it while the run is closing. */
+  cancelsEveryBranch: 3,
+  /** An update fails if the method throws or continues as new before the handler has finished. */
+  exitFailsUpdates: 3,
+  runCountsRetries: 3,
+} as const;
+
+/** Rules that hold from a marker of this format on. A format 1 journal is upgraded when it needs one of them. */
+const ENTRY_RULES = {
+  /** A cancellation stops retries and `continueAsNew`, and a method that has not seen it cannot complete. */
+  cancellationPersists: 2,
+  copiesResultOnReturn: 2,
+  /** Pending work counts as finished only at the end of a turn, once every branch has issued its next command. */
+  closesAtEndOfTurn: 2,
+} as const;
+
+const UPGRADED_FORMAT = 2;
+
+export type ReplayRule = keyof typeof RUN_RULES | keyof typeof ENTRY_RULES;
 
 export class JournalFormat {
   /** The format in which the run started. */
-  readonly initial: number;
+  readonly #initial: number;
   /** The format at the entry that is being applied. */
-  current: number;
+  #current: number;
   #isEmpty: boolean;
 
   constructor([first]: readonly JournalEntry[]) {
     this.#isEmpty = first === undefined;
-    this.initial = first === undefined ? JOURNAL_FORMAT : (markedFormat(first) ?? 1);
-    this.current = this.initial;
+    this.#initial = first === undefined ? JOURNAL_FORMAT : (markedFormat(first) ?? 1);
+    this.#current = this.#initial;
+  }
+
+  has(rule: ReplayRule): boolean {
+    return isRunRule(rule) ? this.#initial >= RUN_RULES[rule] : this.#current >= ENTRY_RULES[rule];
+  }
+
+  applyMarker(format: number): void {
+    this.#current = Math.max(this.#current, format);
   }
 
   /**
@@ -25,15 +64,20 @@ export class JournalFormat {
    * rule, so that older workers can run it for as long as possible.
    */
   markersBefore(entry: JournalEntry, isCancelled: boolean): readonly JournalEntry[] {
-    const upgrades = this.current < JOURNAL_FORMAT && (isCancelled || needsFormat2(entry));
+    const upgrades = this.#current < UPGRADED_FORMAT && (isCancelled || needsUpgrade(entry));
     if (!this.#isEmpty && !upgrades) return [];
     this.#isEmpty = false;
-    this.current = JOURNAL_FORMAT;
-    return [formatMarker(JOURNAL_FORMAT, entry.atMs)];
+    this.applyMarker(UPGRADED_FORMAT);
+    return [formatMarker(this.#current, entry.atMs)];
   }
 }
 
-function needsFormat2(entry: JournalEntry): boolean {
+function isRunRule(rule: ReplayRule): rule is keyof typeof RUN_RULES {
+  return rule in RUN_RULES;
+}
+
+/** Format 1 also lacks tagged values, error fields and late results. */
+function needsUpgrade(entry: JournalEntry): boolean {
   if (entry.kind === 'cancelled' || 'late' in entry) return true;
   if (entry.kind === 'failed') return entry.error.fields !== undefined || entry.error.cause !== undefined;
   return 'value' in entry && hasTaggedValue(entry.value);

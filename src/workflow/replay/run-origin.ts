@@ -10,12 +10,15 @@ import {
   type ReusedResult,
   type UpdateRequest,
   type RunOrigin,
-  type UnreadSignal,
 } from '../../core/records/workflow-journal.js';
-import type { RestoredWorkflow, WorkflowSnapshot } from '../../ports/workflow-store.js';
+import type { RestoredWorkflow, WorkflowEvent, WorkflowRecord, WorkflowSnapshot } from '../../ports/workflow-store.js';
+import { stepFailed } from '../define/recorded-error.js';
 import { WorkflowError, keyOf } from '../define/workflow-errors.js';
+import { decodeEvent, itemsOfKind } from '../events/inbox-item.js';
+import { answersIn, updateSignal } from '../events/update-events.js';
+import { JournalFormat } from './journal-format.js';
 
-type Source = Pick<WorkflowSnapshot, 'record' | 'journal'>;
+type Source = Pick<WorkflowSnapshot, 'record' | 'journal' | 'inbox'>;
 type Settlement = NonNullable<ReusedResult['entry']>;
 
 /** Where the new run stops following the journal. */
@@ -37,27 +40,54 @@ export interface NextRun {
   readonly changes: Partial<RestoredWorkflow['record']>;
 }
 
+/** The value of `flow.run`. */
+export function flowRun({ run, retries = 0, runOffset = 0 }: WorkflowRecord, format: JournalFormat): number {
+  return run - (format.has('runCountsRetries') ? runOffset : retries);
+}
+
 export function retriedWorkflow(source: Source, next: NextRun): RestoredWorkflow {
-  const { run, retries = 0, createdMs, parent, parentSeed, context, seed } = source.record;
-  const own = { run: run + 1, retries: retries + 1, createdMs, parent, parentSeed, context };
-  const journal = [noteEntry(plannedOrigin(source, next.from), next.nowMs)];
-  const inbox = next.from === undefined ? unreadSignals(source) : [];
+  const { run, retries = 0, runOffset, createdMs, parent, parentSeed, context, seed } = source.record;
+  const own = { run: run + 1, retries: retries + 1, runOffset, createdMs, parent, parentSeed, context };
+  const origin = plannedOrigin(source, next.from);
+  const journal = [noteEntry(origin, next.nowMs)];
+  const inbox = next.from === undefined ? [...repeatedUpdates(source, origin), ...unreadSignals(source)] : [];
   return { record: { ...newRecord(source, next), ...own, ...next.changes }, journal, inbox, replacesSeed: seed };
 }
 
-function unreadSignals({ journal }: Source): readonly UnreadSignal[] {
-  return journal.map(noteOf).findLast((note) => note?.kind === 'unread')?.signals ?? [];
+/** Updates that were confirmed after the failed step run again, because the retry would otherwise lose their effect. */
+function repeatedUpdates({ journal }: Source, { results }: RunOrigin): readonly WorkflowEvent[] {
+  const confirmed = new Set(journal.flatMap(answersIn).flatMap(({ id, error }) => (error === undefined ? id : [])));
+  for (const result of results) if ('id' in result) confirmed.delete(result.id);
+  return journal.map(noteOf).flatMap((note) => {
+    if (note?.kind !== 'update' || !confirmed.has(note.id)) return [];
+    return { kind: 'signal', eventId: note.id, name: updateSignal(note.name), payload: note.value };
+  });
+}
+
+/** The inbox of an ended workflow holds the events that arrived during its last write. */
+function unreadSignals({ journal, inbox }: Source): readonly WorkflowEvent[] {
+  const noted = journal.map(noteOf).findLast((note) => note?.kind === 'unread')?.signals ?? [];
+  return [...noted, ...itemsOfKind(inbox.map(decodeEvent), 'signal')];
 }
 
 export function forkedWorkflow(source: Source, next: NextRun): RestoredWorkflow {
-  const journal = [noteEntry({ ...plannedOrigin(source, next.from), children: [] }, next.nowMs)];
+  const origin = plannedOrigin(source, next.from);
+  // A terminated workflow neither completes nor compensates its steps, so the fork takes them over.
+  const results = source.record.status === 'terminated' ? origin.results : origin.results.map(markedAsShared);
+  const journal = [noteEntry({ ...origin, results, children: [] }, next.nowMs)];
   return { record: { ...newRecord(source, next), ...next.changes }, journal };
 }
 
-function newRecord({ record }: Source, { seed, nowMs }: NextRun): RestoredWorkflow['record'] {
-  const { name, id, version, input, attributes, run, retries = 0 } = record;
+function markedAsShared(result: RunOrigin['results'][number]): RunOrigin['results'][number] {
+  if (!('place' in result) || result.command !== 'step' || result.entry?.kind !== 'completed') return result;
+  return { ...result, entry: { ...result.entry, shared: true } };
+}
+
+function newRecord({ record, journal }: Source, { seed, nowMs }: NextRun): RestoredWorkflow['record'] {
+  const { name, id, version, input, attributes } = record;
+  const run = flowRun(record, new JournalFormat(journal));
   const times = { createdMs: nowMs, runStartedMs: nowMs };
-  return { name, id, version, input, attributes, seed, run: run - retries, status: 'running', waits: [], ...times };
+  return { name, id, version, input, attributes, seed, run, status: 'running', waits: [], ...times };
 }
 
 function plannedOrigin(source: Source, from: NextRun['from']): RunOrigin {
@@ -234,8 +264,8 @@ function pointOfFailure({ record, journal }: Source): ResumePoint {
   const point = { index: cancelIndex(journal), fromAt: Infinity, failures: new Set<JournalEntry>() };
   const commands = journal.filter(isCommand);
   const settlements = journal.filter(isSettlement).filter(({ at }) => commands[at]?.command !== 'compensate');
-  const isCause = (entry: JournalEntry): boolean =>
-    entry.kind === 'failed' && mentions(record.error, entry.error.message);
+  const causes = journal.find((entry) => entry.kind === 'ended')?.causes ?? causesByMessage(record.error, journal);
+  const isCause = (entry: JournalEntry): boolean => entry.kind === 'failed' && causes.includes(entry.at);
   const cause = settlements.findLast(isCause) ?? settlements.at(-1);
   if (record.status !== 'failed' || cause === undefined) return point;
   const index = journal.indexOf(cause);
@@ -245,6 +275,16 @@ function pointOfFailure({ record, journal }: Source): ResumePoint {
     if (isCause(entry) || (entry.kind === 'failed' && next.kind !== 'command')) point.failures.add(entry);
   }
   return { ...point, index: Math.min(point.index, index) };
+}
+
+/** For older histories, and for code that copied a step's message into a new error. A step's name outranks its text. */
+function causesByMessage(thrown: JournalError | undefined, journal: Source['journal']): readonly number[] {
+  const commands = journal.filter(isCommand);
+  const quoted = journal
+    .filter((entry) => entry.kind === 'failed')
+    .filter(({ error }) => mentions(thrown, error.message));
+  const named = quoted.filter(({ at, error }) => mentions(thrown, stepFailed(commands[at]?.name ?? '', error).message));
+  return (named.length > 0 ? named : quoted).map(({ at }) => at);
 }
 
 function mentions(error: JournalError | undefined, message: string): boolean {

@@ -21,6 +21,7 @@ export class Updates {
   readonly answers: Map<string, UpdateAnswer> = new Map();
   /** Updates without a recorded answer. */
   readonly #open: Map<string, { readonly name: string; result?: Result }> = new Map();
+  #isClosed = false;
   readonly #redact: Redact | undefined;
   readonly #block: (problem: Error) => void;
 
@@ -48,9 +49,8 @@ export class Updates {
     try {
       if ((await handler.validate?.(input)) === false) throw new Error('its validator returned false');
       isAccepted = true;
-      update.result = {
-        value: plainValue(await handler.handle(input), `the result of update ${JSON.stringify(name)}`),
-      };
+      const value = plainValue(await handler.handle(input), `the result of update ${JSON.stringify(name)}`);
+      update.result = this.#isClosed ? UNFINISHED : { value };
     } catch (error) {
       if (isAccepted && isProgrammingError(error)) {
         this.#block(methodProblem(error));
@@ -58,6 +58,12 @@ export class Updates {
       }
       update.result = { error: recordedError(toError(error), this.#redact), ...(!isAccepted && { rejected: true }) };
     }
+  }
+
+  /** Fails the updates that finish from now on, because their changes to the workflow's state would be lost. */
+  close(): void {
+    // The result of a handler that has already returned is one microtask away.
+    void Promise.resolve().then(() => (this.#isClosed = true));
   }
 
   recorded(answers: readonly UpdateAnswer[]): void {

@@ -16,8 +16,6 @@ export class ActivationReporter {
   readonly #parts: Parts;
   #record: WorkflowRecord | undefined;
   #observer: ActivationObserver | undefined;
-  /** Progress that is not persisted yet. */
-  #unpersisted: WorkflowProgress[] = [];
   readonly #steps = new Map<Command, StepObserver>();
   #end: ActivationEnd = { status: 'lost' };
 
@@ -34,16 +32,19 @@ export class ActivationReporter {
   }
 
   /** @param command the entry's command, before the entry is applied */
-  note(entry: JournalEntry, command: Command | undefined): void {
-    if (!this.#parts.feed.hasListeners || this.#record === undefined) return;
-    const progress = progressOf(this.#record, entry, command);
-    if (progress !== undefined) this.#unpersisted.push(progress);
+  progressFor(entry: JournalEntry, command: Command | undefined): WorkflowProgress | undefined {
+    return this.#parts.feed.hasListeners && this.#record ? progressOf(this.#record, entry, command) : undefined;
   }
 
   /** @param wakeMs the next wake time, if the write released the lease */
-  written(change: WorkflowChange, released: boolean, wakeMs: number | undefined): void {
+  written(
+    change: WorkflowChange,
+    released: boolean,
+    wakeMs: number | undefined,
+    persisted: readonly WorkflowProgress[],
+  ): void {
     if (released) this.#end = { status: change.status, ...('error' in change && { error: change.error }) };
-    for (const progress of this.#unpersisted.splice(0)) this.#parts.feed.tell(progress);
+    for (const progress of persisted) this.#parts.feed.tell(progress);
     if (!released || !this.#parts.feed.hasListeners || this.#record === undefined) return;
     const about = this.#identity(this.#record);
     if (change.status === 'continued') this.#parts.feed.tell({ ...about, kind: 'continued' });

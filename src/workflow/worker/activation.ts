@@ -1,47 +1,49 @@
 // An activation runs one workflow under its lease until it can only wait. It replays the journal, consumes events and
 // runs steps. Each change is persisted before anything depends on it.
+import { toError } from '../../core/base/errors.js';
 import { minutes } from '../../core/base/options.js';
-import { journalError, noteOf, type JournalEntry, type WorkflowWait } from '../../core/records/workflow-journal.js';
+import { journalError, noteEntry, type JournalEntry, type WorkflowWait } from '../../core/records/workflow-journal.js';
+import { isStill } from '../../ports/workflow-state.js';
 import type {
   AcquiredWorkflow,
-  InboxEvent,
-  OutgoingRow,
   WorkflowChange,
   WorkflowKey,
   WorkflowWrite,
   WriteAnswer,
 } from '../../ports/workflow-store.js';
-import { isStill } from '../../ports/workflow-state.js';
-import { ActivationReporter } from './activation-reporter.js';
-import type { ActivationParts } from './activation-parts.js';
-import { commandText, type Command, type RemoteWork } from '../replay/command.js';
-import { endOf } from './workflow-end.js';
+import type { PlannedWorkflow } from '../define/planned-workflow.js';
+import { WorkflowError, keyOf, workflowCancelled } from '../define/workflow-errors.js';
+import { decodeEvent, itemsOfKind, type InboxItem } from '../events/inbox-item.js';
+import { answersEvent } from '../events/update-events.js';
+import { idempotencyKeyOf } from '../events/workflow-ids.js';
+import type { Command } from '../replay/command.js';
 import { Execution } from '../replay/execution.js';
-import { Inbox, type ConsumedEvent } from './inbox.js';
+import type { Ending } from '../replay/run-state.js';
+import type { AttemptEnd, StepEnvironment } from '../replay/step-end.js';
+import { ActivationLog } from './activation-log.js';
+import type { ActivationParts } from './activation-parts.js';
+import { ActivationReporter } from './activation-reporter.js';
+import { Admission } from './admission.js';
+import { Inbox } from './inbox.js';
 import { InboxFreshness } from './inbox-freshness.js';
 import { Lease } from './lease.js';
-import { OutgoingRows } from './outgoing-rows.js';
 import {
   childStart,
   childStartMs,
-  readyEntry,
-  dueEntry,
-  stepInCrashBackoff,
-  newEntries,
   describeWaits,
+  dueEntry,
+  newEntries,
   nextWakeMs,
+  readyEntry,
+  stepInCrashBackoff,
 } from './new-commands.js';
-import type { AttemptEnd, StepEnvironment } from '../replay/step-end.js';
-import { Admission } from './admission.js';
-import type { PlannedWorkflow } from '../define/planned-workflow.js';
+import { OutgoingRows } from './outgoing-rows.js';
+import { PendingWrite } from './pending-write.js';
+import { nextAttemptMs, remoteAttempt } from './remote-steps.js';
 import { StepHeartbeats } from './step-heartbeats.js';
 import { StepRun } from './step-run.js';
 import { TimeoutBarrier } from './timeout-barrier.js';
-import { nextAttemptMs, remoteAttempt } from './remote-steps.js';
-import { idempotencyKeyOf } from '../events/workflow-ids.js';
-import { WorkflowError, keyOf, workflowCancelled } from '../define/workflow-errors.js';
-import { answersEvent } from '../events/update-events.js';
-import type { LogFields, Logger } from '../../ports/logger.js';
+import { forcedEnd, runEnd, type WorkflowEnd } from './workflow-end.js';
 
 /** Retry delay for an unregistered version, with a custom store that does not filter by version. */
 const POSTPONE_MS = minutes(1);
@@ -49,6 +51,27 @@ const POSTPONE_MS = minutes(1);
 const BLOCKED_MS = minutes(10);
 /** Forces a write even if the workflow method never waits. */
 const MAX_BATCH = 100;
+/** How often new events may reject the last write. Signals that nothing reads must not keep a workflow alive. */
+const MAX_REJECTED_ENDS = 3;
+
+/** Each phase does one unit of work and returns the next phase. A terminate event preempts all of them. */
+type Phase =
+  /** Waits for the permits of the workflow's limits, and then replays the journal. */
+  | {
+      readonly kind: 'admitting';
+      readonly workflow: PlannedWorkflow | undefined;
+      readonly journal: readonly JournalEntry[];
+    }
+  /** Restarts the steps that the previous activation left in doubt. */
+  | { readonly kind: 'recovering' }
+  | { readonly kind: 'running' }
+  /** Releases a workflow that cannot run on this worker for now. */
+  | { readonly kind: 'parking'; readonly change: WorkflowChange; readonly wakeMs: number }
+  | { readonly kind: 'ending'; readonly end: WorkflowEnd; readonly rejections: number }
+  | { readonly kind: 'released'; readonly wakeMs: number | undefined };
+
+const RECOVERING: Phase = { kind: 'recovering' };
+const RUNNING: Phase = { kind: 'running' };
 
 export class Activation {
   readonly key: WorkflowKey;
@@ -59,15 +82,18 @@ export class Activation {
   readonly #log: ActivationLog;
   readonly #rows: OutgoingRows;
   readonly #barrier: TimeoutBarrier;
-  readonly #batch = new PendingWrite();
+  #batch = new PendingWrite();
+  /** Entries in the batch that the execution has not received yet. */
+  readonly #unapplied: JournalEntry[] = [];
   readonly #running = new Map<Command, StepRun>();
-  readonly #ended: { readonly run: StepRun; readonly end: AttemptEnd }[] = [];
+  readonly #finishedAttempts: { readonly run: StepRun; readonly end: AttemptEnd }[] = [];
   readonly #heartbeats = new StepHeartbeats();
   #admission: Admission | undefined;
   #execution!: Execution;
   #inbox!: Inbox;
   #draining = false;
   #wasAcquired = false;
+  #hasLoggedBlock = false;
   #isAwake = false;
   #wakeUp: (() => void) | undefined;
 
@@ -88,17 +114,18 @@ export class Activation {
    * @throws store errors, including WORKFLOW_LEASE_LOST; a later activation resumes the work
    */
   async run(terminates: boolean): Promise<number | undefined> {
-    const kept = this.#parts.kept.take(this.key);
-    const acquired = await this.#lease.acquire(kept?.known, terminates);
+    const cached = this.#parts.kept.take(this.key);
+    const acquired = await this.#lease.acquire(cached?.known, terminates);
     if (acquired === undefined) return undefined;
     this.#wasAcquired = true;
     this.#reporter.begin(acquired);
     try {
       const { writeVersion, record } = acquired;
-      return await this.#work(
-        acquired,
-        isStill(kept?.known, { ...record, writeVersion }) ? kept?.execution : undefined,
-      );
+      const isCurrent = isStill(cached?.known, { ...record, writeVersion });
+      let phase = this.#begin(acquired, isCurrent ? cached?.execution : undefined);
+      while (phase.kind !== 'released')
+        phase = await (this.#inbox.has('terminate') ? this.#terminate() : this.#runPhase(phase));
+      return phase.wakeMs;
     } finally {
       this.#lease.end();
       const message = `workflow ${keyOf(this.key)}: this worker no longer holds its lease`;
@@ -144,221 +171,218 @@ export class Activation {
     this.#lease.lose();
   }
 
-  /** @param kept a cached execution that is still current and needs no replay */
-  async #work(acquired: AcquiredWorkflow, kept: Execution | undefined): Promise<number | undefined> {
-    const { record, journal } = acquired;
-    this.#inbox = new Inbox(acquired.inbox);
+  /** @param cached an execution that is still current and needs no replay */
+  #begin({ record, journal, inbox }: AcquiredWorkflow, cached: Execution | undefined): Phase {
     const workflow = this.#parts.workflowFor(record);
+    this.#inbox = new Inbox(inbox);
     this.#heartbeats.restore(record.waits);
-    this.#admission = Admission.of(acquired, workflow, this.#lease, this.#parts);
-    if (this.#inbox.has('terminate')) return this.#terminate();
-    if (workflow === undefined) return this.#postpone(record.version);
-    const queued = this.#admission && kept === undefined && (await this.#awaitPermits(workflow, journal));
-    if (queued) return queued.wakeMs;
-    this.#execution = kept ?? new Execution(workflow, record, this.#parts);
-    if (kept === undefined) {
-      await this.#execution.replay(journal.length === 0 ? this.#firstEntries() : journal);
-      await this.#applyEntries([]);
-      const carried =
-        this.#execution.problem === undefined && this.#inbox.takeAnswers(record.run, this.#parts.clock.now());
-      if (carried) await this.#consume(carried);
+    this.#admission = Admission.of(record, this.#inbox.items, workflow, this.#lease, this.#parts);
+    if (cached !== undefined) {
+      this.#execution = cached;
+      return RECOVERING;
     }
-    return this.#runUntilIdle();
+    return { kind: 'admitting', workflow, journal };
   }
 
-  /** @returns undefined if the workflow may run. A cancelled workflow needs no permit to compensate. */
-  async #awaitPermits(
-    workflow: PlannedWorkflow,
-    journal: readonly JournalEntry[],
-  ): Promise<{ readonly wakeMs: number | undefined } | undefined> {
-    if (journal.some(({ kind }) => kind === 'cancelled')) return undefined;
-    for (;;) {
-      const wait = await this.#admission?.request(workflow, this.#inbox.events);
-      if (wait === undefined) return undefined;
-      if (this.#inbox.has('cancel'))
-        return journal.length > 0 ? undefined : { wakeMs: await this.#terminate('cancelled') };
-      if (wait instanceof Error) return { wakeMs: await this.#block(wait) };
-      const waits = [wait, ...this.#heartbeats.waits];
-      const { released } = await this.#write({ status: 'running', waits }, { seen: this.#inbox.seen });
-      if (released) return { wakeMs: undefined };
-      await this.#fetch();
-      if (this.#inbox.has('terminate')) return { wakeMs: await this.#terminate() };
+  #runPhase(phase: Exclude<Phase, { kind: 'released' }>): Promise<Phase> {
+    switch (phase.kind) {
+      case 'admitting':
+        return this.#admit(phase);
+      case 'recovering':
+      case 'running':
+        this.#lease.check();
+        if (this.#batch.entries.length >= MAX_BATCH) return this.#flush().then(() => phase);
+        if (this.#unapplied.length > 0) return this.#apply(this.#unapplied.shift()).then(() => phase);
+        return phase.kind === 'running' ? this.#advance() : this.#recover();
+      case 'parking':
+        return this.#release(phase.change, phase.wakeMs, phase);
+      case 'ending':
+        return this.#end(phase.end, phase.rejections);
     }
   }
 
-  /** A cancellation that arrived as the previous run ended must take effect before this run does anything. */
-  #firstEntries(): readonly JournalEntry[] {
-    if (this.#execution.record.run > 1 && this.#inbox.has('cancel'))
-      this.#add({ kind: 'cancelled', atMs: this.#parts.clock.now() });
-    return [...this.#batch.entries];
-  }
-
-  async #runUntilIdle(): Promise<number | undefined> {
-    if (this.#inbox.has('terminate')) return this.#terminate();
-    const lost = stepInCrashBackoff(this.#execution, this.#parts.clock.now());
-    if (lost !== undefined && this.#execution.problem === undefined) return this.#backOffAfterCrash(lost);
-    await this.#startSteps(({ inDoubt }) => inDoubt);
-    for (;;) {
-      await this.#advance();
-      if (this.#inbox.has('terminate')) return this.#terminate();
-      if (this.#running.size === 0 && this.#execution.problem !== undefined)
-        return this.#block(this.#execution.problem);
-      if (this.#execution.ending !== undefined) return this.#finish();
-      await this.#startSteps(() => true);
-      if (this.#inbox.has('terminate')) continue;
-      if (this.#running.size > 0) await this.#waitForWork();
-      // A remote step that could not be sent may have ended the workflow without running.
-      else if (!this.#execution.isOver) {
-        const released = await this.#release();
-        if (released !== undefined) return released.wakeMs;
-      }
-      await this.#fetch();
+  async #admit(phase: Extract<Phase, { kind: 'admitting' }>): Promise<Phase> {
+    const { workflow, journal } = phase;
+    const { record } = this.#lease;
+    if (workflow === undefined) {
+      this.#log.postponed(record.version);
+      return { kind: 'parking', change: { status: 'running', waits: record.waits }, wakeMs: this.#nowMs + POSTPONE_MS };
     }
-  }
-
-  /** Processes finished attempts, events and due timers, one at a time. */
-  async #advance(): Promise<void> {
-    for (;;) {
-      this.#lease.check();
-      const ended = this.#ended.shift();
-      if (ended !== undefined) await this.#attemptEnded(ended.run, ended.end);
-      else if (this.#isAtEnd) return;
-      else if (!(await this.#takeNext())) {
-        const facts = this.#facts;
-        if (this.#barrier.holds(this.#execution.runnable, facts.nowMs)) return;
-        const due = dueEntry(this.#execution, facts);
-        if (due === undefined) return;
-        await this.#record(due);
-      }
+    // A cancelled workflow needs no permit to compensate.
+    const needsPermits = this.#admission !== undefined && !journal.some(({ kind }) => kind === 'cancelled');
+    const wait = needsPermits ? await this.#admission?.request(workflow, this.#inbox.items) : undefined;
+    if (wait !== undefined && !this.#inbox.has('cancel')) {
+      if (wait instanceof Error) return this.#block(wait);
+      return this.#release({ status: 'running', waits: [wait, ...this.#heartbeats.waits] }, undefined, phase);
     }
+    if (wait !== undefined && journal.length === 0)
+      return this.#end(forcedEnd('cancelled', record, this.#rows, this.#nowMs));
+    this.#execution = new Execution(workflow, record, this.#parts);
+    // A cancellation that arrived as the previous run ended must take effect before this run does anything.
+    if (journal.length === 0 && record.run > 1 && this.#inbox.has('cancel'))
+      this.#add({ kind: 'cancelled', atMs: this.#nowMs });
+    await this.#execution.replay(journal.length === 0 ? [...this.#batch.entries] : journal);
+    await this.#apply(undefined);
+    return RECOVERING;
   }
 
-  /** Whether further events can no longer affect the execution. */
-  get #isAtEnd(): boolean {
-    const { problem, ending } = this.#execution;
-    return problem !== undefined || ending !== undefined || this.#inbox.has('terminate');
+  async #recover(): Promise<Phase> {
+    if (this.#execution.problem !== undefined) return RUNNING;
+    if (this.#inbox.has('answers') && (await this.#consumeEvent('answers'))) return RECOVERING;
+    const crashed = stepInCrashBackoff(this.#execution, this.#nowMs);
+    if (crashed === undefined) {
+      await this.#startSteps(({ inDoubt }) => inDoubt);
+      return RUNNING;
+    }
+    if (await this.#consumeEvent('cancel')) return RECOVERING;
+    // This step may have crashed earlier workers. Delay it to protect other workflows.
+    const { name, nextMs } = crashed;
+    // Log once per backoff: a step that was already logged is first in `waits`.
+    const [known] = this.#lease.record.waits;
+    if (known?.name !== name || known.untilMs !== nextMs) this.#log.backingOff(crashed);
+    const open = [crashed, ...this.#execution.open.filter((each) => each !== crashed)];
+    return { kind: 'parking', change: { status: 'running', waits: this.#waits([], open) }, wakeMs: nextMs };
   }
 
-  async #attemptEnded(run: StepRun, end: AttemptEnd): Promise<void> {
-    const { command } = run;
-    this.#running.delete(command);
-    const entry = this.#execution.attemptEntry(command, end, this.#facts);
-    this.#reporter.stepEnded(command, entry);
-    if (entry !== undefined) await this.#record(entry);
-  }
-
-  get #facts(): StepEnvironment {
-    return { nowMs: this.#parts.clock.now(), random: this.#parts.random };
-  }
-
-  /** Records a ready result, consumes an event or sends the start of a child. @returns false if none is possible */
-  async #takeNext(): Promise<boolean> {
+  /** Processes one finished attempt, event or timer. If there is none, starts steps and waits. */
+  async #advance(): Promise<Phase> {
     const execution = this.#execution;
-    const facts = this.#facts;
-    const ready = readyEntry(execution, facts.nowMs);
+    const finished = this.#finishedAttempts.shift();
+    if (finished !== undefined) return this.#apply(this.#addAttemptEnd(finished.run, finished.end)).then(() => RUNNING);
+    const { problem, ending } = execution;
+    if (problem !== undefined && this.#running.size === 0) return this.#block(problem);
+    if (ending !== undefined) return this.#finish(ending);
+    if (problem === undefined && (await this.#processNext())) return RUNNING;
+    await this.#startSteps(() => true);
+    if (this.#unapplied.length > 0) return RUNNING;
+    if (this.#running.size > 0) await this.#waitForWork();
+    // A remote step that could not be sent may have ended the workflow without running.
+    else if (!execution.isOver) return this.#suspend();
+    await this.#fetch();
+    return RUNNING;
+  }
+
+  #addAttemptEnd({ command }: StepRun, end: AttemptEnd): JournalEntry | undefined {
+    this.#running.delete(command);
+    const entry = this.#execution.attemptEntry(command, end, this.#environment);
+    this.#reporter.stepEnded(command, entry);
+    if (entry !== undefined) this.#add(entry);
+    // Undoing an earlier timer would now discard the result of a step.
+    this.#batch.timeout = undefined;
+    return entry;
+  }
+
+  get #nowMs(): number {
+    return this.#parts.clock.now();
+  }
+
+  get #environment(): StepEnvironment {
+    return { nowMs: this.#nowMs, random: this.#parts.random };
+  }
+
+  /** Records a ready result, consumes an event, starts a child or fires a timer. @returns false if none is possible */
+  async #processNext(): Promise<boolean> {
+    const execution = this.#execution;
+    const ready = readyEntry(execution, this.#nowMs);
     if (ready !== undefined) await this.#record(ready);
-    if (ready !== undefined || execution.isOver) return true;
-    const taken = await this.#inbox.next(execution, facts);
-    if (taken !== undefined) {
-      await this.#consume(taken);
-      return true;
-    }
-    for (const signal of this.#inbox.newlyBufferedSignals(execution)) this.#log.withheld(signal);
-    const child = execution.runnable.find((command) => childStartMs(command, execution) <= facts.nowMs);
-    if (child === undefined) return false;
-    const { entry, outgoing } = await childStart(execution, child, this.#rows, this.#parts);
-    this.#batch.outgoing.push(...outgoing);
-    await this.#record(entry);
+    if (ready !== undefined || execution.isOver || (await this.#consumeEvent())) return true;
+    for (const signal of this.#inbox.newlyBufferedSignals(execution)) this.#log.buffered(signal);
+    const environment = this.#environment;
+    const child = execution.runnable.find((command) => childStartMs(command, execution) <= environment.nowMs);
+    if (child !== undefined) return this.#startChild(child).then(() => true);
+    if (this.#barrier.holds(execution.runnable, environment.nowMs)) return false;
+    const due = dueEntry(execution, environment);
+    if (due === undefined) return false;
+    const awaited = new Set(execution.open.filter(({ kind }) => kind === 'signal').map(({ name }) => name));
+    this.#batch.beforeTimer([...awaited].filter((name) => execution.signalWait(name) !== undefined));
+    await this.#record(due);
     return true;
   }
 
-  async #consume(taken: ConsumedEvent): Promise<void> {
-    this.#batch.consumed.push(taken.event.seq);
-    this.#barrier.consumed(taken.event);
-    if (taken.dropped !== undefined) this.#log.dropped(taken.event, taken.dropped);
-    if (taken.entry !== undefined) await this.#record(taken.entry);
-    if (taken.entry?.kind === 'cancelled')
+  /** @param kind @default any kind @returns false if no event can be applied */
+  async #consumeEvent(kind?: InboxItem['kind']): Promise<boolean> {
+    const applied = await this.#inbox.next(this.#execution, this.#environment, kind);
+    if (applied === undefined) return false;
+    const { item, seq, entry, dropped, restartsChild, isRetained } = applied;
+    if (isRetained !== true) this.#batch.consumed.push(seq);
+    if (item.kind === 'marker') this.#barrier.markerReceived(item.sentMs);
+    if (item.kind === 'signal' && dropped !== undefined) this.#log.dropped(item, dropped);
+    if (restartsChild !== undefined) await this.#startChild(restartsChild);
+    if (entry !== undefined) await this.#record(entry);
+    if (entry?.kind === 'cancelled')
       for (const [command, run] of this.#running) if (command.kind === 'step') run.abort(workflowCancelled());
+    return true;
   }
 
-  async #record(entry: JournalEntry): Promise<void> {
+  async #startChild(child: Command): Promise<void> {
+    const { entry, outgoing } = await childStart(this.#execution, child, this.#rows, this.#parts);
+    this.#batch.outgoing.push(...outgoing);
+    await this.#record(entry);
+  }
+
+  #record(entry: JournalEntry): Promise<void> {
     this.#add(entry);
-    // Do not advance a workflow that is about to be terminated.
-    if (!this.#inbox.has('terminate')) await this.#applyEntries([entry]);
+    return this.#apply(entry);
   }
 
-  /** Applies `entries` and every entry that follows from them without waiting. The method may loop forever. */
-  async #applyEntries(entries: readonly JournalEntry[]): Promise<void> {
-    const left = [...entries];
-    do {
-      this.#lease.check();
-      // The workflow is blocked: record step results, but do not apply them.
-      if (this.#execution.problem !== undefined) return;
-      const entry = left.shift();
-      if (entry !== undefined) await this.#execution.apply(entry);
-      left.push(...(await this.#recordNewCommands()));
-      if (this.#batch.entries.length < MAX_BATCH) continue;
-      await this.#write({ status: 'running', waits: this.#waits() });
-      await this.#fetch();
-      if (this.#inbox.has('terminate')) return;
-    } while (left.length > 0);
-  }
-
-  /** Records new commands. @returns the results of commands that settle as soon as they are recorded */
-  async #recordNewCommands(): Promise<readonly JournalEntry[]> {
-    if (this.#execution.problem !== undefined) return [];
-    const asked = await newEntries(this.#execution, this.#rows, this.#parts);
-    this.#batch.outgoing.push(...asked.outgoing);
-    for (const entry of asked.commands) {
-      this.#add(entry);
-      await this.#execution.apply(entry);
+  /** Advances the method, and records the commands that it issues. A blocked execution receives nothing. */
+  async #apply(entry: JournalEntry | undefined): Promise<void> {
+    const execution = this.#execution;
+    if (entry !== undefined && execution.problem === undefined) await execution.apply(entry);
+    if (execution.problem !== undefined) return;
+    const { commands, outgoing, settled } = await newEntries(execution, this.#rows, this.#parts);
+    this.#batch.outgoing.push(...outgoing);
+    for (const command of commands) {
+      this.#add(command);
+      await execution.apply(command);
     }
-    for (const entry of asked.settled) this.#add(entry);
-    return asked.settled;
+    for (const result of settled) this.#add(result);
+    this.#unapplied.push(...settled);
   }
 
-  #add(entry: JournalEntry, isExecuted = true): void {
+  #add(entry: JournalEntry): void {
     const command = 'at' in entry ? this.#execution.commands[entry.at] : undefined;
-    this.#reporter.note(entry, command);
     if (command?.step !== undefined && !('keptMs' in entry)) this.#log.stepEnded(command, entry);
-    const markers = isExecuted ? this.#execution.markersBefore(entry) : [];
-    this.#batch.entries.push(...(this.#admission?.marked(markers) ?? markers), entry);
+    this.#batch.entries.push(...this.#markersBefore(entry));
+    this.#batch.add(entry, this.#reporter.progressFor(entry, command));
+  }
+
+  #markersBefore(entry: JournalEntry): readonly JournalEntry[] {
+    const markers = this.#execution.markersBefore(entry);
+    return this.#admission?.marked(markers) ?? markers;
   }
 
   async #startSteps(which: (command: Command) => boolean): Promise<void> {
-    if (this.#draining || this.#execution.problem !== undefined) return;
-    const nowMs = this.#parts.clock.now();
-    const starting = this.#execution.runnable.filter(
-      (command) =>
-        command.step !== undefined &&
-        !command.stuck &&
-        nextAttemptMs(command, this.#execution) <= nowMs &&
-        !this.#running.has(command) &&
-        which(command),
-    );
-    if (starting.length === 0) return;
-    for (const command of starting) {
-      const { at, attempts, step } = command;
-      if (step?.remote === undefined || this.#parts.workFor(this.#execution.record, command) !== undefined)
+    const execution = this.#execution;
+    if (this.#draining) return;
+    const nowMs = this.#nowMs;
+    const isDue = (command: Command): boolean =>
+      !command.stuck && nextAttemptMs(command, execution) <= nowMs && !this.#running.has(command) && which(command);
+    const starting: Command[] = [];
+    for (const command of execution.runnable) {
+      const { at, attempts, step, state } = command;
+      // A remote step that cannot be sent advances the method, which can change what may start.
+      if (execution.problem !== undefined || this.#unapplied.length > 0) break;
+      if (step === undefined || state !== 'open' || !isDue(command)) continue;
+      starting.push(command);
+      if (step.remote === undefined || this.#parts.workFor(execution.record, command) !== undefined) {
         await this.#record({ kind: 'attempt', at, attempt: attempts + 1, atMs: nowMs });
-      else await this.#sendAttempt(command, step.remote);
+        continue;
+      }
+      const { entry, outgoing } = await remoteAttempt(execution, command, step.remote, this.#rows, this.#nowMs);
+      this.#batch.outgoing.push(...outgoing);
+      await this.#record(entry);
     }
+    if (starting.length === 0) return;
     // Persist the attempt first, so that recovery knows that the step may have run.
-    await this.#write({ status: 'running', waits: this.#waits(starting) });
+    await this.#write(this.#currentStatus(starting));
     for (const command of starting) if (command.inDoubt && !command.isSent) this.#start(command);
-  }
-
-  async #sendAttempt(command: Command, remote: RemoteWork): Promise<void> {
-    const { nowMs } = this.#facts;
-    const { entry, outgoing } = await remoteAttempt(this.#execution, command, remote, this.#rows, nowMs);
-    this.#batch.outgoing.push(...outgoing);
-    await this.#record(entry);
   }
 
   #start(command: Command): void {
     const { record } = this.#execution;
-    const run = new StepRun(command, this.#parts.clock, (ended, end) => {
-      this.#ended.push({ run: ended, end });
+    const run = new StepRun(command, this.#parts.clock, (finished, end) => {
+      this.#finishedAttempts.push({ run: finished, end });
       this.#resume();
     });
     this.#running.set(command, run);
@@ -375,139 +399,16 @@ export class Activation {
     );
   }
 
-  async #release(): Promise<{ readonly wakeMs: number | undefined } | undefined> {
-    const nowMs = this.#parts.clock.now();
-    const isStuck = this.#execution.open.some(({ stuck }) => stuck);
-    const wakeMs = nextWakeMs(this.#execution, this.#barrier.delayedUntilMs);
-    // More work became due in the meantime. Keep the lease unless the worker is shutting down.
-    if (!this.#draining && wakeMs !== undefined && wakeMs <= nowMs) return undefined;
-    const error = this.#execution.open.find(({ stuck }) => stuck)?.stuckError;
-    const change: WorkflowChange = { status: isStuck ? 'stuck' : 'running', waits: this.#waits(), error };
-    const answer = await this.#write(change, { seen: this.#inbox.seen, wakeMs });
-    if (!answer.released) return undefined;
-    if (!this.#draining) this.#parts.kept.keep(this.key, this.#execution, answer.writeVersion);
-    return { wakeMs };
-  }
-
-  #block(problem: Error): Promise<number | undefined> {
-    this.#log.blocked(problem);
-    const change = {
-      status: 'blocked',
-      waits: this.#heartbeats.waits,
-      error: journalError(problem, this.#parts.redact),
-    } as const;
-    return this.#park(change, this.#parts.clock.now() + BLOCKED_MS);
-  }
-
-  /** Releases a workflow that cannot run on this worker. Only a terminate event is still processed. */
-  async #park(change: WorkflowChange, wakeMs: number): Promise<number | undefined> {
-    for (;;) {
-      const { released } = await this.#write(change, { seen: this.#inbox.seen, wakeMs });
-      if (released) return wakeMs;
-      await this.#fetch();
-      if (this.#inbox.has('terminate')) return this.#terminate();
-    }
-  }
-
-  #fetch(): Promise<void> {
-    if (!this.#freshness.beginRead(this.#inbox.seen)) return Promise.resolve();
-    return this.#inbox.fetch((afterSeq) => this.#lease.inbox(afterSeq));
-  }
-
-  #postpone(version: number): Promise<number | undefined> {
-    this.#log.postponed(version);
-    const change = { status: 'running', waits: this.#lease.record.waits } as const;
-    return this.#park(change, this.#parts.clock.now() + POSTPONE_MS);
-  }
-
-  /** This step may have crashed earlier workers. Delay it to protect other workflows. */
-  #backOffAfterCrash(command: Command): Promise<number | undefined> {
-    const { name, nextMs } = command;
-    // Log once per backoff: a step that was already logged is first in `waits`.
-    const [known] = this.#lease.record.waits;
-    if (known?.name !== name || known.untilMs !== nextMs) this.#log.backingOff(command);
-    const others = this.#execution.open.filter((each) => each !== command);
-    return this.#park({ status: 'running', waits: this.#waits([], [command, ...others]) }, nextMs);
-  }
-
-  /** Ends the run with the outcome of its method. */
-  async #finish(): Promise<number | undefined> {
-    const end = await endOf(this.#execution, this.#rows, this.#parts);
-    if ('problem' in end) return this.#block(end.problem);
-    if (end.change.status === 'failed' || end.change.status === 'cancelled') this.#noteUnreadSignals();
-    return this.#end(end.change, end.entries, end.outgoing);
-  }
-
-  /** Ends the workflow without running its code. */
-  #terminate(status: 'terminated' | 'cancelled' = 'terminated'): Promise<number | undefined> {
-    const code = status === 'terminated' ? 'WORKFLOW_TERMINATED' : 'WORKFLOW_CANCELLED';
-    const error = { name: 'WorkflowError', code, message: `the workflow was ${status}` };
-    const entry: JournalEntry = { kind: 'ended', atMs: this.#parts.clock.now(), status, error };
-    this.#noteUnreadSignals();
-    this.#add(entry, false);
-    return this.#end({ status, error }, [], this.#rows.forParent(this.#lease.record, { error }));
-  }
-
-  /** The store empties the inbox of an ended workflow, so the journal keeps its signals for a retry. */
-  #noteUnreadSignals(): void {
-    this.#batch.entries.push(...this.#inbox.unreadNote(this.#parts.clock.now()));
-  }
-
-  async #end(
-    change: WorkflowChange,
-    entries: readonly JournalEntry[],
-    outgoing: PendingWrite['outgoing'],
-  ): Promise<number | undefined> {
-    for (const entry of entries) this.#add(entry);
-    this.#batch.outgoing.push(...outgoing);
-    const isContinued = change.status === 'continued';
-    if (isContinued) await this.#carryAnswers();
-    const wakeMs = isContinued ? this.#parts.clock.now() : undefined;
-    if (!isContinued && this.#admission !== undefined) await this.#admission.ending();
-    // Unseen events stay in the inbox for the next run, which starts immediately.
-    await this.#write(change, { seen: Number.MAX_SAFE_INTEGER, wakeMs });
-    if (!isContinued) this.#admission?.ended();
-    if (!isContinued) this.#parts.onEnded(this.key);
-    return wakeMs;
-  }
-
-  async #carryAnswers(): Promise<void> {
-    const { updates, record } = this.#execution;
-    const nowMs = this.#parts.clock.now();
-    const event = answersEvent([...updates.answers.values()], record.run, nowMs);
-    if (event === undefined) return;
-    // Callers can read the event, so its answers must be durable first.
-    await this.#write({ status: 'running', waits: [] });
-    await this.#parts.store('storing a workflow event', (store) => store.append(this.key, event, { nowMs, keepMs: 0 }));
-  }
-
-  async #write(
-    change: WorkflowChange,
-    release?: { readonly seen: number; readonly wakeMs?: number | undefined },
-  ): Promise<WriteAnswer> {
-    const sends = this.#batch.outgoing.length > 0;
-    const released = release === undefined ? {} : { release };
-    try {
-      const answer = await this.#lease.write({ change, reportsInbox: true, ...this.#batch.take(), ...released });
-      this.#freshness.written(answer.inboxSeq);
-      this.#reporter.written(change, answer.released, release?.wakeMs);
-      return answer;
-    } finally {
-      // Wake the relay even after an error, because the write may have succeeded.
-      if (sends) this.#parts.onOutgoing();
-    }
-  }
-
   /** Waits for a wake-up or the next due time. */
   async #waitForWork(): Promise<void> {
-    if (!this.#batch.isEmpty || this.#heartbeats.needsWrite)
-      await this.#write({ status: 'running', waits: this.#waits() });
+    const isNewlyBlocked = this.#execution.problem !== undefined && !this.#hasLoggedBlock;
+    if (!this.#batch.isEmpty || this.#heartbeats.needsWrite || isNewlyBlocked) await this.#write(this.#currentStatus());
     // Work that cannot start now must not set the timer, or this loop would spin.
     const mayStart = (command: Command): boolean => !this.#draining && !this.#running.has(command);
     const wakeMs = this.#execution.isOver
       ? undefined
       : nextWakeMs(this.#execution, this.#barrier.delayedUntilMs, mayStart);
-    const delayMs = (wakeMs ?? Infinity) - this.#parts.clock.now();
+    const delayMs = (wakeMs ?? Infinity) - this.#nowMs;
     const timer =
       delayMs === Infinity ? undefined : this.#parts.clock.setTimer(Math.max(0, delayMs), () => this.wake());
     if (!this.#isAwake) await new Promise<void>((resolve) => (this.#wakeUp = resolve));
@@ -515,6 +416,150 @@ export class Activation {
     this.#wakeUp = undefined;
     timer?.cancel();
     this.#lease.check();
+  }
+
+  /** Releases a workflow that can only wait. */
+  async #suspend(): Promise<Phase> {
+    const wakeMs = nextWakeMs(this.#execution, this.#barrier.delayedUntilMs);
+    // More work became due in the meantime. Keep the lease unless the worker is shutting down.
+    if (this.#draining || wakeMs === undefined || wakeMs > this.#nowMs) {
+      const stuck = this.#execution.open.find((command) => command.stuck);
+      const change = { status: stuck ? 'stuck' : 'running', waits: this.#waits(), error: stuck?.stuckError } as const;
+      const { released, writeVersion } = await this.#write(change, { release: { seen: this.#inbox.seen, wakeMs } });
+      if (released && !this.#draining) this.#parts.kept.keep(this.key, this.#execution, writeVersion);
+      if (released) return { kind: 'released', wakeMs };
+    }
+    await this.#fetch();
+    return RUNNING;
+  }
+
+  /** @param otherwise the next phase if an event has arrived, so that the lease is still held */
+  async #release(change: WorkflowChange, wakeMs: number | undefined, otherwise: Phase): Promise<Phase> {
+    const { released } = await this.#write(change, { release: { seen: this.#inbox.seen, wakeMs } });
+    if (released) return { kind: 'released', wakeMs };
+    await this.#fetch();
+    return otherwise;
+  }
+
+  #block(problem: Error): Phase {
+    const change = this.#blockedStatus(problem, this.#heartbeats.waits);
+    return { kind: 'parking', change, wakeMs: this.#nowMs + BLOCKED_MS };
+  }
+
+  #blockedStatus(problem: Error, waits: readonly WorkflowWait[]): WorkflowChange {
+    if (!this.#hasLoggedBlock) this.#log.blocked(problem);
+    this.#hasLoggedBlock = true;
+    return { status: 'blocked', waits, error: journalError(problem, this.#parts.redact) };
+  }
+
+  /** @param starting steps that start as soon as the status is written */
+  #currentStatus(starting: readonly Command[] = []): WorkflowChange {
+    const { problem } = this.#execution;
+    const waits = this.#waits(starting);
+    return problem === undefined ? { status: 'running', waits } : this.#blockedStatus(problem, waits);
+  }
+
+  /** Ends the run with the outcome of its method. */
+  async #finish(ending: Ending): Promise<Phase> {
+    const end = await runEnd(this.#execution, ending, this.#rows, this.#parts);
+    if ('problem' in end) return this.#block(end.problem);
+    const entries = end.entries.flatMap((entry) => [...this.#markersBefore(entry), entry]);
+    return this.#end({ ...end, entries });
+  }
+
+  #terminate(): Promise<Phase> {
+    // The results of finished steps belong in the history, but the method must not advance.
+    for (const { run, end } of this.#finishedAttempts.splice(0)) this.#addAttemptEnd(run, end);
+    this.#batch.timeout = undefined;
+    return this.#end(forcedEnd('terminated', this.#lease.record, this.#rows, this.#nowMs));
+  }
+
+  /** The only way in which a run ends. @param rejections how often new events have rejected this write */
+  async #end(end: WorkflowEnd, rejections = 0): Promise<Phase> {
+    const { change } = end;
+    if (change.status === 'continued') {
+      await this.#carryAnswers();
+      return this.#restart(change);
+    }
+    await this.#admission?.ending();
+    const { seen, items, seqs } = this.#inbox;
+    const signals = itemsOfKind(items, 'signal');
+    const last = this.#batch.copy();
+    if (signals.length > 0) last.add(noteEntry({ kind: 'unread', signals }, this.#nowMs));
+    for (const entry of end.entries) last.add(entry, this.#reporter.progressFor(entry, undefined));
+    last.outgoing.push(...end.outgoing);
+    last.consumed = last.consumed.concat(seqs);
+    const { timeout } = this.#batch;
+    const unlessNewEvent = timeout !== undefined && rejections < MAX_REJECTED_ENDS;
+    const answer = await this.#write(change, { release: { seen }, keepsInbox: true, unlessNewEvent }, last);
+    if (!answer.released && timeout !== undefined) {
+      this.#inbox.add(await this.#lease.inbox(seen));
+      if (!itemsOfKind(this.#inbox.items, 'signal').some(({ name }) => timeout.signals.has(name)))
+        return { kind: 'ending', end, rejections: rejections + 1 };
+      // The signal was accepted before its timeout was stored, so the signal wins. A replay undoes the timeout.
+      this.#batch = timeout.before;
+      return this.#restart({ status: 'running', waits: this.#lease.record.waits });
+    }
+    const late = (answer.inboxSeq ?? 0) > seen ? await this.#lateItems(seen) : [];
+    this.#log.unread([...signals, ...itemsOfKind(late, 'signal')], change.status);
+    this.#parts.onEnded(this.key);
+    await this.#admission?.ended(late);
+    return { kind: 'released', wakeMs: undefined };
+  }
+
+  /** Releases the workflow for a new activation, which starts immediately and receives all unconsumed events. */
+  async #restart(change: WorkflowChange): Promise<Phase> {
+    const wakeMs = this.#nowMs;
+    await this.#write(change, { release: { seen: Number.MAX_SAFE_INTEGER, wakeMs } });
+    return { kind: 'released', wakeMs };
+  }
+
+  /** Reads the events that arrived during the last write. They stay in the store for a retry. */
+  async #lateItems(seen: number): Promise<readonly InboxItem[]> {
+    try {
+      const events = await this.#parts.storeOnce('reading workflow events', (store) => store.inbox(this.key, seen));
+      return events.map(decodeEvent);
+    } catch (error) {
+      this.#log.lateEventsUnknown(toError(error));
+      return [];
+    }
+  }
+
+  async #carryAnswers(): Promise<void> {
+    const { updates, record } = this.#execution;
+    const nowMs = this.#nowMs;
+    const event = answersEvent([...updates.answers.values()], record.run, nowMs);
+    if (event === undefined) return;
+    // Callers can read the event, so its answers must be durable first.
+    await this.#write({ status: 'running', waits: [] });
+    await this.#parts.store('storing a workflow event', (store) => store.append(this.key, event, { nowMs, keepMs: 0 }));
+  }
+
+  async #flush(): Promise<void> {
+    await this.#write(this.#currentStatus());
+    await this.#fetch();
+  }
+
+  async #fetch(): Promise<void> {
+    if (this.#freshness.beginRead(this.#inbox.seen)) this.#inbox.add(await this.#lease.inbox(this.#inbox.seen));
+  }
+
+  async #write(
+    change: WorkflowChange,
+    options: Pick<WorkflowWrite, 'release' | 'keepsInbox' | 'unlessNewEvent'> = {},
+    batch: PendingWrite = this.#batch,
+  ): Promise<WriteAnswer> {
+    try {
+      const answer = await this.#lease.write({ change, reportsInbox: true, ...batch.contents, ...options });
+      if (options.unlessNewEvent === true && !answer.released) return answer;
+      this.#batch = new PendingWrite();
+      if (!answer.released) this.#freshness.written(answer.inboxSeq);
+      this.#reporter.written(change, answer.released, options.release?.wakeMs, batch.progress);
+      return answer;
+    } finally {
+      // Wake the relay even after an error, because the write may have succeeded.
+      if (batch.outgoing.length > 0) this.#parts.onOutgoing();
+    }
   }
 
   /** @param starting steps that start as soon as this write completes */
@@ -525,83 +570,5 @@ export class Activation {
 
   #abortSteps(reason: Error): void {
     for (const run of this.#running.values()) run.abort(reason);
-  }
-}
-
-/** Changes collected for the next store write. */
-class PendingWrite {
-  entries: JournalEntry[] = [];
-  consumed: number[] = [];
-  outgoing: OutgoingRow[] = [];
-
-  get isEmpty(): boolean {
-    return this.entries.length + this.consumed.length + this.outgoing.length === 0;
-  }
-
-  /** Empties the batch. A failed write is retried unchanged. */
-  take(): Pick<WorkflowWrite, 'entries' | 'consumed' | 'outgoing' | 'attributes'> {
-    const { entries, consumed, outgoing } = this;
-    this.entries = [];
-    this.consumed = [];
-    this.outgoing = [];
-    const note = entries.map(noteOf).findLast((each) => each?.kind === 'attributes');
-    return { entries, consumed, outgoing, ...(note && { attributes: note.attributes }) };
-  }
-}
-
-/** Log lines written by an activation. */
-class ActivationLog {
-  readonly #key: WorkflowKey;
-  readonly #logger: Logger;
-
-  constructor(key: WorkflowKey, logger: Logger) {
-    this.#key = key;
-    this.#logger = logger;
-  }
-
-  /** Logs a failed attempt or step. Ignores other journal entries. */
-  stepEnded(command: Command, entry: JournalEntry): void {
-    if (entry.kind !== 'failed' && entry.kind !== 'attempt-failed' && entry.kind !== 'stuck') return;
-    if (entry.error.code === 'WORKFLOW_CANCELLED' && command.isCancelled) return;
-    const level = entry.kind === 'attempt-failed' ? 'warn' : 'error';
-    const what =
-      entry.kind === 'stuck'
-        ? 'workflow is stuck: a compensation failed permanently; fix the cause, then call resume()'
-        : 'workflow step failed';
-    const { at, attempts: attempt } = command;
-    this.#write(level, what, { step: commandText(command), at, attempt, reason: entry.error.message });
-  }
-
-  backingOff(command: Command): void {
-    const { attempts, nextMs: untilMs } = command;
-    const what = 'workflow is backing off: a step was interrupted repeatedly and may be crashing its workers';
-    this.#write('warn', what, { step: commandText(command), attempts, untilMs });
-  }
-
-  blocked(problem: Error): void {
-    this.#write(
-      'error',
-      'workflow is blocked: its code is invalid or does not match its history; deploy corrected code',
-      { error: problem },
-    );
-  }
-
-  postponed(version: number): void {
-    this.#write('warn', 'workflow postponed: its version is not registered on this worker', { version });
-  }
-
-  withheld(signal: string): void {
-    const what =
-      'workflow signal stays buffered: another promise won the race against its flow.signal() call; await that call again to receive the signal';
-    this.#write('warn', what, { signal });
-  }
-
-  dropped({ name, eventId }: InboxEvent, reason: string): void {
-    const what = 'workflow signal dropped: it does not match the schema';
-    this.#write('warn', what, { signal: name, eventId, reason });
-  }
-
-  #write(level: 'warn' | 'error', what: string, fields: LogFields): void {
-    this.#logger[level](what, { workflow: this.#key.name, id: this.#key.id, ...fields });
   }
 }

@@ -1,20 +1,14 @@
 // The workflow's side of its limits, for one activation: requests permits and announces their return.
 import { describeValue, toError } from '../../core/base/errors.js';
 import type { JournalEntry, WorkflowWait } from '../../core/records/workflow-journal.js';
-import type { WorkflowEvent, WorkflowKey, WorkflowRecord, WorkflowStore } from '../../ports/workflow-store.js';
+import type { WorkflowKey, WorkflowRecord, WorkflowStore } from '../../ports/workflow-store.js';
 import { createRecord, sendCommand } from '../events/controller-record.js';
+import { itemsOfKind, type InboxItem } from '../events/inbox-item.js';
 import { isLimited } from '../define/limit-options.js';
 import { checkedStored, type PlannedWorkflow } from '../define/planned-workflow.js';
 import { diverged } from '../define/workflow-errors.js';
 import type { ActivationParts } from './activation-parts.js';
-import {
-  LIMITER_PREFIX,
-  TYPE_LIMITER,
-  grantsIn,
-  keyLimiter,
-  ticketOf,
-  type LimiterCommand,
-} from '../limits/limit-protocol.js';
+import { LIMITER_PREFIX, TYPE_LIMITER, keyLimiter, ticketOf, type LimiterCommand } from '../limits/limit-protocol.js';
 import { newLimiterState } from '../limits/limiter-state.js';
 
 const MAX_KEY_LENGTH = 256;
@@ -35,12 +29,13 @@ export class Admission {
 
   /** Returns undefined for a workflow that has nothing to do with limits. */
   static of(
-    { record, inbox }: { readonly record: WorkflowRecord; readonly inbox: readonly WorkflowEvent[] },
+    record: WorkflowRecord,
+    inbox: readonly InboxItem[],
     workflow: PlannedWorkflow | undefined,
     lease: RetryingStore,
     parts: Parts,
   ): Admission | undefined {
-    const limiters = grantsIn(inbox).map(({ limiter }) => limiter);
+    const limiters = itemsOfKind(inbox, 'permit').map(({ limiter }) => limiter);
     if (record.waits[0]?.limiter !== undefined) limiters.push(record.waits[0].limiter);
     if (limiters.length === 0 && workflow?.options.limits === undefined) return undefined;
     return new Admission(record, limiters, lease, parts);
@@ -56,9 +51,9 @@ export class Admission {
   }
 
   /** Requests the next missing permit. @returns what to wait for, why the workflow is blocked, or undefined if it may run */
-  async request(workflow: PlannedWorkflow, inbox: readonly WorkflowEvent[]): Promise<WorkflowWait | Error | undefined> {
+  async request(workflow: PlannedWorkflow, inbox: readonly InboxItem[]): Promise<WorkflowWait | Error | undefined> {
     const { limits = {} } = workflow.options;
-    const grants = grantsIn(inbox);
+    const grants = itemsOfKind(inbox, 'permit');
     // Never ask for a key while holding the permit of the type: the key's holder may be waiting for that permit.
     if (limits.perKey !== undefined && grants.length === 0) {
       const key = await limitKey(workflow, this.#record.input);
@@ -85,8 +80,12 @@ export class Admission {
     for (const limiter of this.#limiters) await this.#send(limiter, { kind: 'ending', ...this.#commandFields });
   }
 
-  /** Call after that write. */
-  ended(): void {
+  /** Call after that write. @param late the items that arrived during the write */
+  async ended(late: readonly InboxItem[]): Promise<void> {
+    for (const { limiter } of itemsOfKind(late, 'permit')) {
+      this.#limiters.add(limiter);
+      await this.#send(limiter, { kind: 'ending', ...this.#commandFields });
+    }
     for (const limiter of this.#limiters) this.#wake(limiter);
   }
 

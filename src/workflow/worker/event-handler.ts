@@ -12,7 +12,7 @@ import {
   type EventMessage,
 } from '../events/event-message.js';
 import { WAKE_ONLY, markerTime } from '../events/marker-event.js';
-import { isStoreDown, storeEvent, type IntakeParts } from './event-intake.js';
+import { deadLetterReason, isStoreDown, storeEvent, type IntakeParts } from './event-intake.js';
 
 const NEWER_FORMAT_RETRY_MS = seconds(30);
 /** Longer than a deploy. Later events of the same workflow wait behind the deferred one. */
@@ -50,7 +50,10 @@ async function handle(
   try {
     if (markerTime(payload) !== WAKE_ONLY) {
       const result = await storeEvent(name, payload, parts.telemetry.contextOf(properties), parts);
-      if (result.kind === 'invalid') return poison(result.error);
+      // Like `signalWithStart`, a start that carries a signal is rejected if the workflow has ended.
+      const reason =
+        kind === 'start' || result.kind === 'invalid' ? deadLetterReason(name, payload, result) : undefined;
+      if (reason !== undefined) return poison(reason);
       if (result.kind === 'child-rejected')
         return success(eventTopic(result.parent).message(result.reply, { key: result.reply.id }));
       if (result.kind === 'unknown')

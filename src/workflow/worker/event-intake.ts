@@ -11,9 +11,9 @@ import { exceededLimit } from '../events/event-limits.js';
 import { updateName } from '../events/update-events.js';
 import { messageIdOf } from '../events/workflow-ids.js';
 import { retriedWorkflow } from '../replay/run-origin.js';
-import { markerTime } from '../events/marker-event.js';
+import { decodeEvent } from '../events/inbox-item.js';
 import { checkedStored, type DeclaredWorkflow } from '../define/planned-workflow.js';
-import { WorkflowError, keyOf } from '../define/workflow-errors.js';
+import { WorkflowError, keyOf, wrongState } from '../define/workflow-errors.js';
 
 /** How long a signal is kept if it arrives before its workflow starts. */
 const EARLY_SIGNAL_MS = hours(24);
@@ -75,6 +75,13 @@ function attachedSignal({ id, signal }: StartEvent): Exclude<EventMessage, Start
   return signal && { v: 1, id, kind: 'signal', eventId: signal.eventId, name: signal.name, payload: signal.payload };
 }
 
+/** Returns why a message must be dead-lettered, if it must. A dead letter is the only way to tell its sender. */
+export function deadLetterReason(name: string, { id }: EventMessage, result: Intake): Error | undefined {
+  if (result.kind === 'invalid') return result.error;
+  if (result.kind !== 'stored' || result.ignored !== 'ended') return undefined;
+  return wrongState({ name, id }, 'has ended, so the signal was not delivered; delete the workflow or use another id');
+}
+
 /** Distinguishes an outage from an event that cannot be stored, by writing a signal that expires immediately. */
 export async function isStoreDown(error: unknown, parts: IntakeParts): Promise<boolean> {
   if (error instanceof PulseworkError && OUTAGES.includes(error.code)) return true;
@@ -123,6 +130,12 @@ async function handleExisting(key: WorkflowKey, event: StartEvent, parts: Intake
   if (isStartedBy(parent, existing) && isSameSeed)
     return hasEnded(existing.status) ? repeatedEnd(existing, parent) : STORED;
   if (isStaleChild(existing, parent, event) && (await restartChild(key, event, parts))) return STORED;
+  if (!hasEnded(existing.status) && isChildOfEarlierRun(existing, parent, event)) {
+    // The child's end makes the parent send the start again.
+    const about = { workflow: key.name, id: key.id, parent: keyOf(parent) };
+    parts.logger.warn('child workflow starts again once its run from before the retry has ended', about);
+    return STORED;
+  }
   const rule = `workflow ${keyOf(key)} already exists and was not started by this parent; use a different child id`;
   return rejectEvent(key, event, new WorkflowError('WORKFLOW_FAILED', rule, { workflow: key }), parts);
 }
@@ -135,12 +148,16 @@ function repeatedEnd(record: WorkflowRecord, { name, id, run, at }: WorkflowPare
 }
 
 /** Whether the workflow is an ended child of this parent before its retry, or of a deleted parent with the same id. */
-function isStaleChild(existing: WorkflowRecord, parent: WorkflowParent, { retry, parentSeed }: StartEvent): boolean {
+function isStaleChild(existing: WorkflowRecord, parent: WorkflowParent, event: StartEvent): boolean {
   if (!hasEnded(existing.status) || existing.parent?.name !== parent.name || existing.parent.id !== parent.id)
     return false;
   const isIdReused =
-    existing.parentSeed !== parentSeed && (isStartedBy(parent, existing) || existing.parent.run > parent.run);
-  return isIdReused || (retry !== undefined && existing.parent.run < parent.run);
+    existing.parentSeed !== event.parentSeed && (isStartedBy(parent, existing) || existing.parent.run > parent.run);
+  return isIdReused || isChildOfEarlierRun(existing, parent, event);
+}
+
+function isChildOfEarlierRun({ parent: own }: WorkflowRecord, parent: WorkflowParent, { retry }: StartEvent): boolean {
+  return retry !== undefined && own?.name === parent.name && own.id === parent.id && own.run < parent.run;
 }
 
 /** Runs a left-over child again. @returns false if the store cannot do that */
@@ -151,13 +168,19 @@ async function restartChild(key: WorkflowKey, event: StartEvent, parts: IntakePa
   const { record } = source;
   if (record.parentSeed === parentSeed) return true;
   const reusesResults = event.retry === 'resume' && JSON.stringify(input) === JSON.stringify(record.input);
-  const fresh = { input, attributes, version: startVersion(key, event, parts), retries: record.run };
+  const fresh = {
+    input,
+    attributes,
+    version: startVersion(key, event, parts),
+    retries: record.run,
+    runOffset: record.run,
+  };
   const next = {
     seed: parts.newSeed(),
     nowMs: parts.clock.now(),
     changes: { parent, parentSeed, ...(!reusesResults && fresh) },
   };
-  const workflow = retriedWorkflow(reusesResults ? source : { record, journal: [] }, next);
+  const workflow = retriedWorkflow(reusesResults ? source : { record, journal: [], inbox: [] }, next);
   // If the store returns false, a duplicate of this event was faster.
   return (await parts.store('starting a workflow', async (store) => store.restore?.(workflow))) !== undefined;
 }
@@ -219,8 +242,11 @@ async function appendEvent(
       ? await parts.store('storing a workflow event', (store) => store.append(key, event, times))
       : 'of another parent';
   if (answer === 'unknown') return { kind: 'unknown' };
-  if ((answer === 'ended' || answer === 'of another parent') && markerTime(event) === undefined)
-    parts.logger.info('workflow event ignored', { workflow: key.name, id: key.id, event: kind, name, answer });
+  const item = answer === 'ended' || answer === 'of another parent' ? decodeEvent(event) : undefined;
+  const about = { workflow: key.name, id: key.id, event: kind, name, answer };
+  if (item?.kind === 'signal')
+    parts.logger.warn('workflow signal dropped: the workflow has ended', { ...about, eventId });
+  else if (item !== undefined && item.kind !== 'marker') parts.logger.info('workflow event ignored', about);
   return answer === 'ended' ? { kind: 'stored', ignored: 'ended' } : STORED;
 }
 

@@ -1,33 +1,43 @@
 // Holds a workflow's unconsumed events and selects the next one that can be applied.
-import { noteEntry, type JournalEntry } from '../../core/records/workflow-journal.js';
-import { carriedAnswers, updateName } from '../events/update-events.js';
+import {
+  noteEntry,
+  type JournalEntry,
+  type UnreadSignal,
+  type UpdateRequest,
+} from '../../core/records/workflow-journal.js';
 import type { InboxEvent } from '../../ports/workflow-store.js';
-import type { ChildEnd } from '../events/event-message.js';
-import { replyEntry } from './remote-steps.js';
-import type { StepDone } from '../../core/records/step-address.js';
-import type { StepEnvironment } from '../replay/step-end.js';
-import type { Execution } from '../replay/execution.js';
 import { checkedStored } from '../define/planned-workflow.js';
+import { decodeEvent, itemsOfKind, type InboxItem } from '../events/inbox-item.js';
+import { messageIdPrefix } from '../events/workflow-ids.js';
+import type { Command } from '../replay/command.js';
+import type { Execution } from '../replay/execution.js';
+import type { StepEnvironment } from '../replay/step-end.js';
+import { replyEntry } from './remote-steps.js';
 
-/** Updates and permits travel as signals whose names have this prefix. */
-const INTERNAL_PREFIX = 'pulsework/';
-
-export interface ConsumedEvent {
-  readonly event: InboxEvent;
-  /** Undefined if the event has no effect. */
+/** An item without any of these fields is consumed and has no effect. */
+interface Effect {
   readonly entry?: JournalEntry | undefined;
   /** Why a signal was dropped. */
   readonly dropped?: string | undefined;
+  /** The start of this child must be sent again. */
+  readonly restartsChild?: Command | undefined;
+  /** The item stays in the inbox for the next run. */
+  readonly isRetained?: boolean | undefined;
+}
+
+export interface AppliedItem extends Effect {
+  readonly item: InboxItem;
+  readonly seq: number;
 }
 
 export class Inbox {
-  #events: readonly InboxEvent[];
-  #seen: number;
-  readonly #withheld = new Set<string>();
+  /** Each item with its `seq`, in arrival order. */
+  readonly #items = new Map<InboxItem, number>();
+  #seen = 0;
+  readonly #reportedSignals = new Set<string>();
 
   constructor(events: readonly InboxEvent[]) {
-    this.#events = events;
-    this.#seen = events.at(-1)?.seq ?? 0;
+    this.add(events);
   }
 
   /** The `seq` of the latest event fetched. */
@@ -35,27 +45,39 @@ export class Inbox {
     return this.#seen;
   }
 
-  get events(): readonly InboxEvent[] {
-    return this.#events;
+  get items(): readonly InboxItem[] {
+    return [...this.#items.keys()];
   }
 
-  has(kind: InboxEvent['kind']): boolean {
-    return this.#events.some((event) => event.kind === kind);
+  get seqs(): readonly number[] {
+    return [...this.#items.values()];
   }
 
-  async fetch(read: (afterSeq: number) => Promise<readonly InboxEvent[]>): Promise<void> {
-    const events = await read(this.#seen);
-    this.#events = [...this.#events, ...events];
+  has(kind: InboxItem['kind']): boolean {
+    for (const item of this.#items.keys()) if (item.kind === kind) return true;
+    return false;
+  }
+
+  add(events: readonly InboxEvent[]): void {
+    for (const event of events) this.#items.set(decodeEvent(event), event.seq);
     this.#seen = events.at(-1)?.seq ?? this.#seen;
   }
 
-  /** Removes and returns the first applicable event. Signals stay until the workflow waits for them. */
-  async next(execution: Execution, facts: StepEnvironment): Promise<ConsumedEvent | undefined> {
-    for (const event of this.#events) {
-      const taken = await this.#take(event, execution, facts);
-      if (taken === undefined) continue;
-      this.#events = this.#events.filter((other) => other !== event);
-      return { event, ...taken };
+  /**
+   * Removes and returns the first applicable item. Signals stay until the workflow waits for them.
+   * @param kind @default any kind
+   */
+  async next(
+    execution: Execution,
+    environment: StepEnvironment,
+    kind?: InboxItem['kind'],
+  ): Promise<AppliedItem | undefined> {
+    for (const [item, seq] of this.#items) {
+      if (kind !== undefined && item.kind !== kind) continue;
+      const effect = await effectOf(item, execution, environment);
+      if (effect === undefined) continue;
+      if (effect.isRetained !== true) this.#items.delete(item);
+      return { item, seq, ...effect };
     }
     return undefined;
   }
@@ -63,63 +85,57 @@ export class Inbox {
   /** Once `next` finds nothing, an open wait for a buffered signal has lost a race. Returns each such name once. */
   newlyBufferedSignals(execution: Execution): readonly string[] {
     if (!this.has('signal') || execution.reused?.isActive === true) return [];
+    const buffered = new Set(itemsOfKind(this.items, 'signal').map(({ name }) => name));
     const awaited = new Set(execution.open.filter(({ kind }) => kind === 'signal').map(({ name }) => name));
-    const names = [...awaited].filter(
-      (name) =>
-        !this.#withheld.has(name) && this.#events.some((event) => event.kind === 'signal' && event.name === name),
-    );
-    for (const name of names) this.#withheld.add(name);
+    const names = [...awaited].filter((name) => buffered.has(name) && !this.#reportedSignals.has(name));
+    for (const name of names) this.#reportedSignals.add(name);
     return names;
-  }
-
-  /** Returns a note with the callers' signals that were not consumed, if there are any. */
-  unreadNote(atMs: number): readonly JournalEntry[] {
-    const signals = this.#events.flatMap(({ kind, eventId, name = '', payload }) =>
-      kind === 'signal' && !name.startsWith(INTERNAL_PREFIX) ? { kind, eventId, name, payload } : [],
-    );
-    return signals.length === 0 ? [] : [noteEntry({ kind: 'unread', signals }, atMs)];
-  }
-
-  /** Removes and returns the update answers of the previous run. */
-  takeAnswers(run: number, atMs: number): ConsumedEvent | undefined {
-    const event = this.#events.find((each) => (carriedAnswers(each)?.run ?? run) < run);
-    if (event === undefined) return undefined;
-    this.#events = this.#events.filter((other) => other !== event);
-    const answers = carriedAnswers(event)?.answers ?? [];
-    return { event, entry: noteEntry({ kind: 'answers', answers, isCarried: true }, atMs) };
-  }
-
-  #take(
-    event: InboxEvent,
-    execution: Execution,
-    facts: StepEnvironment,
-  ): Omit<ConsumedEvent, 'event'> | undefined | Promise<Omit<ConsumedEvent, 'event'> | undefined> {
-    const { nowMs: atMs } = facts;
-    switch (event.kind) {
-      case 'signal':
-        if (execution.reused?.isActive === true) return undefined;
-        return (updateName(event) === undefined ? signalled : updated)(event, execution, atMs);
-      case 'cancel':
-        if (execution.continues) return undefined;
-        return execution.acceptsCancellation ? { entry: { kind: 'cancelled', atMs } } : {};
-      case 'resume':
-        return execution.open.some(({ stuck }) => stuck) ? { entry: { kind: 'resumed', atMs } } : {};
-      case 'child-ended':
-        return { entry: childEnded(event.payload as ChildEnd, execution, atMs) };
-      case 'step-done':
-        return replyEntry(event.payload as StepDone, execution, facts).then((entry) => ({ entry }));
-      case 'terminate':
-        return undefined;
-    }
   }
 }
 
-async function signalled(
-  { name = '', payload }: InboxEvent,
+/** Returns undefined if the item must stay in the inbox for now. */
+function effectOf(
+  item: InboxItem,
+  execution: Execution,
+  environment: StepEnvironment,
+): Effect | undefined | Promise<Effect | undefined> {
+  const { nowMs: atMs } = environment;
+  switch (item.kind) {
+    case 'signal':
+      return signalEffect(item, execution, atMs);
+    case 'update':
+      return updateEffect(item, execution, atMs);
+    case 'answers':
+      if (item.run >= execution.record.run) return undefined;
+      return { entry: noteEntry({ kind: 'answers', answers: item.answers, isCarried: true }, atMs) };
+    case 'cancel':
+      return cancelEffect(execution, atMs);
+    case 'resume':
+      return execution.open.some(({ stuck }) => stuck) ? { entry: { kind: 'resumed', atMs } } : {};
+    case 'child-ended':
+      return childEffect(item, execution, atMs);
+    case 'step-done':
+      return replyEntry(item.reply, execution, environment).then((entry) => ({ entry }));
+    case 'marker':
+      return {};
+    case 'permit':
+    case 'terminate':
+      return undefined;
+  }
+}
+
+/** After `continueAsNew`, a cancellation stops the pending work of this run, and then the method of the next run. */
+function cancelEffect({ acceptsCancellation, continues }: Execution, atMs: number): Effect | undefined {
+  if (acceptsCancellation) return { entry: { kind: 'cancelled', atMs }, isRetained: continues };
+  return continues ? undefined : {};
+}
+
+async function signalEffect(
+  { name, payload }: UnreadSignal,
   execution: Execution,
   atMs: number,
-): Promise<Omit<ConsumedEvent, 'event'> | undefined> {
-  const waiting = execution.signalWait(name);
+): Promise<Effect | undefined> {
+  const waiting = execution.reused?.isActive === true ? undefined : execution.signalWait(name);
   if (waiting?.work.command !== 'signal') return undefined;
   const checked = await checkedStored(waiting.work.schema, payload);
   if ('problem' in checked) return { dropped: checked.problem };
@@ -128,15 +144,10 @@ async function signalled(
 }
 
 /** An update stays in the inbox until the method registers its handler. */
-async function updated(
-  event: InboxEvent,
-  execution: Execution,
-  atMs: number,
-): Promise<Omit<ConsumedEvent, 'event'> | undefined> {
-  const { eventId: id, payload: value } = event;
-  const name = updateName(event) ?? '';
+async function updateEffect(update: UpdateRequest, execution: Execution, atMs: number): Promise<Effect | undefined> {
+  const { id, name, value } = update;
   if (execution.updates.has(id)) return {};
-  if (!execution.acceptsUpdates) return undefined;
+  if (!execution.acceptsUpdates || execution.reused?.isActive === true) return undefined;
   const { updates = {}, version } = execution.workflow.options;
   const checked = Object.hasOwn(updates, name)
     ? await checkedStored(updates[name]?.input, value)
@@ -145,14 +156,22 @@ async function updated(
     const error = { name: 'Error', message: checked.problem };
     return { entry: noteEntry({ kind: 'answers', answers: [{ id, name, atMs, error, rejected: true }] }, atMs) };
   }
-  return execution.updates.handlers.has(name)
-    ? { entry: noteEntry({ kind: 'update', id, name, value }, atMs) }
-    : undefined;
+  return execution.updates.handlers.has(name) ? { entry: noteEntry(update, atMs) } : undefined;
 }
 
-function childEnded({ run, at, value, error }: ChildEnd, execution: Execution, atMs: number): JournalEntry | undefined {
+function childEffect(
+  { eventId, end: { run, at, value, error } }: Extract<InboxItem, { kind: 'child-ended' }>,
+  execution: Execution,
+  atMs: number,
+): Effect {
+  if (run !== execution.record.run) {
+    // A retry's start has no effect while the child of the earlier run is unfinished. That child has now ended.
+    const isSameChild = ({ work, isStartDeferred, attempts }: Command): boolean =>
+      work.command === 'child' && eventId.startsWith(messageIdPrefix(work.child)) && (!isStartDeferred || attempts > 0);
+    return { restartsChild: execution.record.retries === undefined ? undefined : execution.open.find(isSameChild) };
+  }
   const command = execution.commands[at];
-  if (run !== execution.record.run || command?.kind !== 'child' || command.state !== 'open') return undefined;
-  if (error !== undefined) return { kind: 'failed', at, atMs, error };
-  return { kind: 'completed', at, atMs, ...(value !== undefined && { value }) };
+  if (command?.kind !== 'child' || command.state !== 'open') return {};
+  if (error !== undefined) return { entry: { kind: 'failed', at, atMs, error } };
+  return { entry: { kind: 'completed', at, atMs, ...(value !== undefined && { value }) } };
 }

@@ -69,7 +69,7 @@ function newNotes({ attributes, updates, ending }: Execution, nowMs: number): re
   return notes.flatMap((note) => (note === undefined ? [] : noteEntry(note, nowMs)));
 }
 
-/** Returns an entry that needs no event or timer: a kept result, or the end of a `flow.condition`. */
+/** Returns an entry that needs no event or timer: a reused result, or the end of a `flow.condition`. */
 export function readyEntry(execution: Execution, atMs: number): JournalEntry | undefined {
   if (execution.reused?.isActive === true)
     return execution.reused.nextEntry(atMs, (problem) => execution.block(problem));
@@ -85,8 +85,7 @@ export function readyEntry(execution: Execution, atMs: number): JournalEntry | u
 /** Returns when the start of a child must be sent, apart from the one that is sent with its command. */
 export function childStartMs(command: Command, execution: Execution): number {
   const { kind, isStartDeferred, attempts, issuedMs, resentMs = issuedMs } = command;
-  // A worker that predates journal format 2 would misread the entry.
-  if (kind !== 'child' || execution.idSeed === undefined) return Infinity;
+  if (kind !== 'child' || !execution.has('repeatsRequests')) return Infinity;
   if (isStartDeferred && attempts === 0) return 0;
   return execution.isRemoteChild(command)
     ? resentMs + Math.min(MAX_RESEND_MS, MIN_RESEND_MS * 2 ** attempts)
@@ -104,7 +103,11 @@ export async function childStart(
   const attempt = Math.max(attempts, isStartDeferred ? 0 : 1) + 1;
   try {
     const row = await outgoingMessage(execution, command, rows, parts);
-    return { entry: { kind: 'attempt', at, attempt, atMs, sent: true }, outgoing: [row] };
+    // The store drops a row whose id it still holds, although the earlier row may already have had its effect.
+    const outgoing = [
+      { ...row, messageId: execution.isRemoteChild(command) ? row.messageId : `${row.messageId}/${attempt}` },
+    ];
+    return { entry: { kind: 'attempt', at, attempt, atMs, sent: true }, outgoing };
   } catch (error) {
     return { entry: { kind: 'failed', at, atMs, error: journalError(toError(error)) }, outgoing: [] };
   }

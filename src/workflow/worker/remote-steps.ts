@@ -20,8 +20,7 @@ const RESEND_MS = hours(1);
 /** Returns when a step starts its next attempt or repeats an unanswered request. */
 export function nextAttemptMs({ isSent, nextMs, dueMs, startedMs = 0, lost }: Command, execution: Execution): number {
   if (!isSent) return nextMs;
-  // Runs from journal format 1 have no seed in their ids. They keep the rule that they started with: one request.
-  const repeats = dueMs === undefined && execution.idSeed !== undefined;
+  const repeats = dueMs === undefined && execution.has('repeatsRequests');
   return repeats ? startedMs + RESEND_MS * 2 ** lost : Infinity;
 }
 

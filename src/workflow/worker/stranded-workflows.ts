@@ -2,16 +2,15 @@
 // and overdue ones whose version no worker has.
 import { toError } from '../../core/base/errors.js';
 import { minutes } from '../../core/base/options.js';
-import { formatMarker } from '../../core/records/workflow-journal.js';
 import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
-import { JOURNAL_FORMAT } from '../replay/journal-format.js';
 import type { ActivationParts } from './activation-parts.js';
 
 const PAGE = 100;
 /** A workflow that stays due for this long probably has no worker. */
 const OVERDUE_MS = minutes(1);
-/** An older release quotes the format marker in the error with which it blocks a newer journal. */
-const MARKER_NAME = formatMarker(JOURNAL_FORMAT, 0).name;
+/** The errors with which older releases block a newer journal. Version 0.0.0 quotes the format marker. */
+const NEWER_JOURNAL =
+  /which older Pulsework workers cannot run|a newer version of Pulsework wrote this history; upgrade this worker$/;
 
 type Wake = (key: WorkflowKey, terminates: boolean) => void;
 
@@ -52,7 +51,7 @@ export class StrandedWorkflows {
       const filter = { status: 'blocked', after, limit: PAGE } as const;
       const page = await this.#parts.storeOnce('listing blocked workflows', (store) => store.list(filter));
       for (const { name, id, version, error } of page) {
-        const mayRun = this.#isFirst || error?.message.includes(MARKER_NAME) === true;
+        const mayRun = this.#isFirst || NEWER_JOURNAL.test(error?.message ?? '');
         if (mayRun && this.#parts.workflowFor({ name, version }) !== undefined) this.#wake({ name, id }, false);
       }
       after = page.length === PAGE ? page.at(-1) : undefined;

@@ -1,8 +1,6 @@
 // Holds back a timer that competes with a signal or a remote reply, until a marker proves that the events published
 // before its deadline have been read. After an outage, those events may still be on the topic.
 import { minutes, seconds } from '../../core/base/options.js';
-import type { InboxEvent } from '../../ports/workflow-store.js';
-import { markerTime } from '../events/marker-event.js';
 import type { Command } from '../replay/command.js';
 
 /** A marker may be lost, so it is repeated. The interval grows with the delay of the timer. */
@@ -23,9 +21,7 @@ export class TimeoutBarrier {
     return this.#resendMs;
   }
 
-  consumed(event: InboxEvent): void {
-    const sentMs = markerTime(event);
-    if (sentMs === undefined) return;
+  markerReceived(sentMs: number): void {
     this.#readUpToMs = Math.max(this.#readUpToMs, sentMs);
     this.#resendMs = -Infinity;
   }

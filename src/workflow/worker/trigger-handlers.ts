@@ -6,7 +6,7 @@ import { dependencyDown, poison, retry, skip, success, type Outcome } from '../.
 import { plainValue } from '../define/plain-value.js';
 import { TRIGGER_ATTRIBUTE, sharesSubscription, type WorkflowTrigger } from '../define/triggers.js';
 import { eventTopicName, isStringMap, type EventMessage } from '../events/event-message.js';
-import { isStoreDown, storeEvent, type IntakeParts } from './event-intake.js';
+import { deadLetterReason, isStoreDown, storeEvent, type IntakeParts } from './event-intake.js';
 import type { TriggerLag } from './trigger-lag.js';
 
 /** Returns one handler for each subscription in the triggers. */
@@ -51,16 +51,21 @@ async function handle(
     return poison(toError(error));
   }
   if (events.length === 0) return skip('no trigger returned a workflow id');
+  const stored = new Set<string>();
   try {
     for (const event of events) {
       const result = await storeEvent(name, event, parts.telemetry.contextOf(message.properties), parts);
-      if (result.kind === 'invalid') return poison(result.error);
-      parts.wake({ name, id: event.id }, false);
+      const reason = deadLetterReason(name, event, result);
+      if (reason !== undefined) return poison(reason);
+      stored.add(event.id);
     }
     return success();
   } catch (error) {
     if (!(await isStoreDown(error, parts))) return retry(toError(error));
     return dependencyDown(`workflow store ${parts.storeName}`, { reason: toError(error) });
+  } finally {
+    // A workflow that is woken between its start and its signal could end without the signal.
+    for (const id of stored) parts.wake({ name, id }, false);
   }
 }
 

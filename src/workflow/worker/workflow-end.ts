@@ -1,9 +1,10 @@
 // Builds the write that ends a workflow or starts its next run.
 import { toError } from '../../core/base/errors.js';
 import type { JournalEntry } from '../../core/records/workflow-journal.js';
-import type { OutgoingRow, WorkflowChange } from '../../ports/workflow-store.js';
+import type { OutgoingRow, WorkflowChange, WorkflowRecord } from '../../ports/workflow-store.js';
 import type { ActivationParts } from './activation-parts.js';
-import type { Ending, Execution } from '../replay/execution.js';
+import type { Execution } from '../replay/execution.js';
+import type { Ending } from '../replay/run-state.js';
 import type { OutgoingRows } from './outgoing-rows.js';
 import { plainValue } from '../define/plain-value.js';
 import { recordedError } from '../define/recorded-error.js';
@@ -12,16 +13,33 @@ import { diverged } from '../define/workflow-errors.js';
 
 type Parts = Pick<ActivationParts, 'clock' | 'newSeed' | 'newest' | 'redact'>;
 
-export type WorkflowEnd =
-  | {
-      readonly change: WorkflowChange;
-      readonly entries: readonly JournalEntry[];
-      readonly outgoing: OutgoingRow[];
-    }
-  | { readonly problem: Error };
+export interface WorkflowEnd {
+  readonly change: WorkflowChange;
+  readonly entries: readonly JournalEntry[];
+  readonly outgoing: readonly OutgoingRow[];
+}
 
-export async function endOf(execution: Execution, rows: OutgoingRows, parts: Parts): Promise<WorkflowEnd> {
-  const ending = execution.ending as Ending;
+type EndOrProblem = WorkflowEnd | { readonly problem: Error };
+
+/** Ends a workflow without running its code. */
+export function forcedEnd(
+  status: 'terminated' | 'cancelled',
+  record: WorkflowRecord,
+  rows: OutgoingRows,
+  atMs: number,
+): WorkflowEnd {
+  const code = status === 'terminated' ? 'WORKFLOW_TERMINATED' : 'WORKFLOW_CANCELLED';
+  const error = { name: 'WorkflowError', code, message: `the workflow was ${status}` };
+  const outgoing = rows.forParent(record, { error });
+  return { change: { status, error }, entries: [{ kind: 'ended', atMs, status, error }], outgoing };
+}
+
+export async function runEnd(
+  execution: Execution,
+  ending: Ending,
+  rows: OutgoingRows,
+  parts: Parts,
+): Promise<EndOrProblem> {
   const atMs = parts.clock.now();
   switch (ending.kind) {
     case 'completed':
@@ -33,10 +51,11 @@ export async function endOf(execution: Execution, rows: OutgoingRows, parts: Par
     }
     case 'failed':
     case 'cancelled': {
-      const { kind: status } = ending;
+      const { kind: status, causes } = ending;
       const error = recordedError(toError(ending.error), parts.redact);
       const outgoing = rows.forParent(execution.record, { error });
-      return { change: { status, error }, entries: [{ kind: 'ended', atMs, status, error }], outgoing };
+      const entry = { kind: 'ended', atMs, status, error, ...(causes.length > 0 && { causes }) } as const;
+      return { change: { status, error }, entries: [entry], outgoing };
     }
   }
 }
@@ -65,7 +84,12 @@ export async function resultOf(
   }
 }
 
-async function completed(execution: Execution, value: unknown, atMs: number, rows: OutgoingRows): Promise<WorkflowEnd> {
+async function completed(
+  execution: Execution,
+  value: unknown,
+  atMs: number,
+  rows: OutgoingRows,
+): Promise<EndOrProblem> {
   const end = await resultOf(execution, value);
   if ('problem' in end) return end;
   const { plain } = end;

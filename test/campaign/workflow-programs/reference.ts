@@ -18,12 +18,15 @@ interface Pending {
   readonly result: () => unknown;
   readonly takes?: (signal: string) => boolean;
   readonly step?: StepPlan;
+  /** The step was running when the cancellation arrived. */
+  wasAborted?: boolean;
   readonly resolve: (value: unknown) => void;
   readonly reject: (error: unknown) => void;
 }
 
 const coded = (code: string): Error => Object.assign(new Error(code), { code });
 const CANCELLED = coded('WORKFLOW_CANCELLED');
+const startOf = ({ step, dueMs }: Pending): number => (step === undefined ? Infinity : dueMs - step.runMs);
 
 /** Returns undefined if two events coincide, because their order is then unspecified. */
 export async function referenceOf(program: Program): Promise<Observed | undefined> {
@@ -64,7 +67,8 @@ class Run {
   readonly #world: World;
   readonly #undo: string[] = [];
   #end: Observed['end'];
-  #issued = 0;
+  /** Operations that reject at the end of the turn. */
+  readonly #intercepted: ((error: unknown) => void)[] = [];
   #isCancelled: boolean;
   #owesCancellation: boolean;
 
@@ -96,30 +100,39 @@ class Run {
   }
 
   finishDue(): void {
-    for (const due of this.pending.filter(({ dueMs }) => dueMs === this.#world.nowMs)) this.#finish(due, due.result());
+    for (const due of this.pending.filter(({ dueMs }) => dueMs === this.#world.nowMs)) {
+      this.#owesCancellation = due.wasAborted === true;
+      this.#finish(due, due.result());
+    }
   }
 
   async cancel(): Promise<void> {
     if (this.next !== undefined) this.#world.cancelsNextRun = true;
-    if (this.next !== undefined || this.#isCancelled || this.#hasFailed) return;
+    if (this.#isCancelled) return;
     this.#isCancelled = true;
-    const startOf = ({ step, dueMs }: Pending): number => (step === undefined ? Infinity : dueMs - step.runMs);
-    const running = this.pending.filter((each) => startOf(each) < this.#world.nowMs);
+    const running = this.pending.filter((each) => this.#isRunning(each));
     const waiting = this.pending.filter((each) => !running.includes(each));
     const aborted = running.filter(({ step }) => step?.honoursAbort).toSorted((a, b) => startOf(a) - startOf(b));
-    const issued = this.#issued;
+    for (const step of running) step.wasAborted = true;
     for (const group of [waiting, ...aborted.map((step) => [step])]) {
-      this.#owesCancellation = false;
       for (const each of group) this.#finish(each, CANCELLED);
       await this.#turn();
-      this.#owesCancellation = this.#issued === issued && this.pending.some(({ kind }) => kind === 'step');
     }
+  }
+
+  #isRunning(operation: Pending): boolean {
+    return startOf(operation) < this.#world.nowMs;
   }
 
   async #turn(): Promise<void> {
     await turn();
-    if (this.#end !== undefined || this.next !== undefined)
-      this.pending = this.pending.filter(({ kind }) => kind === 'step' || (kind === 'child' && !this.#hasFailed));
+    this.#owesCancellation = false;
+    if (this.#intercepted.length > 0) {
+      for (const reject of this.#intercepted.splice(0)) reject(CANCELLED);
+      await turn();
+    }
+    if (this.#end === undefined && this.next === undefined) return;
+    this.pending = this.pending.filter((each) => (this.#hasFailed ? this.#isRunning(each) : each.kind !== 'wait'));
   }
 
   #deliverSignal(): boolean {
@@ -140,16 +153,10 @@ class Run {
   }
 
   #start<T>(ms: number, operation: Omit<Pending, 'dueMs' | 'resolve' | 'reject'>): Promise<T> {
-    if (this.#owesCancellation) return this.#rejectCancelled();
-    this.#issued += 1;
     return new Promise((resolve, reject) => {
-      this.pending.push({ ...operation, dueMs: this.#world.nowMs + ms, resolve: resolve as never, reject });
+      if (this.#owesCancellation) this.#intercepted.push(reject);
+      else this.pending.push({ ...operation, dueMs: this.#world.nowMs + ms, resolve: resolve as never, reject });
     });
-  }
-
-  #rejectCancelled(): Promise<never> {
-    this.#owesCancellation = false;
-    return Promise.reject(CANCELLED);
   }
 
   #stepResult({ name, fails, result }: StepPlan): unknown {
@@ -175,7 +182,7 @@ class Run {
       race: (entries) => Promise.race(Object.values(entries)) as never,
       query: (_name, answer) => void (this.trace = answer),
       continueAsNew: (input) => {
-        if (this.#isCancelled) return this.#rejectCancelled();
+        if (this.#isCancelled) return Promise.reject(CANCELLED);
         this.next = structuredClone(input);
         return new Promise(() => undefined);
       },

@@ -1,23 +1,43 @@
-// `workflow-programs`: a generated workflow must behave the same with eviction and replay as in plain memory.
+// `workflow-programs`: a generated workflow must behave the same with eviction and replay as in plain memory, and a
+// generated saga must keep the rules for the end of a run.
 import { isDeepStrictEqual } from 'node:util';
 import fc from 'fast-check';
 import type { Campaign } from '../campaign.js';
 import { durableRun } from './durable-run.js';
+import { violations } from './invariants.js';
 import { programs, type Program } from './program.js';
 import { referenceOf } from './reference.js';
+import { generateSaga } from './saga.js';
+import { runSaga } from './saga-run.js';
 
 const endings = new Map<string | undefined, number>();
 
 export const workflowProgramsCampaign: Campaign = {
   name: 'workflow-programs',
-  says: 'generates workflow programs; replaying at every await must give the states, effects and result of a plain execution',
+  says: 'generates workflow programs; replay must match a plain execution, and the rules for ending a run must hold',
   defaultRuns: 20_000,
-  async run(seed) {
-    const report = await fc.check(fc.asyncProperty(programs, compare), { seed, numRuns: 1, plugins: [fc.unbiased()] });
-    return report.failed ? [`${String(report.errorInstance)} in ${JSON.stringify(report.counterexample)}`] : [];
-  },
+  choices: { check: ['both', 'reference', 'invariants'] },
+  run: async (seed, _minutes, { check }) => [
+    ...(check === 'invariants' ? [] : await checkReference(seed)),
+    ...(check === 'reference' ? [] : await checkInvariants(seed)),
+  ],
   summary: () => [...endings].map(([status, count]) => `${count} ${status}`).join(', '),
 };
+
+async function checkInvariants(seed: number): Promise<readonly string[]> {
+  const report = await runSaga(generateSaga(seed), seed);
+  countEnding(report.first.status);
+  return violations(report);
+}
+
+async function checkReference(seed: number): Promise<readonly string[]> {
+  const report = await fc.check(fc.asyncProperty(programs, compare), { seed, numRuns: 1, plugins: [fc.unbiased()] });
+  return report.failed ? [`${String(report.errorInstance)} in ${JSON.stringify(report.counterexample)}`] : [];
+}
+
+function countEnding(status: string | undefined): void {
+  endings.set(status, (endings.get(status) ?? 0) + 1);
+}
 
 async function compare(program: Program): Promise<void> {
   const expected = await referenceOf(program);
@@ -26,7 +46,7 @@ async function compare(program: Program): Promise<void> {
     program,
     expected.states.map(({ atMs }) => atMs),
   );
-  endings.set(actual.end?.status, (endings.get(actual.end?.status) ?? 0) + 1);
+  countEnding(actual.end?.status);
   const pairs = [
     [actual.end, expected.end],
     [actual.effects, expected.effects],

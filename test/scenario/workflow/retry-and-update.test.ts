@@ -21,7 +21,7 @@ function failingOn(...calls: number[]) {
 it('a workflow retry reuses values, sleeps, messages and handled failures, but not the work of its catch block', async () => {
   const ship = failingOn(1);
   const main = define(async (flow) => {
-    const values = [flow.uuid(), flow.now(), flow.run].join();
+    const values = [flow.uuid(), flow.now()].join();
     const saved = await flow.step('save', () => values);
     await flow.step('primary', () => poison('declined')).catch(() => flow.step('fallback', () => 1));
     await flow.publish('saved', 1);

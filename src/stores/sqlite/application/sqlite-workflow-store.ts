@@ -6,6 +6,7 @@ import {
   changedState,
   endsLease,
   hasVersion,
+  isRejected,
   isStill,
   mayRestore,
   newState,
@@ -39,7 +40,11 @@ import { leaseLost } from '../../../core/records/lease-lost.js';
 
 export class SqliteWorkflowStore implements WorkflowStore {
   readonly name: string;
-  readonly capabilities: WorkflowStore['capabilities'] = { updatesAttributes: true, listsNewestFirst: true };
+  readonly capabilities: WorkflowStore['capabilities'] = {
+    updatesAttributes: true,
+    listsNewestFirst: true,
+    guardsLastWrite: true,
+  };
   readonly changes: WorkflowChanges;
   readonly #file: SqliteFile;
   readonly #clock: SqliteFileOptions['clock'];
@@ -87,8 +92,8 @@ export class SqliteWorkflowStore implements WorkflowStore {
         if (event.kind !== 'signal') return 'unknown';
         return statements.keepSignal(key, arrived, nowMs + keepMs) ? 'added' : 'known';
       }
-      if (hasEnded(row.state.status)) return 'ended';
       if (statements.hasEvent(row.number, event.eventId)) return 'known';
+      if (hasEnded(row.state.status)) return 'ended';
       statements.addEvent(row.number, arrived);
       statements.wake(row.number, Math.max(nowMs, row.untilMs));
       return 'added';
@@ -135,11 +140,15 @@ export class SqliteWorkflowStore implements WorkflowStore {
     return this.#write((statements) => {
       const row = statements.find(key);
       if (row === undefined || row.epoch !== write.epoch) throw leaseLost(key);
+      const newestSeq = (): number => statements.newestEvent(row.number);
+      const report = (answer: WriteAnswer): WriteAnswer =>
+        write.keepsInbox === true ? { ...answer, inboxSeq: newestSeq() } : answer;
       // Writes within an epoch are sequential, so a match can only be a retry of the last write.
       if (row.writeVersion === write.expectedVersion + 1 && row.lastEpoch === write.epoch)
-        return { writeVersion: row.writeVersion, released: row.wasReleased };
+        return report({ writeVersion: row.writeVersion, released: row.wasReleased });
       if (row.writeVersion !== write.expectedVersion || hasEnded(row.state.status)) throw leaseLost(key);
-      return written(statements, row, key, write);
+      if (isRejected(write, newestSeq)) return { writeVersion: row.writeVersion, released: false };
+      return report(written(statements, row, key, write));
     });
   }
 
@@ -207,6 +216,7 @@ export class SqliteWorkflowStore implements WorkflowStore {
         });
         statements.replaceAttributes(row.number, record.attributes);
         statements.removeEntries(row.number);
+        statements.removeEvents(row.number);
       }
       const number = row?.number ?? statements.insert(record, wakeMs);
       statements.addEntries(number, journal);
@@ -256,7 +266,7 @@ function written(
     statements.removeEntries(number);
     statements.forgetConsumed(number, CONSUMED_IDS_KEPT);
   } else statements.addEntries(number, write.entries);
-  if (isOver) statements.removeEvents(number);
+  if (isOver && write.keepsInbox !== true) statements.removeEvents(number);
   statements.addOutgoing(key, write.outgoing);
   const released = endsLease(state, release, (seen) => statements.newestEvent(number) > seen);
   const writeVersion = row.writeVersion + 1;

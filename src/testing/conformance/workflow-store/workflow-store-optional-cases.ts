@@ -1,7 +1,7 @@
 // Conformance cases for the optional members of WorkflowStore. A store without the member passes its case.
 import { newState } from '../../../ports/workflow-state.js';
 import type { WorkflowEvent } from '../../../ports/workflow-store.js';
-import { KEY, LEASE, NEW, begun, entry, writeOf, type StoreCase } from './workflow-store-case.js';
+import { KEEP, KEY, LEASE, NEW, begun, entry, signal, writeOf, type StoreCase } from './workflow-store-case.js';
 import { equal, expectThat, rejectsWith } from './workflow-store-expectations.js';
 
 const FAILED = {
@@ -30,13 +30,13 @@ export const OPTIONAL_CASES: readonly StoreCase[] = [
     description: 'restore fills the inbox and remembers the ids of its events',
     run: async (store) => {
       if (store.restore === undefined) return;
-      const signal = (eventId: string): WorkflowEvent => ({ kind: 'signal', name: 'go', eventId, payload: eventId });
-      const append = (eventId: string): Promise<string> => store.append(KEY, signal(eventId), { nowMs: 0, keepMs: 0 });
+      const go = (eventId: string): WorkflowEvent => ({ kind: 'signal', name: 'go', eventId, payload: eventId });
+      const append = (eventId: string): Promise<string> => store.append(KEY, go(eventId), { nowMs: 0, keepMs: 0 });
       const held = await begun(store);
       await append('a');
       await store.write(KEY, writeOf(held, FAILED));
       const record = { ...newState(KEY, { ...NEW, seed: 'next' }, 0), run: 2, retries: 1 };
-      await store.restore({ record, journal: [], inbox: [signal('b'), signal('a')], replacesSeed: NEW.seed });
+      await store.restore({ record, journal: [], inbox: [go('b'), go('a')], replacesSeed: NEW.seed });
       equal([await append('a'), await append('c')], ['known', 'added']);
       const payloads = (await store.inbox(KEY, 0)).map(({ payload }) => payload);
       equal(payloads, ['b', 'a', 'c']);
@@ -51,6 +51,39 @@ export const OPTIONAL_CASES: readonly StoreCase[] = [
       await store.write(KEY, writeOf(held, FAILED));
       equal([await store.delete(KEY), await store.delete(KEY)], [true, false]);
       equal((await begun(store)).journal, []);
+    },
+  },
+  {
+    description: 'a new event rejects a conditional last write, which then changes nothing',
+    run: async (store) => {
+      if (store.capabilities?.guardsLastWrite !== true) return;
+      const held = await begun(store);
+      await store.append(KEY, signal('a'), KEEP);
+      const last = (seen: number) => writeOf(held, { ...FAILED, release: { seen }, unlessNewEvent: true });
+      const before = await store.read(KEY);
+      equal(await store.write(KEY, last(0)), { writeVersion: held.writeVersion, released: false });
+      equal(await store.read(KEY), before);
+      equal((await store.write(KEY, last(before?.inbox[0]?.seq ?? 0))).released, true);
+    },
+  },
+  {
+    description: 'a last write that keeps the inbox reports late events and remembers event ids',
+    run: async (store) => {
+      if (store.capabilities?.guardsLastWrite !== true) return;
+      const append = (eventId: string): Promise<string> => store.append(KEY, signal(eventId), KEEP);
+      const held = await begun(store);
+      await append('read');
+      const seen = (await store.inbox(KEY, 0))[0]?.seq ?? 0;
+      await append('late');
+      const last = writeOf(held, { ...FAILED, consumed: [seen], release: { seen }, keepsInbox: true });
+      expectThat(((await store.write(KEY, last)).inboxSeq ?? 0) > seen, 'the answer reports the late event');
+      equal([await append('read'), await append('late'), await append('new')], ['known', 'known', 'ended']);
+      const inbox = await store.inbox(KEY, 0);
+      equal([inbox.map(({ eventId }) => eventId), (await store.read(KEY))?.inbox], [['late'], inbox]);
+      if (store.restore === undefined) return;
+      const record = { ...newState(KEY, { ...NEW, seed: 'next' }, 0), run: 2, retries: 1 };
+      await store.restore({ record, journal: [], inbox: [signal('late')], replacesSeed: NEW.seed });
+      equal((await store.inbox(KEY, 0)).length, 1);
     },
   },
   {

@@ -1,0 +1,57 @@
+// Decodes stored events. Updates, answers and permits are stored as signals with reserved names, and markers as the
+// result of a child, so that every store can hold them.
+import type { StepDone } from '../../core/records/step-address.js';
+import type { UnreadSignal, UpdateRequest } from '../../core/records/workflow-journal.js';
+import type { WorkflowEvent } from '../../ports/workflow-store.js';
+import type { ChildEnd } from './event-message.js';
+import { markerTime } from './marker-event.js';
+import { ANSWERS_SIGNAL, updateName, type CarriedAnswers } from './update-events.js';
+
+export const PERMIT_SIGNAL = 'pulsework/permit';
+
+export interface Grant {
+  readonly limiter: string;
+  /** The limiter has a rate, and needs a `begun` command. */
+  readonly isTimed: boolean;
+}
+
+export type InboxItem =
+  | UnreadSignal
+  | UpdateRequest
+  | ({ readonly kind: 'answers' } & CarriedAnswers)
+  | ({ readonly kind: 'permit' } & Grant)
+  | { readonly kind: 'marker'; readonly sentMs: number }
+  | { readonly kind: 'child-ended'; readonly eventId: string; readonly end: ChildEnd }
+  | { readonly kind: 'step-done'; readonly reply: StepDone }
+  | { readonly kind: 'cancel' | 'terminate' | 'resume' };
+
+export function decodeEvent(event: WorkflowEvent): InboxItem {
+  const { kind, eventId, name = '', payload } = event;
+  switch (kind) {
+    case 'signal': {
+      const update = updateName(event);
+      if (update !== undefined) return { kind: 'update', id: eventId, name: update, value: payload };
+      if (name === PERMIT_SIGNAL) return { ...(payload as Grant), kind: 'permit' };
+      // The ids of callers' signals contain a slash, so a caller cannot send answers.
+      if (name === ANSWERS_SIGNAL && !eventId.includes('/')) return { ...(payload as CarriedAnswers), kind: 'answers' };
+      return { kind, eventId, name, payload };
+    }
+    case 'child-ended': {
+      const sentMs = markerTime(event);
+      return sentMs === undefined ? { kind, eventId, end: payload as ChildEnd } : { kind: 'marker', sentMs };
+    }
+    case 'step-done':
+      return { kind, reply: payload as StepDone };
+    case 'cancel':
+    case 'terminate':
+    case 'resume':
+      return { kind };
+  }
+}
+
+export function itemsOfKind<Kind extends InboxItem['kind']>(
+  items: readonly InboxItem[],
+  kind: Kind,
+): (InboxItem & { readonly kind: Kind })[] {
+  return items.filter((item): item is InboxItem & { readonly kind: Kind } => item.kind === kind);
+}

@@ -1,0 +1,43 @@
+// The life of a run: running -> closing -> (compensating) -> ended. Every way to end takes this path.
+//
+// running       The method has not returned, thrown or called `continueAsNew`.
+// closing       The ending is decided. `closingAction` says what happens to each open command.
+// compensating  Only after a failure or cancellation. Completed steps are undone, one at a time.
+// ended         The activation writes the ending.
+import type { Command } from './command.js';
+import type { JournalFormat } from './journal-format.js';
+
+export type Ending =
+  | { readonly kind: 'completed'; readonly value: unknown }
+  /** `causes` holds the numbers of the commands whose errors the method threw, directly or as a cause. */
+  | { readonly kind: 'failed' | 'cancelled'; readonly error: unknown; readonly causes: readonly number[] }
+  | { readonly kind: 'continued'; readonly input: unknown };
+
+export type RunState =
+  | { readonly phase: 'running'; readonly ending?: undefined }
+  | { readonly phase: 'closing' | 'compensating' | 'ended'; readonly ending: Ending };
+
+type Rules = Pick<JournalFormat, 'has'>;
+
+export function isFailure(ending: Ending | undefined): boolean {
+  return ending?.kind === 'failed' || ending?.kind === 'cancelled';
+}
+
+/** Decides what a closing run does with an open command. `withdraw` also cancels a child. */
+export function closingAction(command: Command, ending: Ending, rules: Rules): 'await' | 'withdraw' {
+  if (command.isWait) return 'withdraw';
+  if (!isFailure(ending)) return 'await';
+  const isIdleStep = command.kind === 'step' && !command.inDoubt && rules.has('failureStopsWork');
+  return isIdleStep || command.kind === 'child' ? 'withdraw' : 'await';
+}
+
+/** Whether the workflow code may still issue commands. */
+export function acceptsCommands({ ending }: RunState, rules: Rules): boolean {
+  return !isFailure(ending) || !rules.has('failureStopsWork');
+}
+
+/** Whether a cancellation has anything left to stop. Compensations always run to their end. */
+export function acceptsCancellation(state: RunState, rules: Rules): boolean {
+  if (state.phase !== 'closing') return state.phase === 'running';
+  return state.ending.kind === 'completed' || rules.has('cancelsEveryBranch');
+}

@@ -1,0 +1,77 @@
+// The log lines of an activation.
+import type { JournalEntry, UnreadSignal } from '../../core/records/workflow-journal.js';
+import type { LogFields, Logger } from '../../ports/logger.js';
+import type { WorkflowKey } from '../../ports/workflow-store.js';
+import { commandText, type Command } from '../replay/command.js';
+
+const MAX_LOGGED_SIGNALS = 20;
+
+export class ActivationLog {
+  readonly #key: WorkflowKey;
+  readonly #logger: Logger;
+
+  constructor(key: WorkflowKey, logger: Logger) {
+    this.#key = key;
+    this.#logger = logger;
+  }
+
+  /** Logs a failed attempt or step. Ignores other journal entries. */
+  stepEnded(command: Command, entry: JournalEntry): void {
+    if (entry.kind !== 'failed' && entry.kind !== 'attempt-failed' && entry.kind !== 'stuck') return;
+    if (entry.error.code === 'WORKFLOW_CANCELLED' && command.isCancelled) return;
+    const level = entry.kind === 'attempt-failed' ? 'warn' : 'error';
+    const what =
+      entry.kind === 'stuck'
+        ? 'workflow is stuck: a compensation failed permanently; fix the cause, then call resume()'
+        : 'workflow step failed';
+    const { at, attempts: attempt } = command;
+    this.#write(level, what, { step: commandText(command), at, attempt, reason: entry.error.message });
+  }
+
+  backingOff(command: Command): void {
+    const { attempts, nextMs: untilMs } = command;
+    const what = 'workflow is backing off: a step was interrupted repeatedly and may be crashing its workers';
+    this.#write('warn', what, { step: commandText(command), attempts, untilMs });
+  }
+
+  blocked(problem: Error): void {
+    this.#write(
+      'error',
+      'workflow is blocked: its code is invalid or does not match its history; deploy corrected code',
+      { error: problem },
+    );
+  }
+
+  postponed(version: number): void {
+    this.#write('warn', 'workflow postponed: its version is not registered on this worker', { version });
+  }
+
+  buffered(signal: string): void {
+    const what =
+      'workflow signal stays buffered: another promise won the race against its flow.signal() call; await that call again to receive the signal';
+    this.#write('warn', what, { signal });
+  }
+
+  dropped({ name, eventId }: UnreadSignal, reason: string): void {
+    const what = 'workflow signal dropped: it does not match the schema';
+    this.#write('warn', what, { signal: name, eventId, reason });
+  }
+
+  unread(signals: readonly UnreadSignal[], status: string): void {
+    if (signals.length === 0) return;
+    const eventIds = signals.slice(0, MAX_LOGGED_SIGNALS).map(({ eventId }) => eventId);
+    this.#write('warn', 'workflow ended with signals that it did not read', {
+      status,
+      count: signals.length,
+      eventIds,
+    });
+  }
+
+  lateEventsUnknown(error: Error): void {
+    this.#write('warn', 'events arrived while the workflow ended, and reading them failed', { error });
+  }
+
+  #write(level: 'warn' | 'error', what: string, fields: LogFields): void {
+    this.#logger[level](what, { workflow: this.#key.name, id: this.#key.id, ...fields });
+  }
+}

@@ -1,0 +1,45 @@
+// Collects the changes for an activation's next store write. Nothing outside the worker depends on them yet.
+import { noteOf, type JournalEntry } from '../../core/records/workflow-journal.js';
+import type { WorkflowProgress } from '../../ports/workflow-progress.js';
+import type { OutgoingRow, WorkflowWrite } from '../../ports/workflow-store.js';
+
+export class PendingWrite {
+  entries: JournalEntry[] = [];
+  consumed: number[] = [];
+  outgoing: OutgoingRow[] = [];
+  /** Reported to listeners after the write. */
+  progress: WorkflowProgress[] = [];
+  /** Set once a timer has fired while the workflow waited for `signals`. `before` lacks the timer and all that followed. */
+  timeout: { readonly before: PendingWrite; readonly signals: Set<string> } | undefined;
+
+  get isEmpty(): boolean {
+    return this.entries.length + this.consumed.length + this.outgoing.length === 0;
+  }
+
+  get contents(): Pick<WorkflowWrite, 'entries' | 'consumed' | 'outgoing' | 'attributes'> {
+    const { entries, consumed, outgoing } = this;
+    const note = entries.map(noteOf).findLast((each) => each?.kind === 'attributes');
+    return { entries, consumed, outgoing, ...(note && { attributes: note.attributes }) };
+  }
+
+  add(entry: JournalEntry, progress?: WorkflowProgress): void {
+    this.entries.push(entry);
+    if (progress !== undefined) this.progress.push(progress);
+  }
+
+  copy(): PendingWrite {
+    const copy = new PendingWrite();
+    copy.entries = [...this.entries];
+    copy.consumed = [...this.consumed];
+    copy.outgoing = [...this.outgoing];
+    copy.progress = [...this.progress];
+    return copy;
+  }
+
+  /** Call before adding the entry of a timer. @param signals the signals that the workflow could receive instead */
+  beforeTimer(signals: readonly string[]): void {
+    if (signals.length === 0) return;
+    this.timeout ??= { before: this.copy(), signals: new Set() };
+    for (const name of signals) this.timeout.signals.add(name);
+  }
+}
