@@ -20,6 +20,11 @@ import {
   type ScheduleState,
 } from '../schedules/schedule-state.js';
 
+/** `running` is listed twice, so that a workflow that is resumed between two queries is not missed. */
+const LISTED_STATUSES = ['running', 'blocked', 'stuck', 'running'] as const;
+/** Further workflows are found once these have ended. */
+const MAX_LISTED = 100;
+
 type Parts = IntakeParts & { readonly leaseMs: number };
 
 export function scheduler(key: WorkflowKey, parts: Parts): Controller<ScheduleState, ScheduleCommand> {
@@ -41,13 +46,25 @@ class Scheduler {
   async turn(stored: ScheduleState, commands: readonly ScheduleCommand[]): Promise<ControllerTurn<ScheduleState>> {
     // Read the time first: a pause that arrives during the starts must still prevent later ticks.
     const nowMs = this.#parts.clock.now();
-    const commanded = commands.reduce(applyCommand, await this.#start(stored));
+    const commanded = commands.reduce((state, command) => this.#apply(state, command), await this.#start(stored));
     const state = await this.#applyOverlap(queueDueTicks(this.#catchUp(commanded, nowMs), nowMs));
     const { starting, queued, nextMs } = state;
     if (starting.length > 0) return { state, next: 'now' };
     if (queued[0] === undefined) return { state, next: nextMs };
     const pollMs = nextPollMs(state.lastStartMs ?? queued[0], nowMs);
     return { state, next: queued.length < MAX_QUEUED ? Math.min(pollMs, nextMs ?? Infinity) : pollMs };
+  }
+
+  #apply(state: ScheduleState, command: ScheduleCommand): ScheduleState {
+    const { kind, atMs } = command;
+    const fromMs = state.queued[0] ?? state.nextMs ?? Infinity;
+    if ((kind === 'pause' || kind === 'delete') && fromMs < atMs)
+      this.#parts.logger.warn('schedule dropped due ticks: it was paused or deleted before they started', {
+        ...this.#fields,
+        fromMs,
+        beforeMs: atMs,
+      });
+    return applyCommand(state, command);
   }
 
   async #start(state: ScheduleState): Promise<ScheduleState> {
@@ -86,16 +103,16 @@ class Scheduler {
     // A triggered workflow has to exist before a tick can overlap with it.
     if (state.queued.length === 0 || state.starting.length > 0) return state;
     const overlap = state.options?.overlap ?? 'allow';
-    const busyId = overlap === 'allow' ? undefined : await this.#unfinished(state.lastId);
-    if (busyId !== undefined && overlap === 'replace')
-      await this.#send({ v: 1, kind: 'cancel', id: busyId, eventId: 'schedule/replace' });
-    const { start, keep } = splitQueue(state, busyId !== undefined);
+    const busyIds = overlap === 'allow' ? [] : await this.#unfinishedRuns(state.lastId);
+    if (overlap === 'replace')
+      for (const id of busyIds) await this.#send({ v: 1, kind: 'cancel', id, eventId: 'schedule/replace' });
+    const { start, keep } = splitQueue(state, busyIds.length > 0);
     const ticks = state.queued.length - start.length - keep.length;
     if (ticks > 0)
       this.#parts.logger.warn('schedule skipped ticks: its previous workflow has not ended', {
         ...this.#fields,
         ticks,
-        id: busyId,
+        id: busyIds[0],
       });
     return withStarts(
       { ...state, queued: keep },
@@ -103,10 +120,15 @@ class Scheduler {
     );
   }
 
-  async #unfinished(id: string | undefined): Promise<string | undefined> {
-    if (id === undefined) return undefined;
-    const record = await this.#parts.store('reading a workflow', (store) => store.get({ name: this.#workflow, id }));
-    return record === undefined || hasEnded(record.status) ? undefined : id;
+  /** Includes triggered, retried and forked workflows. The latest one may have removed its search attribute. */
+  async #unfinishedRuns(lastId: string | undefined): Promise<readonly string[]> {
+    const filter = { name: this.#workflow, attributes: { [SCHEDULE_ATTRIBUTE]: this.#id }, limit: MAX_LISTED };
+    const found = await this.#parts.store('listing workflows', async (store) => {
+      const records = lastId === undefined ? [] : [await store.get({ name: this.#workflow, id: lastId })];
+      for (const status of LISTED_STATUSES) records.push(...(await store.list({ ...filter, status })));
+      return records;
+    });
+    return [...new Set(found.flatMap((record) => (record === undefined || hasEnded(record.status) ? [] : record.id)))];
   }
 
   /** @returns the reason if the event is rejected */

@@ -19,7 +19,7 @@ export interface ScheduleOptions<In = unknown> {
   /** Search attributes of each workflow. @default none */
   readonly attributes?: Readonly<Record<string, string>> | undefined;
   /**
-   * What a tick does while the previous workflow is unfinished: start anyway, start nothing, wait for its end, or cancel
+   * What a tick does while a workflow of the schedule is unfinished: start anyway, start nothing, wait for its end, or cancel
    * it and wait for its end.
    * @default 'allow'
    */

@@ -1,6 +1,6 @@
 // The stored state of a schedule, and the pure functions that advance it.
 import type { ScheduleOptions } from './schedule-options.js';
-import { lastTick, tickFunction } from './ticks.js';
+import { lastTick, tickFunction, type NextTick, type Timing } from './ticks.js';
 
 /** Followed by the workflow name. */
 export const SCHEDULE_PREFIX = 'pulsework/schedule/';
@@ -15,6 +15,8 @@ export interface ScheduleState {
   readonly paused: boolean;
   /** The first tick that has not been handled. */
   readonly nextMs?: number | undefined;
+  /** Replaced timings that still have unhandled ticks, oldest first. */
+  readonly earlier?: readonly (Timing & { readonly untilMs: number })[] | undefined;
   /** Ticks that wait for the overlap policy. */
   readonly queued: readonly number[];
   /** Workflows that the next turn starts. */
@@ -57,16 +59,19 @@ export function scheduledTime(flow: { readonly id: string }): Date | undefined {
 export function applyCommand(state: ScheduleState, command: ScheduleCommand): ScheduleState {
   const { options, paused } = state;
   if (command.kind === 'set') {
+    const changed = { ...state, options: command.options };
     // Services set their schedules at each start. That must not forget the ticks that they missed.
-    const keepsNext =
-      paused || (['cron', 'timeZone', 'everyMs'] as const).every((name) => options?.[name] === command.options[name]);
-    const nextMs = keepsNext ? state.nextMs : tickFunction(command.options)(command.atMs);
-    return { ...state, options: command.options, nextMs };
+    if (paused || (['cron', 'timeZone', 'everyMs'] as const).every((name) => options?.[name] === command.options[name]))
+      return changed;
+    if (options === undefined || (state.nextMs ?? Infinity) > command.atMs)
+      return { ...changed, earlier: undefined, nextMs: tickFunction(command.options)(command.atMs) };
+    const { cron, timeZone, everyMs } = options;
+    return { ...changed, earlier: [...pendingTimings(state), { cron, timeZone, everyMs, untilMs: command.atMs }] };
   }
   if (options === undefined) return state;
   switch (command.kind) {
     case 'pause':
-      return { ...state, paused: true, nextMs: undefined, queued: [] };
+      return { ...state, paused: true, nextMs: undefined, earlier: undefined, queued: [] };
     case 'resume':
       return paused ? { ...state, paused: false, nextMs: tickFunction(options)(command.atMs) } : state;
     case 'trigger':
@@ -76,6 +81,25 @@ export function applyCommand(state: ScheduleState, command: ScheduleCommand): Sc
   }
 }
 
+function pendingTimings({ earlier = [], nextMs = Infinity }: ScheduleState): NonNullable<ScheduleState['earlier']> {
+  return earlier.filter(({ untilMs }) => untilMs >= nextMs);
+}
+
+/** Each replaced timing provides the ticks up to the time of its replacement. */
+function ticksAcrossChanges(state: ScheduleState, options: ScheduleOptions): NextTick {
+  const timings = [...pendingTimings(state), { ...options, untilMs: Infinity }];
+  const periods = timings.map((timing) => ({ next: tickFunction(timing), untilMs: timing.untilMs }));
+  return (afterMs) => {
+    let fromMs = afterMs;
+    for (const { next, untilMs } of periods) {
+      const tickMs = next(fromMs);
+      if (tickMs !== undefined && tickMs <= untilMs) return tickMs;
+      fromMs = Math.max(fromMs, untilMs);
+    }
+    return undefined;
+  };
+}
+
 export function withStarts(state: ScheduleState, ids: readonly string[]): ScheduleState {
   const { input, attributes } = state.options ?? {};
   const starting = [...state.starting, ...ids.map((id) => ({ id, input, attributes }))];
@@ -83,21 +107,18 @@ export function withStarts(state: ScheduleState, ids: readonly string[]): Schedu
 }
 
 /** Applies the catch-up policy to the ticks up to `missedUntilMs`. @returns the first tick that remains */
-export function firstTickAfterCatchUp(
-  { options, nextMs }: ScheduleState,
-  missedUntilMs: number,
-  nowMs: number,
-): number | undefined {
+export function firstTickAfterCatchUp(state: ScheduleState, missedUntilMs: number, nowMs: number): number | undefined {
+  const { options, nextMs } = state;
   if (options === undefined || nextMs === undefined || nextMs > missedUntilMs || options.catchUp === 'all')
     return nextMs;
-  const next = tickFunction(options);
+  const next = ticksAcrossChanges(state, options);
   return options.catchUp === 'none' ? next(missedUntilMs) : lastTick(next, nextMs, nowMs);
 }
 
 export function queueDueTicks(state: ScheduleState, nowMs: number): ScheduleState {
   let { nextMs } = state;
   if (state.options === undefined || nextMs === undefined || nextMs > nowMs) return state;
-  const next = tickFunction(state.options);
+  const next = ticksAcrossChanges(state, state.options);
   const queued = [...state.queued];
   for (; nextMs !== undefined && nextMs <= nowMs && queued.length < MAX_QUEUED; nextMs = next(nextMs))
     queued.push(nextMs);

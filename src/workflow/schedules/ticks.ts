@@ -1,5 +1,9 @@
 // Computes the times at which a schedule fires. Croner parses cron expressions and handles daylight saving changes.
-import { Cron } from 'croner';
+import { Cron, CronPattern } from 'croner';
+import { minutes } from '../../core/base/options.js';
+
+/** The amounts by which time zones turn their clocks back. */
+const CLOCK_CHANGES_MS = [30, 60, 120].map((count) => minutes(count));
 
 export interface Timing {
   readonly cron?: string | undefined;
@@ -14,7 +18,17 @@ export type NextTick = (afterMs: number) => number | undefined;
 export function tickFunction({ cron = '', timeZone, everyMs }: Timing): NextTick {
   if (everyMs !== undefined) return (afterMs) => (Math.floor(afterMs / everyMs) + 1) * everyMs;
   const pattern = new Cron(cron, timeZone === undefined ? { utcOffset: 0 } : { timezone: timeZone });
-  return (afterMs) => pattern.nextRun(new Date(afterMs))?.getTime();
+  const next: NextTick = (afterMs) => pattern.nextRun(new Date(afterMs))?.getTime();
+  if (timeZone === undefined || new CronPattern(cron).hour.every(Boolean)) return next;
+  // Croner repeats a repeated hour for any expression with several hours. Only one for every hour may do that.
+  const local = new Intl.DateTimeFormat('en', { timeZone, timeStyle: 'medium' });
+  const isRepeat = (ms: number): boolean =>
+    CLOCK_CHANGES_MS.some((back) => local.format(ms - back) === local.format(ms));
+  return (afterMs) => {
+    let tickMs = next(afterMs);
+    while (tickMs !== undefined && isRepeat(tickMs)) tickMs = next(tickMs);
+    return tickMs;
+  };
 }
 
 /** Returns the last tick up to `untilMs`. Bisects, because an outage may span millions of ticks. */
