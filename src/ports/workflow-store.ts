@@ -43,6 +43,8 @@ export interface NewWorkflow {
   readonly parentSeed?: string | undefined;
   /** Telemetry context, such as a trace context. */
   readonly context?: Readonly<Record<string, string>> | undefined;
+  /** Orders the starts that one process made in the same millisecond. Absent for the first. */
+  readonly startRank?: number | undefined;
 }
 
 /** An event sent to a workflow. */
@@ -82,6 +84,7 @@ export interface WorkflowRecord extends WorkflowKey {
   /** The telemetry context from the start of the workflow. */
   readonly context?: Readonly<Record<string, string>> | undefined;
   readonly createdMs: number;
+  readonly startRank?: number | undefined;
   /** When the run began. */
   readonly runStartedMs: number;
   readonly endedMs?: number | undefined;

@@ -1,6 +1,7 @@
 // The controllers that a worker runs for each of its workflow types.
 import type { WorkflowKey, WorkflowVersion } from '../../ports/workflow-store.js';
-import { LIMITER_PREFIX } from '../limits/limit-protocol.js';
+import { ARRIVALS_PREFIX, LIMITER_PREFIX } from '../limits/limit-protocol.js';
+import { arrivals } from './arrivals.js';
 import { limiter } from './limiter.js';
 import { SCHEDULE_PREFIX } from '../schedules/schedule-state.js';
 import { scheduler } from './scheduler.js';
@@ -14,7 +15,10 @@ type AnyControllerRun = Pick<ControllerRun<never, never>, keyof ControllerRun<ne
 /** Includes the limiters of types without limits, which release their queues after a deploy removes the limits. */
 export function controllerVersions(workflows: readonly string[]): WorkflowVersion[] {
   return workflows.flatMap((workflow) =>
-    [SCHEDULE_PREFIX, LIMITER_PREFIX].map((prefix) => ({ name: prefix + workflow, version: CONTROLLER_VERSION })),
+    [SCHEDULE_PREFIX, LIMITER_PREFIX, ARRIVALS_PREFIX].map((prefix) => ({
+      name: prefix + workflow,
+      version: CONTROLLER_VERSION,
+    })),
   );
 }
 
@@ -22,5 +26,6 @@ export function controllerVersions(workflows: readonly string[]): WorkflowVersio
 export function controllerFor(key: WorkflowKey, parts: ActivationParts & IntakeParts): AnyControllerRun | undefined {
   if (key.name.startsWith(SCHEDULE_PREFIX)) return new ControllerRun(key, parts, scheduler(key, parts));
   if (key.name.startsWith(LIMITER_PREFIX)) return new ControllerRun(key, parts, limiter(key, parts));
+  if (key.name.startsWith(ARRIVALS_PREFIX)) return new ControllerRun(key, parts, arrivals(key, parts));
   return undefined;
 }

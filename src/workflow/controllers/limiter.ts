@@ -1,28 +1,23 @@
 // The controller that grants permits, for a workflow type or for a share of its keys.
 import { minutes } from '../../core/base/options.js';
 import { hasEnded } from '../../core/records/workflow-journal.js';
-import type { WorkflowKey } from '../../ports/workflow-store.js';
+import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
 import { nextPollMs, type Controller, type ControllerTurn } from '../events/controller-record.js';
 import { decodeEvent, itemsOfKind } from '../events/inbox-item.js';
 import type { WorkflowLimit } from '../define/limit-options.js';
 import type { ActivationParts } from '../worker/activation-parts.js';
 import type { IntakeParts } from '../worker/event-intake.js';
-import {
-  LIMITER_PREFIX,
-  TYPE_LIMITER,
-  grantEvent,
-  ticketOf,
-  type LimiterCommand,
-  type Waiter,
-} from '../limits/limit-protocol.js';
+import { LIMITER_PREFIX, TYPE_LIMITER, grantEvent, ticketOf } from '../limits/limit-protocol.js';
 import {
   activePermit,
   applyCommand,
+  compact,
   freePermits,
-  isNeeded,
-  rateExpiryMs,
+  rateUsage,
+  type LimiterCommand,
   type LimiterState,
   type Permit,
+  type Waiter,
   type WaiterQueue,
 } from '../limits/limiter-state.js';
 import { discardPage, isEmpty, takeWaiters, writePages } from './waiter-queue.js';
@@ -62,7 +57,7 @@ class LimiterTurn {
     await inBatches(this.#permits('granted'), (permit) => this.#deliver(permit));
     await inBatches(state.usedPages.splice(0), (id) => discardPage(id, this.#parts));
     await this.#collectReturns();
-    state.permits = state.permits.filter((permit) => isNeeded(permit, this.#limit, this.#nowMs));
+    compact(state, this.#limit, this.#nowMs);
     for (const queue of state.queues) {
       await this.#grant(queue);
       await writePages(queue, this.#parts);
@@ -83,11 +78,18 @@ class LimiterTurn {
     const isTimed = this.#limit.rate !== undefined;
     permit.status = 'held';
     if (!isTimed) permit.begunMs = this.#nowMs;
+    const record = await this.#unfinished(permit.id);
     // The workflow has ended, or it received the permit before a crash and has continued as new.
-    if (!(await this.#isCurrent(permit))) return this.#verify(permit);
+    if (record === undefined || ticketOf(record) !== permit.ticket) {
+      await this.#verify(permit);
+      if (activePermit(this.#state, permit.id) === permit) permit.begunMs ??= this.#nowMs;
+      return;
+    }
     const event = grantEvent({ limiter: this.#id, isTimed }, permit.ticket);
     const times = { nowMs: this.#parts.clock.now(), keepMs: 0 };
     const answer = await this.#parts.store('granting a workflow permit', (store) => store.append(key, event, times));
+    // After a repeated request, a workflow that is already running does not report its beginning again.
+    if (answer === 'known' && record.waits.some((wait) => wait.limiter === undefined)) permit.begunMs ??= this.#nowMs;
     if (answer === 'ended') permit.status = 'returned';
     else this.#parts.dispatch(key, false);
   }
@@ -118,7 +120,7 @@ class LimiterTurn {
   async #verify(permit: Permit): Promise<void> {
     const key = { name: this.#workflow, id: permit.id };
     const inbox =
-      (await this.#ticket(permit.id)) === undefined
+      (await this.#unfinished(permit.id)) === undefined
         ? []
         : await this.#parts.store('reading workflow events', (store) => store.inbox(key, 0));
     if (!itemsOfKind(inbox.map(decodeEvent), 'permit').some(({ limiter: id }) => id === this.#id))
@@ -126,23 +128,22 @@ class LimiterTurn {
   }
 
   async #isCurrent({ id, ticket }: Waiter): Promise<boolean> {
-    return (await this.#ticket(id)) === ticket;
+    const record = await this.#unfinished(id);
+    return record !== undefined && ticketOf(record) === ticket;
   }
 
-  /** Undefined unless the workflow is unfinished. */
-  async #ticket(id: string): Promise<string | undefined> {
+  async #unfinished(id: string): Promise<WorkflowRecord | undefined> {
     const record = await this.#parts.store('reading a workflow', (store) => store.get({ name: this.#workflow, id }));
-    return record === undefined || hasEnded(record.status) ? undefined : ticketOf(record);
+    return record === undefined || hasEnded(record.status) ? undefined : record;
   }
 
   #next(): ControllerTurn<LimiterState>['next'] {
-    const { permits, queues, ending, usedPages } = this.#state;
+    const { queues, ending, usedPages } = this.#state;
     if (this.#permits('granted').length + usedPages.length > 0 || queues.some((queue) => this.#free(queue) > 0))
       return 'now';
-    const waitingKeys = new Set(queues.map(({ key }) => key));
     const times = [
       ...ending.map(({ atMs }) => nextPollMs(atMs, this.#nowMs)),
-      ...permits.filter(({ key }) => waitingKeys.has(key)).map((permit) => rateExpiryMs(permit, this.#limit)),
+      ...queues.flatMap(({ key }) => rateUsage(this.#state, key, this.#limit)).map(({ untilMs }) => untilMs),
     ];
     const nextMs = times.reduce((first, ms) => (ms > this.#nowMs ? Math.min(first, ms) : first), Infinity);
     return nextMs === Infinity ? undefined : nextMs;

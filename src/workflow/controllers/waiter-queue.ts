@@ -3,8 +3,7 @@
 import type { WorkflowChange, WorkflowKey } from '../../ports/workflow-store.js';
 import { createRecord } from '../events/controller-record.js';
 import type { ActivationParts } from '../worker/activation-parts.js';
-import type { WaiterQueue } from '../limits/limiter-state.js';
-import type { Waiter } from '../limits/limit-protocol.js';
+import type { Waiter, WaiterQueue } from '../limits/limiter-state.js';
 
 const PAGE_NAME = 'pulsework/limiter-page';
 const PAGE_SIZE = 100;

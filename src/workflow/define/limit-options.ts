@@ -1,7 +1,7 @@
 // The `limits` option of a workflow, and its validation.
 import type { OptionChecker } from '../../core/base/options.js';
 
-/** A limiter keeps all its permits in one record. */
+/** A limiter lists the holders of its concurrency permits in one record. */
 const MAX_LIMIT = 10_000;
 
 export interface WorkflowLimit {

@@ -1,6 +1,29 @@
 // The stored state of a limiter, and the arithmetic of its limits.
 import type { WorkflowLimit } from '../define/limit-options.js';
-import type { LimiterCommand, Waiter } from './limit-protocol.js';
+
+/** A higher rate is counted in this many intervals per period, so that the state does not grow with the limit. */
+const MAX_RATE_ENTRIES = 100;
+
+export interface Waiter {
+  /** The workflow id. */
+  readonly id: string;
+  readonly ticket: string;
+  /** When the workflow's run was started. Absent in the requests of older releases. */
+  readonly startedMs?: number | undefined;
+}
+
+/** `ending` precedes the write that ends the workflow, so that a crash cannot leak the permit. */
+export type LimiterCommand = Waiter & { readonly atMs: number } & (
+    | { readonly kind: 'request'; readonly key: string }
+    | { readonly kind: 'begun' | 'ending' }
+  );
+
+/** Workflows of one key that began in the same interval. All of them count as having begun with the latest. */
+interface StartCount {
+  readonly key: string;
+  begunMs: number;
+  count: number;
+}
 
 export interface Permit extends Waiter {
   readonly key: string;
@@ -20,6 +43,7 @@ export interface WaiterQueue {
 
 export interface LimiterState {
   permits: Permit[];
+  starts?: StartCount[] | undefined;
   queues: WaiterQueue[];
   /** Workflows that announced their end, until the store confirms it. */
   ending: (Waiter & { readonly atMs: number })[];
@@ -44,27 +68,58 @@ export function applyCommand(state: LimiterState, command: LimiterCommand): void
   if (command.kind === 'begun' && permit !== undefined) permit.begunMs ??= atMs;
   if (command.kind !== 'request' || permit?.ticket === ticket) return;
   const queue = state.queues.find(({ key }) => key === command.key);
-  if (queue === undefined) state.queues.push({ key: command.key, head: [], pages: [], tail: [{ id, ticket }] });
-  else queue.tail.push({ id, ticket });
+  const { key, startedMs = Infinity } = command;
+  const waiter = { id, ticket, startedMs: command.startedMs };
+  // Workflows that come from the limiters of their keys can arrive out of order.
+  const index = (queue?.tail.findLastIndex((other) => (other.startedMs ?? 0) <= startedMs) ?? -1) + 1;
+  if (queue === undefined) state.queues.push({ key, head: [], pages: [], tail: [waiter] });
+  else queue.tail.splice(index, 0, waiter);
 }
 
 /** When the permit stops counting towards the rate. */
-export function rateExpiryMs({ status, begunMs }: Permit, { rate }: WorkflowLimit): number {
+function rateExpiryMs({ status, begunMs }: Permit, { rate }: WorkflowLimit): number {
   if (rate === undefined) return -Infinity;
   if (begunMs !== undefined) return begunMs + rate.perMs;
   return status === 'returned' ? -Infinity : Infinity;
 }
 
-/** Whether the limiter has to remember the permit. */
-export function isNeeded(permit: Permit, limit: WorkflowLimit, nowMs: number): boolean {
-  const occupiesSlot = permit.status === 'held' && limit.concurrency !== undefined;
-  return permit.status === 'granted' || occupiesSlot || rateExpiryMs(permit, limit) > nowMs;
+/** Drops what no longer counts. With a high rate, permits that only count towards it are merged into `starts`. */
+export function compact(state: LimiterState, limit: WorkflowLimit, nowMs: number): void {
+  const { limit: maxStarts = 0, perMs = -Infinity } = limit.rate ?? {};
+  const intervalOf = (ms: number): number => Math.floor((ms * MAX_RATE_ENTRIES) / perMs);
+  const starts = (state.starts ?? []).filter(({ begunMs }) => begunMs + perMs > nowMs);
+  state.permits = state.permits.filter((permit) => {
+    const { key, status, begunMs } = permit;
+    if (status === 'granted' || (status === 'held' && limit.concurrency !== undefined)) return true;
+    if (rateExpiryMs(permit, limit) <= nowMs) return false;
+    if (begunMs === undefined || maxStarts <= MAX_RATE_ENTRIES) return true;
+    const same = starts.findLast((each) => each.key === key && intervalOf(each.begunMs) === intervalOf(begunMs));
+    if (same === undefined) starts.push({ key, begunMs, count: 1 });
+    else Object.assign(same, { begunMs: Math.max(same.begunMs, begunMs), count: same.count + 1 });
+    return false;
+  });
+  state.starts = starts;
+}
+
+/** Returns how many workflows of a key count towards the rate, and until when. */
+export function rateUsage(
+  { permits, starts = [] }: LimiterState,
+  key: string,
+  limit: WorkflowLimit,
+): readonly { readonly untilMs: number; readonly count: number }[] {
+  const perMs = limit.rate?.perMs ?? -Infinity;
+  return [
+    ...permits.filter((each) => each.key === key).map((each) => ({ untilMs: rateExpiryMs(each, limit), count: 1 })),
+    ...starts.filter((each) => each.key === key).map(({ begunMs, count }) => ({ untilMs: begunMs + perMs, count })),
+  ];
 }
 
 /** How many more workflows of a key may begin now. */
-export function freePermits({ permits }: LimiterState, key: string, limit: WorkflowLimit, nowMs: number): number {
-  const own = permits.filter((permit) => permit.key === key);
-  const active = own.filter(({ status }) => status !== 'returned').length;
-  const recent = own.filter((permit) => rateExpiryMs(permit, limit) > nowMs).length;
+export function freePermits(state: LimiterState, key: string, limit: WorkflowLimit, nowMs: number): number {
+  const active = state.permits.filter((permit) => permit.key === key && permit.status !== 'returned').length;
+  const recent = rateUsage(state, key, limit).reduce(
+    (sum, { untilMs, count }) => sum + (untilMs > nowMs ? count : 0),
+    0,
+  );
   return Math.min((limit.concurrency ?? Infinity) - active, (limit.rate?.limit ?? Infinity) - recent);
 }

@@ -1,17 +1,21 @@
 // The workflow's side of its limits, for one activation: requests permits and announces their return.
-import { describeValue, toError } from '../../core/base/errors.js';
 import type { JournalEntry, WorkflowWait } from '../../core/records/workflow-journal.js';
-import type { WorkflowKey, WorkflowRecord, WorkflowStore } from '../../ports/workflow-store.js';
+import type { WorkflowRecord, WorkflowStore } from '../../ports/workflow-store.js';
+import type { PlannedWorkflow } from '../define/planned-workflow.js';
 import { createRecord, sendCommand } from '../events/controller-record.js';
 import { itemsOfKind, type InboxItem } from '../events/inbox-item.js';
-import { isLimited } from '../define/limit-options.js';
-import { checkedStored, type PlannedWorkflow } from '../define/planned-workflow.js';
-import { diverged } from '../define/workflow-errors.js';
+import {
+  ARRIVALS_PREFIX,
+  TYPE_LIMITER,
+  limiterKey,
+  nextRequest,
+  sendRequest,
+  sendToLimiter,
+  ticketOf,
+  type ArrivalsState,
+  type PermitRequest,
+} from '../limits/limit-protocol.js';
 import type { ActivationParts } from './activation-parts.js';
-import { LIMITER_PREFIX, TYPE_LIMITER, keyLimiter, ticketOf, type LimiterCommand } from '../limits/limit-protocol.js';
-import { newLimiterState } from '../limits/limiter-state.js';
-
-const MAX_KEY_LENGTH = 256;
 
 type Parts = Pick<ActivationParts, 'clock' | 'wake'>;
 
@@ -52,19 +56,13 @@ export class Admission {
 
   /** Requests the next missing permit. @returns what to wait for, why the workflow is blocked, or undefined if it may run */
   async request(workflow: PlannedWorkflow, inbox: readonly InboxItem[]): Promise<WorkflowWait | Error | undefined> {
-    const { limits = {} } = workflow.options;
     const grants = itemsOfKind(inbox, 'permit');
-    // Never ask for a key while holding the permit of the type: the key's holder may be waiting for that permit.
-    if (limits.perKey !== undefined && grants.length === 0) {
-      const key = await limitKey(workflow, this.#record.input);
-      if (typeof key !== 'string') return key;
-      return this.#enqueue(keyLimiter(key), key, `the limit of key ${JSON.stringify(key)}`);
-    }
-    if (isLimited(limits) && !grants.some(({ limiter }) => limiter === TYPE_LIMITER))
-      return this.#enqueue(TYPE_LIMITER, '', 'the limit of the workflow type');
+    const request = await nextRequest(workflow, this.#record, grants);
+    if (request instanceof Error) return request;
+    if (request !== undefined) return this.#enqueue(request, grants.length === 0);
     for (const { limiter, isTimed } of grants) {
       if (!isTimed || !this.#wasQueued) continue;
-      await this.#send(limiter, { kind: 'begun', ...this.#commandFields });
+      await this.#send(limiter, 'begun');
       this.#wake(limiter);
     }
     return undefined;
@@ -77,62 +75,47 @@ export class Admission {
 
   /** Call before the write that ends the workflow. */
   async ending(): Promise<void> {
-    for (const limiter of this.#limiters) await this.#send(limiter, { kind: 'ending', ...this.#commandFields });
+    for (const limiter of this.#limiters) await this.#send(limiter, 'ending');
   }
 
   /** Call after that write. @param late the items that arrived during the write */
   async ended(late: readonly InboxItem[]): Promise<void> {
     for (const { limiter } of itemsOfKind(late, 'permit')) {
       this.#limiters.add(limiter);
-      await this.#send(limiter, { kind: 'ending', ...this.#commandFields });
+      await this.#send(limiter, 'ending');
     }
     for (const limiter of this.#limiters) this.#wake(limiter);
   }
 
-  async #enqueue(limiter: string, key: string, name: string): Promise<WorkflowWait> {
+  async #enqueue(request: PermitRequest, isFirst: boolean): Promise<WorkflowWait> {
+    const { limiter, key, ticket, id } = request;
+    const name =
+      limiter === TYPE_LIMITER ? 'the limit of the workflow type' : `the limit of key ${JSON.stringify(key)}`;
+    const wait = { command: 'signal', name, limiter } as const;
     this.#wasQueued = true;
-    if (!this.#limiters.has(limiter)) {
-      this.#limiters.add(limiter);
-      const nowMs = this.#parts.clock.now();
-      await this.#lease.withRetries('creating a workflow limiter', (store) =>
-        createRecord(store, this.#keyOf(limiter), newLimiterState(nowMs), nowMs),
-      );
-      await this.#send(limiter, { kind: 'request', key, ...this.#commandFields });
-      this.#wake(limiter);
-    }
-    return { command: 'signal', name, limiter };
+    if (this.#limiters.has(limiter)) return wait;
+    this.#limiters.add(limiter);
+    const nowMs = this.#parts.clock.now();
+    const arrivals = { name: ARRIVALS_PREFIX + this.#record.name, id: 'arrivals' };
+    await this.#lease.withRetries('updating a workflow limiter', async (store) => {
+      if (!isFirst) return sendRequest(store, this.#record.name, request, nowMs);
+      await createRecord(store, arrivals, { queuedBeforeMs: 0 } satisfies ArrivalsState, nowMs);
+      await sendCommand(store, arrivals, `${ticket}/${id}`, request, nowMs);
+    });
+    if (isFirst) this.#parts.wake(arrivals, false);
+    else this.#wake(limiter);
+    return wait;
   }
 
-  #send(limiter: string, command: LimiterCommand): Promise<void> {
-    const eventId = `${command.kind}/${command.ticket}/${command.id}`;
+  #send(limiter: string, kind: 'begun' | 'ending'): Promise<void> {
+    const { name, id } = this.#record;
+    const command = { kind, id, ticket: ticketOf(this.#record), atMs: this.#parts.clock.now() };
     return this.#lease.withRetries('updating a workflow limiter', (store) =>
-      sendCommand(store, this.#keyOf(limiter), eventId, command, command.atMs),
+      sendToLimiter(store, limiterKey(name, limiter), command),
     );
   }
 
   #wake(limiter: string): void {
-    this.#parts.wake(this.#keyOf(limiter), false);
-  }
-
-  #keyOf(limiter: string): WorkflowKey {
-    return { name: LIMITER_PREFIX + this.#record.name, id: limiter };
-  }
-
-  get #commandFields(): Pick<LimiterCommand, 'id' | 'ticket' | 'atMs'> {
-    return { id: this.#record.id, ticket: ticketOf(this.#record), atMs: this.#parts.clock.now() };
-  }
-}
-
-async function limitKey({ options }: PlannedWorkflow, stored: unknown): Promise<string | Error> {
-  const input = await checkedStored(options.input, stored);
-  if ('problem' in input) return diverged(`the recorded workflow input does not match the schema: ${input.problem}`);
-  try {
-    const key: unknown = options.limits?.perKey?.key(input.value);
-    if (typeof key === 'string' && key.length <= MAX_KEY_LENGTH) return key;
-    return diverged(
-      `"limits.perKey.key" must return a string of at most ${MAX_KEY_LENGTH} characters, got ${describeValue(key)}`,
-    );
-  } catch (error) {
-    return diverged(`"limits.perKey.key" threw: ${toError(error).message}`);
+    this.#parts.wake(limiterKey(this.#record.name, limiter), false);
   }
 }

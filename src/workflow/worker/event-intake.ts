@@ -41,6 +41,9 @@ export type Intake =
 
 const STORED: Intake = { kind: 'stored' };
 
+/** How many workflows of each name a worker or client has started in its latest millisecond. */
+const LATEST_STARTS = new WeakMap<IntakeParts, { readonly atMs: number; readonly counts: Map<string, number> }>();
+
 type StartEvent = Extract<EventMessage, { kind: 'start' }>;
 
 /** @throws store errors */
@@ -210,6 +213,8 @@ async function createWorkflow(
   const { input, attributes = {}, parent, parentSeed } = event;
   const version = startVersion(key, event, parts);
   const traceContext = context === undefined ? {} : { context };
+  const atMs = parts.clock.now();
+  const startRank = nextStartRank(key.name, atMs, parts);
   const workflow = {
     version,
     input,
@@ -218,13 +223,22 @@ async function createWorkflow(
     parent,
     ...traceContext,
     ...(parentSeed !== undefined && { parentSeed }),
+    ...(startRank > 0 && { startRank }),
   };
-  const atMs = parts.clock.now();
   const isNew = await parts.store('starting a workflow', (store) => store.start(key, workflow, atMs));
   if (!isNew || !parts.feed.hasListeners) return isNew;
   const progress = { workflow: key.name, id: key.id, run: 1, atMs, kind: 'started', version } as const;
   parts.feed.tell(progress);
   return true;
+}
+
+/** Limits admit workflows in the order of their starts, which the time alone does not settle. */
+function nextStartRank(name: string, atMs: number, parts: IntakeParts): number {
+  const latest = LATEST_STARTS.get(parts);
+  const counts = latest?.atMs === atMs ? latest.counts : new Map<string, number>();
+  const rank = counts.get(name) ?? 0;
+  LATEST_STARTS.set(parts, { atMs, counts: counts.set(name, rank + 1) });
+  return rank;
 }
 
 async function appendEvent(

@@ -20,7 +20,7 @@ import { z } from 'zod';
 import type { Clock } from '../../../src/ports/clock.js';
 import type { Transport } from '../../../src/ports/transport.js';
 import { FAULTS } from '../../../src/testing/faults/faulty-transport.js';
-import type { LimiterCommand } from '../../../src/workflow/limits/limit-protocol.js';
+import type { LimiterCommand } from '../../../src/workflow/limits/limiter-state.js';
 import { scattered } from '../../support/seeded.js';
 import { storeWith } from '../../support/workflow/store-with.js';
 import { Worker, type FaultStep, type WorkerPlace } from './worker.js';
