@@ -3,6 +3,7 @@ import { defer, poison } from 'pulsework';
 import type { FakeClock } from 'pulsework/testing';
 import { defineWorkflow, type RunningStep, type WorkflowContext } from 'pulsework/workflow';
 import { z } from 'zod';
+import { withCleanup } from '../../support/workflow/fleet-tools.js';
 import type { Saga, SagaBlock, SagaStatement, SagaStep } from './saga.js';
 
 /** What the code had done when an attempt started. */
@@ -117,9 +118,9 @@ class SagaRun {
       case 'all':
         return Promise.all([this.#block(statement.body, isMainLine), this.#block(statement.other, isMainLine)]);
       case 'background':
-        return void this.#block(statement.body, false)
-          .finally(() => this.#block(statement.other, false))
-          .catch(ignore);
+        return void withCleanup(this.#block(statement.body, false), () => this.#block(statement.other, false)).catch(
+          ignore,
+        );
       case 'rethrow':
         return this.#block(statement.body, isMainLine).catch(async (error: unknown) => {
           await this.#block(statement.other, false).catch(ignore);

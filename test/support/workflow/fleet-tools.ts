@@ -12,6 +12,15 @@ export const NO_SCANS = { scanIntervalMs: hours(1), leaseMs: hours(3) };
 export const define = (name: string, run: (flow: Flow) => Promise<unknown>) =>
   defineWorkflow({ name, version: 1, input: z.any(), run });
 
+/** Like `promise.finally(cleanUp)`, whose type does not allow asynchronous cleanup. */
+export async function withCleanup<T>(promise: Promise<T>, cleanUp: () => Promise<unknown>): Promise<T> {
+  try {
+    return await promise;
+  } finally {
+    await cleanUp();
+  }
+}
+
 export function gate() {
   let open!: () => void;
   const opened = new Promise<void>((resolve) => (open = resolve));

@@ -8,11 +8,12 @@ import { onEveryStore } from './every-store.js';
 import { storeWith } from './store-with.js';
 
 const ignore = (): void => undefined;
-const SILENT = { debug: ignore, info: ignore, warn: ignore, error: ignore };
 
 export class VirtualFleet {
   readonly clock = new FakeClock();
   readonly broker = new EmbeddedBroker({ clock: this.clock });
+  /** The warnings and errors since the latest worker started. */
+  readonly logs: string[] = [];
   readonly #createStore: () => WorkflowStore;
   readonly #calls: Promise<unknown>[] = [];
   readonly #runtimes: Runtime[] = [];
@@ -35,14 +36,18 @@ export class VirtualFleet {
   }
 
   async runtime(handlers: RuntimeOptions['handlers'] = []): Promise<Runtime> {
-    const runtime = await Runtime.start({ transport: embedded({ broker: this.broker }), handlers, logger: SILENT });
+    const log = (message: string): void => void this.logs.push(message);
+    const logger = { debug: ignore, info: ignore, warn: log, error: log };
+    const runtime = await Runtime.start({ transport: embedded({ broker: this.broker }), handlers, logger });
     this.#runtimes.push(runtime);
     return runtime;
   }
 
   async worker(definitions: WorkflowsOptions['definitions'], options: Partial<WorkflowsOptions> = {}) {
     const { runtime = await this.runtime(), store = this.newStore() } = options;
-    return Workflows.start({ ...options, runtime, store, definitions });
+    const workflows = await Workflows.start({ ...options, runtime, store, definitions });
+    this.logs.length = 0;
+    return workflows;
   }
 
   async advanceBy(ms: number): Promise<void> {
@@ -52,6 +57,11 @@ export class VirtualFleet {
       await this.clock.advanceBy(Math.min(this.clock.pendingTimers[0] ?? Infinity, endMs - this.clock.now()));
       await this.#settle();
     }
+  }
+
+  /** Resolves after `ms` of virtual time, like the work of a step. */
+  pause(ms: number): Promise<void> {
+    return new Promise((resolve) => void this.clock.setTimer(ms, resolve));
   }
 
   async stopWorkers(): Promise<void> {
