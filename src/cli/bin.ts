@@ -1,10 +1,11 @@
 #!/usr/bin/env node
 // The `pulsework` program.
 import { fork } from 'node:child_process';
-import { statSync } from 'node:fs';
 import process from 'node:process';
 import { fileURLToPath } from 'node:url';
+import { toError } from '../core/base/errors.js';
 import { systemProcessSignals } from '../system/process-signals.js';
+import { readEnvFile } from './env-file.js';
 import { EXIT } from './exit-codes.js';
 import type { Host } from './host.js';
 import { importModule } from './import-module.js';
@@ -13,7 +14,12 @@ import { main } from './main.js';
 const { env, stdin, stdout, stderr } = process;
 // A child reads .env itself, so that it sees later edits.
 const inherited = { ...env };
-if (statSync('.env', { throwIfNoEntry: false })?.isFile() === true) process.loadEnvFile();
+try {
+  for (const [name, value] of Object.entries(readEnvFile('.env'))) env[name] ??= value;
+} catch (error) {
+  await new Promise((resolve) => stderr.write(`error: ${toError(error).message}\n`, resolve));
+  process.exit(EXIT.usage);
+}
 
 stdout.on('error', (error: NodeJS.ErrnoException) => {
   // A reader such as `head` has closed the pipe.

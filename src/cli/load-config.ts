@@ -1,5 +1,5 @@
 // Finds and imports the config file and handler modules.
-import { existsSync } from 'node:fs';
+import { existsSync, readFileSync, statSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { toError } from '../core/base/errors.js';
 import {
@@ -9,6 +9,7 @@ import {
   type HandlerDefinition,
 } from '../core/handler/handler-definition.js';
 import { defineConfig, type PulseworkConfig } from '../operations/config.js';
+import { detectEncoding } from '../system/text-file.js';
 import { CliError, EXIT } from './exit-codes.js';
 import type { Host } from './host.js';
 import { applicationFrames } from './output.js';
@@ -56,6 +57,8 @@ function isHandler(value: unknown): value is AnyHandler {
 async function exportsOf(host: Host, file: string): Promise<Readonly<Record<string, unknown>>> {
   const path = resolve(host.cwd, file);
   if (!existsSync(path)) throw new CliError(`${file} does not exist`, EXIT.usage);
+  if (statSync(path).isFile() && detectEncoding(readFileSync(path)) !== 'utf-8')
+    throw new CliError(`${file} is UTF-16, which Node cannot import; save it as UTF-8`, EXIT.usage);
   try {
     const exports = await host.importModule(path);
     const compiled = exports['default'] as Readonly<Record<string, unknown>> | null | undefined;

@@ -1,7 +1,8 @@
 // Reads a project's package.json.
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { toError } from '../core/base/errors.js';
+import { readTextFile } from '../system/text-file.js';
 import { CliError, EXIT } from './exit-codes.js';
 
 export interface Manifest {
@@ -17,7 +18,7 @@ export interface Manifest {
 export function readManifest(folder: string): Manifest {
   const path = join(folder, 'package.json');
   try {
-    return existsSync(path) ? (JSON.parse(readFileSync(path, 'utf8').trim()) as Manifest) : {};
+    return existsSync(path) ? (JSON.parse(readTextFile(path)) as Manifest) : {};
   } catch (error) {
     throw new CliError(`cannot read ${path}: ${toError(error).message}`, EXIT.usage);
   }

@@ -1,5 +1,6 @@
 // Reads lines of UTF-8 or UTF-16 text, with or without a byte order mark and with any line ending.
 import { isUtf8 } from 'node:buffer';
+import { detectEncoding, type TextEncoding } from '../system/text-file.js';
 
 export type ByteSource = AsyncIterable<Uint8Array> | Iterable<Uint8Array>;
 
@@ -48,16 +49,14 @@ export async function* readLines(source: ByteSource, isLenient?: () => boolean):
 
 /** Turns bytes into one character per code unit. Lines are validated after splitting, so an error has a line number. */
 class CodeUnits {
-  #encoding: 'utf-8' | 'utf-16le' | 'utf-16be' | undefined;
+  #encoding: TextEncoding | undefined;
   #left: Buffer = Buffer.alloc(0);
 
   add(chunk: Uint8Array): string {
     const bytes = (this.#left = Buffer.concat([this.#left, chunk]));
     if (this.#encoding === undefined) {
       if (bytes.length < 2) return '';
-      // JSON starts with an ASCII character, so a zero byte identifies UTF-16 without a byte order mark.
-      if (bytes.readUInt16LE() === 0xfeff || bytes[1] === 0) this.#encoding = 'utf-16le';
-      else this.#encoding = bytes.readUInt16BE() === 0xfeff || bytes[0] === 0 ? 'utf-16be' : 'utf-8';
+      this.#encoding = detectEncoding(bytes);
     }
     const whole = this.#encoding === 'utf-8' ? bytes : bytes.subarray(0, bytes.length - (bytes.length % 2));
     this.#left = bytes.subarray(whole.length);

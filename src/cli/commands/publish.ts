@@ -4,7 +4,10 @@ import { resolve } from 'node:path';
 import { Readable, addAbortSignal } from 'node:stream';
 import { Option, type Command } from 'commander';
 import { TransportError } from '../../core/base/errors.js';
-import { declaredTopic, planApplication } from '../../operations/application-plan.js';
+import { nearest } from '../../core/base/options.js';
+import { withoutPartition } from '../../core/message/topic-name.js';
+import { subscribesTo } from '../../core/message/topic-pattern.js';
+import { declaredTopic, planApplication, type ApplicationPlan } from '../../operations/application-plan.js';
 import {
   publishJson,
   type PublishJsonOptions,
@@ -12,6 +15,7 @@ import {
   type RecordRange,
 } from '../../operations/publish-json.js';
 import { InputError } from '../../operations/text-lines.js';
+import type { WireTransport } from '../../transports/wire/wire-transport.js';
 import { nameValue, positiveInteger } from '../arguments.js';
 import type { Cli } from '../cli.js';
 import { CliError, EXIT, exitCodeOf } from '../exit-codes.js';
@@ -46,10 +50,12 @@ export function addPublishCommand(program: Command, cli: Cli): void {
 
 async function publish(cli: Cli, name: string, file: string, options: Options): Promise<void> {
   const { key, keyField, split, skip, dryRun = false, validate, property: properties } = options;
-  const open = opener(cli, file, options.data);
+  const open = inputOpener(cli, file, options.data);
   const topic = await cli.topic(name);
-  const declaration = declaredTopic(planApplication(await cli.config()), topic);
+  const application = planApplication(await cli.config());
+  const declaration = declaredTopic(application, topic);
   const transport = await cli.transport();
+  if (declaration === undefined) await warnIfUnknown(cli, topic, application, transport);
   const { signal } = cli;
   const input = { [Symbol.asyncIterator]: () => addAbortSignal(signal, open())[Symbol.asyncIterator]() };
   const onProgress = (count: number): void => cli.out.progress(`${dryRun ? 'Checked' : 'Published'} ${count}`);
@@ -71,7 +77,28 @@ async function publish(cli: Cli, name: string, file: string, options: Options): 
   throw new CliError(place + error.message + hint, exitCodeOf(error));
 }
 
-function opener({ host, out }: Cli, file: string, data: string | undefined): () => Readable {
+/** With automatic creation, a misspelled name gives a new topic that nothing reads. */
+async function warnIfUnknown(
+  { out }: Cli,
+  topic: string,
+  { plans, topics }: ApplicationPlan,
+  transport: WireTransport,
+): Promise<void> {
+  const isConsumed = plans.some(({ spec, retry }) =>
+    [spec, retry?.spec ?? spec].some((each) => subscribesTo(each, topic)),
+  );
+  if (isConsumed || !topic.startsWith('persistent:') || (await transport.client.inspector.exists(topic)) !== false) return;
+  // The role may be allowed to publish but not to list.
+  const existing = await transport.listTopics(topic.split('/').slice(2, 4).join('/')).catch(() => []);
+  const known = [...topics.keys(), ...plans.flatMap(({ spec }) => spec.topics), ...existing.map(withoutPartition)];
+  const localName = (name: string): string => name.slice(name.lastIndexOf('/') + 1);
+  const closest = nearest(localName(topic), known.map(localName));
+  const suggestion = known.find((name) => localName(name) === closest);
+  const hint = suggestion === undefined ? 'check its name and namespace' : `did you mean ${suggestion}?`;
+  out.note(`warning: ${topic} does not exist and the config does not use it; ${hint}`);
+}
+
+function inputOpener({ host, out }: Cli, file: string, data: string | undefined): () => Readable {
   if (data !== undefined) {
     if (file !== '-') throw new CliError('pass a file or --data, not both', EXIT.usage);
     return () => Readable.from([Buffer.from(data)]);

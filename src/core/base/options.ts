@@ -143,7 +143,7 @@ function suffix(hint: string | undefined): string {
 }
 
 /** The known word that `key` most likely meant; undefined when none is near (more than a third of it differs). */
-function nearest(key: string, known: readonly string[]): string | undefined {
+export function nearest(key: string, known: readonly string[]): string | undefined {
   let best: string | undefined;
   let bestDistance = Math.max(2, Math.floor(key.length / 3)) + 1;
   for (const word of known) {

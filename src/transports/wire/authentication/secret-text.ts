@@ -1,11 +1,10 @@
 // Reads tokens, keys and certificates as editors, shells and secret stores save them.
 import { readFileSync } from 'node:fs';
+import { decodeTextFile } from '../../../system/text-file.js';
 
-/** Decodes UTF-8, or UTF-16 with a byte order mark, and drops the mark and surrounding whitespace. */
+/** Decodes UTF-8 or UTF-16, and drops surrounding whitespace. */
 export function secretText(contents: string | Uint8Array): string {
-  if (typeof contents === 'string') return contents.trim();
-  const encoding = contents[0] === 0xff ? 'utf-16le' : contents[0] === 0xfe ? 'utf-16be' : 'utf-8';
-  return new TextDecoder(encoding).decode(contents).trim();
+  return (typeof contents === 'string' ? contents : decodeTextFile(contents)).trim();
 }
 
 /** Also removes indentation and blank lines, and accepts line breaks written as `\n`, as in environment variables. */
