@@ -22,9 +22,8 @@ it('the npm scripts in the README exist', () => {
   expect(Object.keys(manifest.scripts)).toEqual(expect.arrayContaining(scripts));
 });
 
-it('the README installs every package that it and the tutorial import', () => {
-  const samples = readme + textOf('docs/getting-started.md');
-  const imported = [...samples.matchAll(/from '(?!node:|pulsework|\.)([^']+)'/g)].map(([, name]) => name);
+it('the README installs every package that it imports', () => {
+  const imported = [...readme.matchAll(/from '(?!node:|pulsework|\.)([^']+)'/g)].map(([, name]) => name);
   const installed = [...readme.matchAll(/^npm install (.*)$/gm)].flatMap(([, names = '']) => names.split(' '));
 
   expect(imported).not.toEqual([]);

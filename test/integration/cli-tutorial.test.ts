@@ -2,17 +2,19 @@
 import { spawn } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
-import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, vi } from 'vitest';
-import { SOURCE_FILES } from '../../src/cli/project-template.js';
+import { DEFAULT_TEMPLATE } from '../../src/cli/templates/default.js';
 import { TIMEOUT_MS, env, pack, run } from '../consumer/consumer-lab.js';
 import { callApi } from '../support/dashboard-api.js';
+import { buildImage } from '../support/process/dockerfile.js';
+import { prometheusMissing } from '../support/servers/prometheus.js';
 import { test } from '../support/servers/real-pulsar/integration-test.js';
 
 const LONG = { timeout: TIMEOUT_MS };
-const BROKEN = SOURCE_FILES['src/billing.ts']!;
+const BROKEN = DEFAULT_TEMPLATE.sources['src/billing.ts']!;
 const FIXED = BROKEN.replace("['USD']", "['USD', 'EUR']");
 const folder = mkdtempSync(join(tmpdir(), 'pulsework-tutorial-'));
 const project = join(folder, 'my-worker');
@@ -21,8 +23,10 @@ const bin = join(project, 'node_modules/.bin/pulsework');
 const pulsework = (...args: string[]): Promise<string> => run(project, bin, ...args);
 const saveHandler = (text: string): void => writeFileSync(join(project, 'src/billing.ts'), text);
 
-function start(...args: string[]) {
-  const child = spawn(bin, args, { cwd: project, env });
+const start = (...args: string[]) => startProcess(project, env, [bin, ...args]);
+
+function startProcess(cwd: string, variables: NodeJS.ProcessEnv, [program = '', ...args]: readonly string[]) {
+  const child = spawn(program, args, { cwd, env: variables });
   // The pipes close only when the worker of `dev` has ended too.
   const closed = once(child, 'close');
   let output = '';
@@ -42,7 +46,6 @@ function start(...args: string[]) {
 async function redriveAndCheck(...options: string[]): Promise<void> {
   expect(await pulsework('dead-letters', 'redrive', '--yes', ...options)).toMatch(/charged A-2.*Redrove \d+ dead/s);
   expect(await pulsework('dead-letters', 'list', '--json', ...options)).not.toContain('A-2');
-  expect(await pulsework('tail', 'receipts', '--no-follow', ...options)).toContain('{"orderId":"A-2"}');
 }
 
 beforeAll(async () => {
@@ -60,12 +63,51 @@ test('the tutorial project compiles and passes its test', LONG, async () => {
   expect(await run(project, 'npm', 'test')).toContain('pass 1');
 });
 
+test('the minimal project compiles and passes its test', LONG, async () => {
+  const minimal = join(folder, 'minimal');
+  await pulsework('init', minimal, '--template', 'minimal');
+  symlinkSync(join(project, 'node_modules'), join(minimal, 'node_modules'));
+
+  expect(await run(minimal, 'npm', 'run', '--silent', 'check')).toBe('');
+  expect(await run(minimal, 'npm', 'test')).toContain('pass 1');
+});
+
+test('promtool accepts the alert rules', async ({ skip }) => {
+  const missing = prometheusMissing();
+  skip(missing !== undefined, missing);
+
+  expect(await run(project, 'promtool', 'check', 'rules', 'deploy/alerts.yaml')).toMatch(/SUCCESS: \d\d rules/);
+});
+
+test('the commands of the Dockerfile give a worker that runs on Pulsar', LONG, async ({ pulsar }) => {
+  const namespace = `public/image-${randomUUID()}`;
+  await pulsar.admin.createNamespace(namespace);
+  const image = await buildImage(project, join(folder, 'docker'));
+  const cluster = {
+    PULSAR_URL: pulsar.serviceUrl,
+    PULSAR_ADMIN_URL: pulsar.address.adminUrl,
+    PULSEWORK_NAMESPACE: namespace,
+  };
+  const inImage = (command: string[]) => startProcess(image.cwd, { ...env, ...image.env, ...cluster }, command);
+  await inImage([image.command[0]!, 'provision']).prints(/orders-billing-DLQ/);
+
+  const worker = inImage([...image.command, '--health-host', '127.0.0.1', '--health-port', '0']);
+  const port = await worker.prints(/(?<="port":)\d+/);
+  await pulsework('publish', 'orders', 'orders.ndjson', '--url', pulsar.serviceUrl, '--namespace', namespace);
+
+  await worker.prints(/charged A-1.*shipped A-1/s);
+  expect((await fetch(`http://127.0.0.1:${port}/runningz`)).status).toBe(200);
+  expect(await (await fetch(`http://127.0.0.1:${port}/metrics`)).text()).toContain('pulsework_subscription_degraded');
+  expect(await worker.stop('SIGTERM')).toBe(0);
+  expect(existsSync(join(image.cwd, 'node_modules/typescript'))).toBe(false);
+});
+
 test('on the development broker, a dead letter survives a restart and is redriven after the fix', LONG, async () => {
   saveHandler(BROKEN);
   const first = start('dev', '--port', '0');
   await first.prints(/runtime started/);
   expect(await pulsework('publish', 'orders', 'orders.ndjson')).toContain('Published 2 messages');
-  await first.prints(/charged A-1/);
+  await first.prints(/charged A-1.*shipped A-1/s);
   await first.prints(/ERROR .*unsupported currency EUR/);
   const signInUrl = await first.prints(/(?<=Dashboard at )\S+(?=\n)/);
   expect(await (await fetch(signInUrl)).text()).toContain('<title>Pulsework</title>');
@@ -83,6 +125,8 @@ test('on the development broker, a dead letter survives a restart and is redrive
 
   expect(await pulsework('dead-letters', 'list')).toContain('unsupported currency EUR');
   await redriveAndCheck();
+  await second.prints(/shipped A-2/);
+  expect(await pulsework('workflows', 'list')).toContain('A-2');
   expect(await second.stop('SIGINT')).toBe(0);
   expect(existsSync(join(project, '.pulsework/dev.json'))).toBe(false);
 });
@@ -106,6 +150,7 @@ test('on Pulsar, the redrive succeeds and reaches no other subscription', LONG, 
   saveHandler(FIXED);
   await redriveAndCheck(...options);
 
+  expect(await pulsework('tail', 'receipts', '--no-follow', ...options)).toContain('{"orderId":"A-2"}');
   expect(before).toBeGreaterThanOrEqual(2);
   expect(await auditBacklog()).toBe(before);
 });

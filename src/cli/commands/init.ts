@@ -1,46 +1,85 @@
-// `pulsework init`: creates a small project. It extends package.json and overwrites no other file.
-import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
+// `pulsework init`: creates a project. It extends package.json and overwrites no other file.
+import { copyFileSync, existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join, resolve, sep } from 'node:path';
-import type { Command } from 'commander';
+import { Option, type Command } from 'commander';
+import { readTextFile } from '../../system/text-file.js';
 import type { Cli } from '../cli.js';
 import { CliError } from '../exit-codes.js';
-import { readManifest } from '../manifest.js';
-import { DEPENDENCIES, DEV_DEPENDENCIES, SCRIPTS, SETTINGS_FILES, SOURCE_FILES } from '../project-template.js';
+import { readManifest, type Manifest } from '../manifest.js';
+import { DEFAULT_TEMPLATE } from '../templates/default.js';
+import { MINIMAL_TEMPLATE } from '../templates/minimal.js';
+import type { Template } from '../templates/template.js';
+
+const TEMPLATES = { default: DEFAULT_TEMPLATE, minimal: MINIMAL_TEMPLATE };
 
 export function addInitCommand(program: Command, cli: Cli): void {
   cli
     .command(program, 'init', {
-      description: 'Create a project with a handler, a test and sample messages.',
-      examples: ['pulsework init', 'pulsework init my-worker'],
+      description: 'Create a project with a handler, a workflow, a test and deployment files.',
+      examples: ['pulsework init', 'pulsework init my-worker --template minimal'],
       config: false,
       connects: false,
     })
     .argument('[folder]', 'where to create the project', '.')
-    .action((given: string) => {
-      const folder = resolve(cli.host.cwd, given);
-      const exists = (file: string): boolean => existsSync(join(folder, file));
-      const taken = Object.keys(SOURCE_FILES).filter(exists);
-      if (taken.length > 0) throw new CliError(`init would overwrite ${taken.join(', ')}; choose another folder`);
-      const contents = new Map(
-        Object.entries({ ...SOURCE_FILES, ...SETTINGS_FILES }).filter(([file]) => !exists(file)),
-      );
-      contents.set('package.json', `${JSON.stringify(manifestFor(folder, cli.host.program), undefined, 2)}\n`);
-      mkdirSync(join(folder, 'src'), { recursive: true });
-      for (const [file, text] of contents) writeFileSync(join(folder, file), text);
-      const files = [...contents.keys()];
-      const steps = [...(folder === cli.host.cwd ? [] : [`cd ${given}`]), 'npm install', 'npx pulsework dev'];
-      cli.report({ folder, files }, () =>
-        cli.out.text(
-          `Wrote ${files.join(', ')}\n\nNext:\n  ${steps.join('\n  ')}\n\nThen, in a second terminal:\n  npx pulsework publish orders orders.ndjson`,
-        ),
-      );
-    });
+    .addOption(
+      new Option('--template <name>', '"minimal" has one function handler and a test')
+        .choices(Object.keys(TEMPLATES))
+        .default('default'),
+    )
+    .action((folder: string, { template }: { readonly template: keyof typeof TEMPLATES }) =>
+      init(cli, folder, TEMPLATES[template]),
+    );
 }
 
-function manifestFor(folder: string, program: string): object {
+function init(cli: Cli, given: string, template: Template): void {
+  const folder = resolve(cli.host.cwd, given);
+  const exists = (file: string): boolean => existsSync(join(folder, file));
+  const conflicts = Object.keys(template.sources).filter(exists);
+  if (conflicts.length > 0) throw new CliError(`init would overwrite ${conflicts.join(', ')}; choose another folder`);
+  const manifest = manifestFor(folder, cli.host.program, template);
+  const contents = Object.entries({ ...template.sources, ...template.settings }).filter(([file]) => !exists(file));
+  for (const [file, text] of contents) {
+    mkdirSync(dirname(join(folder, file)), { recursive: true });
+    writeFileSync(join(folder, file), text);
+  }
+  const files = [...contents.map(([file]) => file), 'package.json'];
+  if (files.includes('Dockerfile')) files.push(...copyPackage(cli, folder, manifest.dependencies));
+  writeFileSync(join(folder, 'package.json'), `${JSON.stringify(manifest, undefined, 2)}\n`);
+  if (template === DEFAULT_TEMPLATE && !readTextFile(join(folder, 'tsconfig.json')).includes('experimentalDecorators'))
+    cli.out.note('warning: Inversify needs "experimentalDecorators": true in tsconfig.json');
+  const steps = [...(folder === cli.host.cwd ? [] : [`cd ${given}`]), 'npm install', 'npx pulsework dev'];
+  cli.report({ folder, files }, () =>
+    cli.out.text(
+      `Wrote ${files.join(', ')}\n\nNext:\n  ${steps.join('\n  ')}\n\nThen, in a second terminal:\n  npx pulsework publish orders orders.ndjson`,
+    ),
+  );
+}
+
+/** A Docker build sees only the project folder, so a packed Pulsework is copied there. @returns the new files. */
+function copyPackage({ out }: Cli, folder: string, dependencies: Record<string, string>): string[] {
+  const source = dependencies['pulsework'] ?? '';
+  if (!source.startsWith('file:')) return [];
+  const path = resolve(folder, source.slice('file:'.length));
+  const name = basename(path);
+  const isPresent = dirname(path) === folder;
+  if (!name.endsWith('.tgz') || !existsSync(path) || (!isPresent && existsSync(join(folder, name)))) {
+    out.note(`warning: a Docker build cannot reach ${path}; run "npm pack" and install the result from this project`);
+    return [];
+  }
+  dependencies['pulsework'] = `file:${name}`;
+  if (isPresent) return [];
+  copyFileSync(path, join(folder, name));
+  return [name];
+}
+
+function manifestFor(
+  folder: string,
+  program: string,
+  template: Template,
+): Manifest & { dependencies: Record<string, string> } {
   const existing = readManifest(folder);
   const { dependencies, devDependencies, scripts = {} } = existing;
-  const missing = (wanted: object): object =>
+  const missing = (wanted: Template['dependencies']): Template['dependencies'] =>
     Object.fromEntries(Object.entries(wanted).filter(([name]) => !(name in { ...dependencies, ...devDependencies })));
   // "npm install" in an empty folder writes only dependencies. Any other project keeps its module system.
   const isNew = Object.keys(existing).every((key) => /dependencies$/i.test(key));
@@ -53,9 +92,9 @@ function manifestFor(folder: string, program: string): object {
   return {
     ...(isNew && { name, version: '0.1.0', private: true, type: 'module' }),
     ...existing,
-    scripts: { ...SCRIPTS, ...Object.fromEntries(ownScripts) },
-    dependencies: { ...dependencies, ...missing({ pulsework: ownSource(program), ...DEPENDENCIES }) },
-    devDependencies: { ...devDependencies, ...missing(DEV_DEPENDENCIES) },
+    scripts: { ...template.scripts, ...Object.fromEntries(ownScripts) },
+    dependencies: { ...dependencies, ...missing({ pulsework: ownSource(program), ...template.dependencies }) },
+    devDependencies: { ...devDependencies, ...missing(template.devDependencies) },
   };
 }
 

@@ -5,7 +5,7 @@ import { Readable, addAbortSignal } from 'node:stream';
 import { Option, type Command } from 'commander';
 import { TransportError } from '../../core/base/errors.js';
 import { nearest } from '../../core/base/options.js';
-import { withoutPartition } from '../../core/message/topic-name.js';
+import { localName, withoutPartition } from '../../core/message/topic-name.js';
 import { subscribesTo } from '../../core/message/topic-pattern.js';
 import { declaredTopic, planApplication, type ApplicationPlan } from '../../operations/application-plan.js';
 import {
@@ -87,11 +87,11 @@ async function warnIfUnknown(
   const isConsumed = plans.some(({ spec, retry }) =>
     [spec, retry?.spec ?? spec].some((each) => subscribesTo(each, topic)),
   );
-  if (isConsumed || !topic.startsWith('persistent:') || (await transport.client.inspector.exists(topic)) !== false) return;
+  if (isConsumed || !topic.startsWith('persistent:') || (await transport.client.inspector.exists(topic)) !== false)
+    return;
   // The role may be allowed to publish but not to list.
   const existing = await transport.listTopics(topic.split('/').slice(2, 4).join('/')).catch(() => []);
   const known = [...topics.keys(), ...plans.flatMap(({ spec }) => spec.topics), ...existing.map(withoutPartition)];
-  const localName = (name: string): string => name.slice(name.lastIndexOf('/') + 1);
   const closest = nearest(localName(topic), known.map(localName));
   const suggestion = known.find((name) => localName(name) === closest);
   const hint = suggestion === undefined ? 'check its name and namespace' : `did you mean ${suggestion}?`;

@@ -1,5 +1,5 @@
 // `pulsework workflows`: inspects and controls workflows through a client. It runs no workflow code.
-import { text as readText } from 'node:stream/consumers';
+import { buffer } from 'node:stream/consumers';
 import { Option, type Command } from 'commander';
 import { toError } from '../../core/base/errors.js';
 import { WORKFLOW_STATUSES, type WorkflowStatus } from '../../core/records/workflow-journal.js';
@@ -13,6 +13,7 @@ import {
 } from '../../operations/workflows/actions.js';
 import { stateText } from '../../operations/workflows/descriptions.js';
 import type { WorkflowRecord } from '../../ports/workflow-store.js';
+import { decodeTextFile } from '../../system/text-file.js';
 import { referencedName } from '../../workflow/define/definition.js';
 import { keyOf, notRegistered } from '../../workflow/define/workflow-errors.js';
 import { workflowTimeline } from '../../workflow/timeline.js';
@@ -212,7 +213,7 @@ async function finish(cli: Cli, handle: Handle, action: string, { wait, timeout 
 async function readValue(cli: Cli, json: string | undefined): Promise<unknown> {
   if (json === undefined) return undefined;
   try {
-    return parseValue(json === '-' ? await readText(cli.host.stdin) : json);
+    return parseValue(json === '-' ? decodeTextFile(await buffer(cli.host.stdin)) : json);
   } catch (error) {
     throw new CliError(`the value is not valid JSON: ${toError(error).message}`, EXIT.usage);
   }

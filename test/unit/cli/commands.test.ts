@@ -8,7 +8,6 @@ import { defineWorkflow, memoryWorkflowStore } from 'pulsework/workflow';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { z } from 'zod';
 import type { AddCommand } from '../../../src/cli/main.js';
-import { DEPENDENCIES, DEV_DEPENDENCIES, SOURCE_FILES } from '../../../src/cli/project-template.js';
 import { watchSources } from '../../../src/cli/watch-sources.js';
 import { ROOT, textOf } from '../../architecture/source-files.js';
 import { closedAfterTest } from '../../support/closed-after-test.js';
@@ -185,11 +184,4 @@ it('init keeps the settings of an existing project and never overwrites sources'
   expect(manifest).not.toHaveProperty('type');
   expect(readFileSync(join(cwd, 'tsconfig.json'), 'utf8')).toBe('{}');
   expect((await runCli(['init'], { cwd })).stderr).toContain('would overwrite');
-});
-
-it('the project template matches the tutorial and the tested package versions', () => {
-  expect(textOf('docs/getting-started.md')).toContain(SOURCE_FILES['src/billing.ts']);
-  expect(JSON.parse(textOf('package.json'))).toMatchObject({
-    devDependencies: { ...DEPENDENCIES, ...DEV_DEPENDENCIES },
-  });
 });

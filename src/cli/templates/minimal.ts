@@ -1,36 +1,7 @@
-// The project that `pulsework init` creates.
+// The project of `pulsework init --template minimal`: one function handler and its test.
+import { SAMPLE_ORDERS, TSCONFIG, type Template } from './template.js';
 
-type Strings = Readonly<Record<string, string>>;
-
-export const SCRIPTS: Strings = {
-  dev: 'pulsework dev',
-  start: 'pulsework run',
-  test: 'tsx --test src/*.test.ts',
-  check: 'tsc',
-};
-
-/** The versions that Pulsework is tested with. */
-export const DEPENDENCIES: Strings = { tsx: '4.23.15', zod: '4.6.7' };
-export const DEV_DEPENDENCIES: Strings = { '@types/node': '20.19.43', libsql: '0.5.29', typescript: '7.0.2' };
-
-/** Created only if the project lacks them. */
-export const SETTINGS_FILES: Strings = {
-  '.gitignore': 'node_modules\n.env\n.pulsework\n',
-  'tsconfig.json': `{
-  "compilerOptions": {
-    "target": "es2023",
-    "module": "nodenext",
-    "types": ["node"],
-    "strict": true,
-    "experimentalDecorators": true,
-    "skipLibCheck": true,
-    "noEmit": true
-  }
-}
-`,
-};
-
-export const SOURCE_FILES: Strings = {
+const SOURCES = {
   'pulsework.config.ts': `import { defineConfig } from 'pulsework/operations';
 import { charge } from './src/billing.js';
 
@@ -75,7 +46,13 @@ test('charges an order and dead-letters an unknown currency', async (t) => {
   assert.equal(kit.deadLetters(orders)[0]?.reason, 'unsupported currency XXX');
 });
 `,
-  'orders.ndjson': `{"id":"A-1","cents":4200,"currency":"USD"}
-{"id":"A-2","cents":1500,"currency":"EUR"}
-`,
+  'orders.ndjson': SAMPLE_ORDERS,
+};
+
+export const MINIMAL_TEMPLATE: Template = {
+  scripts: { dev: 'pulsework dev', start: 'pulsework run', test: 'tsx --test src/*.test.ts', check: 'tsc' },
+  dependencies: { tsx: '4.23.15', zod: '4.6.7' },
+  devDependencies: { '@types/node': '20.19.43', libsql: '0.5.29', typescript: '7.0.2' },
+  sources: SOURCES,
+  settings: { '.gitignore': 'node_modules\n.env\n.pulsework\n', 'tsconfig.json': TSCONFIG },
 };

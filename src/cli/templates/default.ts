@@ -1,0 +1,154 @@
+// The default project of `pulsework init`: decorated classes, Inversify, a workflow, metrics and deployment files.
+import { DEPLOYMENT_FILES } from './deployment.js';
+import { SAMPLE_ORDERS, TSCONFIG, type Template } from './template.js';
+
+const SOURCES = {
+  'pulsework.config.ts': `import 'reflect-metadata';
+import { inversifyResolver } from 'pulsework/inversify';
+import { defineConfig } from 'pulsework/operations';
+import { openTelemetry } from 'pulsework/otel';
+import { Billing } from './src/billing.js';
+import { container } from './src/container.js';
+import { pool, workflowStore } from './src/database.js';
+import { meterProvider, scrapeMetrics } from './src/metrics.js';
+import { Shipping } from './src/shipping.js';
+
+export default defineConfig({
+  handlers: [Billing],
+  workflows: { store: workflowStore, definitions: [Shipping] },
+  resolve: inversifyResolver(container),
+  telemetry: openTelemetry({ meterProvider }),
+  health: { metrics: scrapeMetrics },
+  onStop: () => pool?.end(),
+});
+`,
+  'src/billing.ts': `import { inject } from 'inversify';
+import { poison, success, topic, type Delivery, type TopicPublisher } from 'pulsework';
+import { Handler, Subscribe } from 'pulsework/decorators';
+import { z } from 'zod';
+
+const Order = z.object({ id: z.string(), cents: z.int(), currency: z.string() });
+export const Receipt = z.object({ orderId: z.string() });
+export const orders = topic('orders', { payload: Order });
+export const receipts = topic('receipts', { payload: Receipt });
+
+const CURRENCIES = ['USD'];
+
+@Handler({ subscription: 'billing' })
+export class Billing {
+  constructor(@inject('receipts') private readonly publisher: TopicPublisher<z.infer<typeof Receipt>>) {}
+
+  @Subscribe(orders, { publishes: [receipts] })
+  async charge({ payload: order }: Delivery<z.infer<typeof Order>>) {
+    if (!CURRENCIES.includes(order.currency)) return poison(\`unsupported currency \${order.currency}\`);
+    console.log(\`charged \${order.id}\`);
+    await this.publisher.publish({ orderId: order.id });
+    return success();
+  }
+}
+`,
+  'src/shipping.ts': `import { seconds } from 'pulsework';
+import { Workflow, startOn, type Flow } from 'pulsework/workflow';
+import type { z } from 'zod';
+import { Receipt, receipts } from './billing.js';
+
+// Each receipt starts one workflow. After a restart, the workflow continues from its last finished step.
+@Workflow('shipping', {
+  version: 1,
+  input: Receipt,
+  triggers: [startOn(receipts, { id: ({ payload }) => payload.orderId })],
+})
+export class Shipping {
+  async run(flow: Flow, { orderId }: z.infer<typeof Receipt>): Promise<string> {
+    await flow.step('pack', () => console.log(\`packed \${orderId}\`));
+    await flow.sleep('wait for the courier', seconds(3));
+    await flow.step('ship', () => console.log(\`shipped \${orderId}\`));
+    return \`parcel-\${orderId}\`;
+  }
+}
+`,
+  'src/container.ts': `import { Container } from 'inversify';
+import { RuntimeRef } from 'pulsework';
+import { receipts } from './billing.js';
+
+export const container = new Container();
+
+// Pulsework connects this reference to the worker, the test or the redrive that runs the config.
+const runtime = new RuntimeRef();
+container.bind(RuntimeRef).toConstantValue(runtime);
+container.bind('receipts').toConstantValue(runtime.publisher(receipts));
+`,
+  'src/database.ts': `import { mkdirSync } from 'node:fs';
+import pg from 'pg';
+import { postgresWorkflowStore } from 'pulsework/postgres';
+import { sqliteWorkflowStore } from 'pulsework/sqlite';
+
+const connectionString = process.env.DATABASE_URL;
+
+export const pool = connectionString ? new pg.Pool({ connectionString }) : undefined;
+// Without a listener, a lost idle connection crashes the process.
+pool?.on('error', (error) => console.error(\`database connection lost: \${error.message}\`));
+
+// SQLite serves one machine. Set DATABASE_URL to run workers on several.
+if (!pool) mkdirSync('.pulsework', { recursive: true });
+export const workflowStore = pool
+  ? postgresWorkflowStore({ pool })
+  : sqliteWorkflowStore({ path: '.pulsework/workflows.db' });
+`,
+  'src/metrics.ts': `import { PrometheusExporter, PrometheusSerializer } from '@opentelemetry/exporter-prometheus';
+import { MeterProvider } from '@opentelemetry/sdk-metrics';
+
+const exporter = new PrometheusExporter({ preventServerStart: true });
+export const meterProvider = new MeterProvider({ readers: [exporter] });
+
+// The worker serves this at /metrics, next to its probes.
+export async function scrapeMetrics(): Promise<string> {
+  return new PrometheusSerializer().serialize((await exporter.collect()).resourceMetrics);
+}
+`,
+  'src/billing.test.ts': `import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { minutes } from 'pulsework';
+import { testRuntime } from 'pulsework/testing';
+import config from '../pulsework.config.js';
+import { orders, receipts } from './billing.js';
+import { Shipping } from './shipping.js';
+
+test('a paid order is shipped, and an unknown currency is dead-lettered', async (t) => {
+  const kit = await testRuntime(config);
+  t.after(() => kit.close());
+
+  await kit.publish(orders, { id: 'A-1', cents: 4200, currency: 'USD' });
+  await kit.publish(orders, { id: 'A-2', cents: 1500, currency: 'XXX' });
+  await kit.advanceBy(minutes(1));
+
+  assert.deepEqual(kit.published(receipts)[0]?.payload, { orderId: 'A-1' });
+  assert.equal((await kit.workflows.describe(Shipping, 'A-1'))?.status, 'completed');
+  assert.equal(kit.deadLetters(orders)[0]?.reason, 'unsupported currency XXX');
+});
+`,
+  'orders.ndjson': SAMPLE_ORDERS,
+};
+
+export const DEFAULT_TEMPLATE: Template = {
+  scripts: {
+    dev: 'pulsework dev',
+    build: 'tsc --noEmit false --outDir dist',
+    start: 'pulsework run --config dist/pulsework.config.js',
+    test: 'tsx --test src/*.test.ts',
+    check: 'tsc',
+  },
+  dependencies: {
+    '@opentelemetry/api': '1.9.1',
+    '@opentelemetry/exporter-prometheus': '0.223.0',
+    '@opentelemetry/sdk-metrics': '2.12.1',
+    inversify: '8.2.3',
+    libsql: '0.5.29',
+    pg: '8.23.1',
+    'reflect-metadata': '0.2.2',
+    zod: '4.6.7',
+  },
+  devDependencies: { '@types/node': '20.19.43', '@types/pg': '8.23.1', tsx: '4.23.15', typescript: '7.0.2' },
+  sources: SOURCES,
+  settings: { '.gitignore': 'node_modules\ndist\n.env\n.pulsework\n', 'tsconfig.json': TSCONFIG, ...DEPLOYMENT_FILES },
+};

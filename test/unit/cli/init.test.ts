@@ -1,0 +1,64 @@
+// The projects of `pulsework init`. test/integration/cli-tutorial.test.ts installs and runs them.
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, it, onTestFinished } from 'vitest';
+import { DEFAULT_TEMPLATE } from '../../../src/cli/templates/default.js';
+import { MINIMAL_TEMPLATE } from '../../../src/cli/templates/minimal.js';
+import { textOf } from '../../architecture/source-files.js';
+import { runCli } from '../../support/fixtures/run-cli.js';
+
+function project(files: Readonly<Record<string, string>> = {}): string {
+  const parent = mkdtempSync(join(tmpdir(), 'pulsework-init-'));
+  onTestFinished(() => rmSync(parent, { recursive: true }));
+  mkdirSync(join(parent, 'worker'));
+  for (const [file, text] of Object.entries(files)) writeFileSync(join(parent, 'worker', file), text);
+  return join(parent, 'worker');
+}
+
+it('the tutorial shows the handler of the default project', () => {
+  expect(textOf('docs/getting-started.md')).toContain(DEFAULT_TEMPLATE.sources['src/billing.ts']);
+});
+
+it('the templates use the tested package versions', () => {
+  for (const { dependencies, devDependencies } of [DEFAULT_TEMPLATE, MINIMAL_TEMPLATE])
+    expect(JSON.parse(textOf('package.json'))).toMatchObject({
+      devDependencies: { ...dependencies, ...devDependencies },
+    });
+});
+
+it('the rules file has exactly the documented alerts', () => {
+  const section = textOf('docs/guides/observability.md').split('\n## Alerts')[1]!.split('\n#')[0]!;
+  const documented = section.match(/(?<=\| `).*(?=` \|$)/gm);
+
+  expect(documented).not.toBeNull();
+  expect(DEFAULT_TEMPLATE.settings['deploy/alerts.yaml']!.match(/(?<=expr: ).*/g)).toEqual(documented);
+});
+
+it('the minimal template writes no deployment files', async () => {
+  const result = await runCli(['init', '--template', 'minimal', '--json'], { cwd: project() });
+
+  const sources = ['pulsework.config.ts', 'src/billing.ts', 'src/billing.test.ts', 'orders.ndjson'];
+  expect(result.json()).toMatchObject([{ files: [...sources, '.gitignore', 'tsconfig.json', 'package.json'] }]);
+});
+
+it.each(['../pulsework.tgz', 'pulsework.tgz'])(
+  'init puts the package %s within reach of a Docker build',
+  async (path) => {
+    const cwd = project({
+      [path]: '',
+      'package.json': JSON.stringify({ dependencies: { pulsework: `file:${path}` } }),
+    });
+
+    expect(await runCli(['init'], { cwd })).toMatchObject({ code: 0, stderr: '' });
+
+    expect(readFileSync(join(cwd, 'package.json'), 'utf8')).toContain('"pulsework": "file:pulsework.tgz"');
+    expect(existsSync(join(cwd, 'pulsework.tgz'))).toBe(true);
+  },
+);
+
+it('init warns about an unpacked Pulsework and a tsconfig.json without decorators', async () => {
+  const { stderr } = await runCli(['init'], { cwd: project({ 'tsconfig.json': '{}' }) });
+
+  expect(stderr).toMatch(/a Docker build cannot reach.*experimentalDecorators/s);
+});
