@@ -17,7 +17,7 @@ export function recordDefaults(
   const others = recordOf(handlerClass).methods.filter(
     (known) => !standard.some(({ method }) => method === known.method),
   );
-  leave(handlerClass, { defaults, methods: [...others, ...standard] });
+  storeRecord(handlerClass, { defaults, methods: [...others, ...standard] });
 }
 
 /** Uses the registered symbol, so that a container integration does not have to load the workflow engine. */
@@ -40,7 +40,7 @@ export function recordMethod(handlerClass: object, added: HandlerMethod): void {
     (known) => known.method !== added.method || !inherited.includes(known),
   );
   // Method decorators run before the class decorator, so any defaults found here belong to the parent.
-  leave(handlerClass, { defaults: undefined, methods: [...kept, added] });
+  storeRecord(handlerClass, { defaults: undefined, methods: [...kept, added] });
 }
 
 /** Returns the class's own record, or that of its nearest ancestor. */
@@ -48,6 +48,6 @@ function recordOf(handlerClass: { readonly [HANDLER_CLASS]?: HandlerClassDefinit
   return handlerClass?.[HANDLER_CLASS] ?? EMPTY;
 }
 
-function leave(handlerClass: object, record: HandlerClassDefinition): void {
+function storeRecord(handlerClass: object, record: HandlerClassDefinition): void {
   Object.defineProperty(handlerClass, HANDLER_CLASS, { value: record, configurable: true });
 }

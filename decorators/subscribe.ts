@@ -89,13 +89,13 @@ export function Subscribe(
       const context = method as ClassMemberDecoratorContext;
       return recordMethod(metadataOf(context), { method: context.name, source, options });
     }
-    if (descriptor === undefined) throw notOnMethod(method);
+    if (descriptor === undefined) throw notAMethodError(method);
     recordMethod(typeof target === 'function' ? target : target.constructor, { method, source, options });
   };
 }
 
 function metadataOf(context: ClassMemberDecoratorContext): object {
-  if (context.kind !== 'method' || context.static || context.private) throw notOnMethod(context.name);
+  if (context.kind !== 'method' || context.static || context.private) throw notAMethodError(context.name);
   const { metadata } = context as { readonly metadata?: object };
   if (metadata !== undefined) return metadata;
   throw new ConfigurationError([
@@ -103,7 +103,7 @@ function metadataOf(context: ClassMemberDecoratorContext): object {
   ]);
 }
 
-function notOnMethod(method: unknown): ConfigurationError {
+function notAMethodError(method: unknown): ConfigurationError {
   const place = typeof method === 'string' ? ` on ${JSON.stringify(method)}` : '';
   return new ConfigurationError([`@Subscribe${place} must be on a public instance method`]);
 }

@@ -59,9 +59,9 @@ export function WorkflowPage({ params: { name = '', id = '' }, query }: PageProp
 
 function Details({ workflow }: Props): VNode {
   const { status, detail, version, run, retries, parent, attributes, createdMs, endedMs } = workflow;
-  const links = attributes.map(({ name, value, isWhole }) => (
+  const links = attributes.map(({ name, value, isSearchable }) => (
     <div class="mono">
-      {isWhole ? (
+      {isSearchable ? (
         <a href={href(['workflows'], { [ATTRIBUTE + name]: value })}>{`${name}=${value}`}</a>
       ) : (
         `${name}=${value}`

@@ -1,4 +1,5 @@
 // Shares store reads between polls and tabs. The longer a read took, the longer its result is reused.
+import { evictOldest } from '../core/base/bounded.js';
 import { seconds } from '../core/base/options.js';
 import type { Clock } from '../ports/clock.js';
 
@@ -31,7 +32,7 @@ export class SharedReads {
   }
 
   #start(key: string, read: () => Promise<unknown>): Entry {
-    for (const oldest of this.#entries.keys()) if (this.#entries.size >= MAX_ENTRIES) this.#drop(oldest);
+    evictOldest(this.#entries, MAX_ENTRIES - 1, (oldest) => this.#drop(oldest));
     const startedMs = this.#clock.elapsedMs();
     const entry: Entry = { result: read() };
     const keepFor = (ageMs: number): void => {

@@ -105,7 +105,7 @@ class QueuedAuditLog implements AuditLog {
   );
   #queue: AuditRecord[] = [];
   /** Index of the next record. Avoids the cost of `shift()`. */
-  #first = 0;
+  #head = 0;
   #writing = false;
   /** The record being written. */
   #current: AuditRecord | undefined;
@@ -126,7 +126,7 @@ class QueuedAuditLog implements AuditLog {
   }
 
   get #queued(): number {
-    return this.#queue.length - this.#first;
+    return this.#queue.length - this.#head;
   }
 
   get #unwritten(): number {
@@ -163,7 +163,7 @@ class QueuedAuditLog implements AuditLog {
   /** Empties the queue, synchronously if `write` is synchronous. Never rejects. */
   async #writeQueued(runtime: RuntimeControl): Promise<void> {
     this.#writing = true;
-    for (let record = this.#queue[this.#first]; record !== undefined; record = this.#queue[this.#first]) {
+    for (let record = this.#queue[this.#head]; record !== undefined; record = this.#queue[this.#head]) {
       this.#drop(1);
       this.#current = record;
       try {
@@ -187,10 +187,10 @@ class QueuedAuditLog implements AuditLog {
   }
 
   #drop(count: number): void {
-    this.#first += count;
-    if (this.#first < this.#queue.length / 2) return;
-    this.#queue = this.#queue.slice(this.#first);
-    this.#first = 0;
+    this.#head += count;
+    if (this.#head < this.#queue.length / 2) return;
+    this.#queue = this.#queue.slice(this.#head);
+    this.#head = 0;
   }
 
   /** Resolves when everything is written, or closing can wait no longer. */

@@ -19,7 +19,7 @@ export const DEFAULT_DRAIN_SIGNALS: readonly string[] = ['SIGTERM', 'SIGINT'];
 /** Launchers such as npm forward a Ctrl-C that the child already received. Repeats within this time count once. */
 const DUPLICATE_SIGNAL_MS = 500;
 /** Retry interval while the runtime is still starting. */
-const TRY_AGAIN_MS = 100;
+const RETRY_MS = 100;
 
 /**
  * @param systemSignals the default source of signals.
@@ -34,9 +34,9 @@ class DrainOnSignals implements Plugin {
   readonly name = 'drain-on-signals';
   readonly #signals: readonly string[];
   readonly #source: ProcessSignals;
-  #stopListening: (() => void)[] = [];
-  #first: { readonly signal: string; readonly atMs: number } | undefined;
-  #tryAgain: Timer | undefined;
+  #listeners: (() => void)[] = [];
+  #firstSignal: { readonly signal: string; readonly atMs: number } | undefined;
+  #retryTimer: Timer | undefined;
 
   constructor(signals: readonly string[], source: ProcessSignals) {
     this.#signals = signals;
@@ -44,38 +44,38 @@ class DrainOnSignals implements Plugin {
   }
 
   onStart(runtime: RuntimeControl): void {
-    this.#first = undefined;
+    this.#firstSignal = undefined;
     for (const signal of new Set(this.#signals))
-      this.#stopListening.push(this.#source.on(signal, () => this.#arrived(signal, runtime)));
+      this.#listeners.push(this.#source.on(signal, () => this.#onSignal(signal, runtime)));
   }
 
   onClose(): void {
-    this.#tryAgain?.cancel();
-    this.#stopListen();
+    this.#retryTimer?.cancel();
+    this.#removeListeners();
   }
 
-  #stopListen(): void {
-    for (const stop of this.#stopListening.splice(0)) stop();
+  #removeListeners(): void {
+    for (const stop of this.#listeners.splice(0)) stop();
   }
 
-  #arrived(signal: string, runtime: RuntimeControl): void {
+  #onSignal(signal: string, runtime: RuntimeControl): void {
     const { clock, logger } = runtime;
-    if (this.#first === undefined) {
-      this.#first = { signal, atMs: clock.now() };
+    if (this.#firstSignal === undefined) {
+      this.#firstSignal = { signal, atMs: clock.now() };
       logger.info('signal received; shutting down gracefully (send it again to close immediately)', { signal });
-      this.#end('drain', runtime);
+      this.#stop('drain', runtime);
       return;
     }
-    if (signal === this.#first.signal && clock.now() - this.#first.atMs < DUPLICATE_SIGNAL_MS) return;
+    if (signal === this.#firstSignal.signal && clock.now() - this.#firstSignal.atMs < DUPLICATE_SIGNAL_MS) return;
     // Restore default handling, so that a third signal terminates the process.
-    this.#stopListen();
+    this.#removeListeners();
     logger.warn('second signal received; closing without waiting for running handlers', { signal });
-    this.#end('close', runtime);
+    this.#stop('close', runtime);
   }
 
   /** Not awaited. `runtime.closed` reports the result. */
-  #end(how: 'drain' | 'close', runtime: RuntimeControl): void {
-    this.#tryAgain?.cancel();
+  #stop(how: 'drain' | 'close', runtime: RuntimeControl): void {
+    this.#retryTimer?.cancel();
     const failed = (error: unknown): void => this.#onStopFailed(how, runtime, toError(error));
     try {
       runtime[how]().catch(failed);
@@ -87,7 +87,7 @@ class DrainOnSignals implements Plugin {
   /** The runtime cannot stop while other plugins are starting, so retry instead of losing the signal. */
   #onStopFailed(how: 'drain' | 'close', runtime: RuntimeControl, error: Error): void {
     if (error instanceof PulseworkError && error.code === 'ILLEGAL_STATE')
-      this.#tryAgain = runtime.clock.setTimer(TRY_AGAIN_MS, () => this.#end(how, runtime));
+      this.#retryTimer = runtime.clock.setTimer(RETRY_MS, () => this.#stop(how, runtime));
     else runtime.logger.error(`the runtime failed to ${how}`, { plugin: this.name, error });
   }
 }

@@ -4,7 +4,7 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import type { AddressInfo } from 'node:net';
 import { PulseworkError, describeValue, toError } from '../core/base/errors.js';
 import { OptionChecker, seconds } from '../core/base/options.js';
-import type { Timer } from '../ports/clock.js';
+import { deferred } from '../core/base/waits.js';
 import type { Plugin } from '../ports/plugin.js';
 import type { RuntimeControl, SubscriptionHealth } from '../ports/runtime-view.js';
 
@@ -23,16 +23,16 @@ export interface HealthEndpoint extends Plugin {
 }
 
 /** Stops a hanging metrics source from using up the connections that probes need. */
-const MAX_METRICS_AT_ONCE = 4;
+const MAX_CONCURRENT_SCRAPES = 4;
 /** Limits log output, because connections can be rejected by the thousand. */
 const LOG_EVERY_MS = seconds(10);
 /** Each probe or scraper needs only one or two connections. */
 const MAX_CONNECTIONS = 32;
 const MAX_HEADER_BYTES = 8 * 1_024;
 /** Timeout for receiving a request. */
-const REQUEST_LIMIT_MS = seconds(5);
+const REQUEST_TIMEOUT_MS = seconds(5);
 /** Prometheus's default scrape timeout. */
-const METRICS_LIMIT_MS = seconds(10);
+const METRICS_TIMEOUT_MS = seconds(10);
 
 /**
  * Creates a plugin that serves HTTP health probes.
@@ -61,7 +61,7 @@ export function healthEndpoint(options: HealthEndpointOptions): HealthEndpoint {
   return new HttpHealthEndpoint(options);
 }
 
-interface Answer {
+interface Reply {
   readonly status: number;
   readonly body: string;
   readonly headers?: Readonly<Record<string, string>>;
@@ -76,9 +76,9 @@ class HttpHealthEndpoint implements HealthEndpoint {
   #runtime: RuntimeControl | undefined;
   #draining = false;
   /** Callbacks that cancel pending metrics requests. */
-  readonly #waits = new Set<() => void>();
-  #refused = 0;
-  #refusalsLoggedMs = -Infinity;
+  readonly #pendingScrapes = new Set<() => void>();
+  #rejectedConnections = 0;
+  #rejectionsLoggedMs = -Infinity;
 
   constructor({ port, host, metrics }: HealthEndpointOptions) {
     this.#port = port;
@@ -99,7 +99,7 @@ class HttpHealthEndpoint implements HealthEndpoint {
       );
     this.#runtime = runtime;
     this.#draining = false;
-    const server = newServer((request, response) => void this.#serve(request, response));
+    const server = createLimitedServer((request, response) => void this.#serve(request, response));
     try {
       await this.#listen(server);
     } catch (error) {
@@ -107,7 +107,7 @@ class HttpHealthEndpoint implements HealthEndpoint {
       throw error;
     }
     this.#server = server;
-    server.on('drop', () => this.#countRefused(runtime));
+    server.on('drop', () => this.#countRejectedConnection(runtime));
     // The server alone must not keep the process alive.
     server.unref();
     server.on('error', (error) => runtime.logger.warn('health endpoint server error', { error }));
@@ -128,17 +128,17 @@ class HttpHealthEndpoint implements HealthEndpoint {
       server.close(() => resolve());
       server.closeAllConnections();
     });
-    for (const end of this.#waits) end();
+    for (const end of this.#pendingScrapes) end();
   }
 
   /** Logs rejected connections, which would otherwise fail probes without explanation. */
-  #countRefused({ clock, logger }: RuntimeControl): void {
-    this.#refused += 1;
-    if (clock.now() - this.#refusalsLoggedMs < LOG_EVERY_MS) return;
-    const facts = { open: MAX_CONNECTIONS, refused: this.#refused };
+  #countRejectedConnection({ clock, logger }: RuntimeControl): void {
+    this.#rejectedConnections += 1;
+    if (clock.now() - this.#rejectionsLoggedMs < LOG_EVERY_MS) return;
+    const facts = { open: MAX_CONNECTIONS, refused: this.#rejectedConnections };
     logger.warn('the health endpoint is rejecting connections because too many are open; probes may fail', facts);
-    this.#refused = 0;
-    this.#refusalsLoggedMs = clock.now();
+    this.#rejectedConnections = 0;
+    this.#rejectionsLoggedMs = clock.now();
   }
 
   #listen(server: Server): Promise<void> {
@@ -158,9 +158,9 @@ class HttpHealthEndpoint implements HealthEndpoint {
   }
 
   async #serve(request: IncomingMessage, response: ServerResponse): Promise<void> {
-    let answer: Answer;
+    let answer: Reply;
     try {
-      answer = await this.#answer(request);
+      answer = await this.#route(request);
     } catch (error) {
       if (request.socket.destroyed) return;
       this.#runtime?.logger.error('health endpoint request failed', { path: request.url, error: toError(error) });
@@ -178,7 +178,7 @@ class HttpHealthEndpoint implements HealthEndpoint {
     response.end(request.method === 'HEAD' ? undefined : answer.body);
   }
 
-  #answer({ method, url = '/' }: IncomingMessage): Answer | Promise<Answer> {
+  #route({ method, url = '/' }: IncomingMessage): Reply | Promise<Reply> {
     const paths = ['/livez', '/runningz', '/readyz', ...(this.#metrics === undefined ? [] : ['/metrics'])];
     const path = url.split('?', 1)[0] ?? '';
     if (!paths.includes(path)) return json(404, { status: 'not-found', paths });
@@ -198,7 +198,7 @@ class HttpHealthEndpoint implements HealthEndpoint {
     return this.#runtime?.isStarting?.() === true ? 'starting' : 'running';
   }
 
-  #readiness(): Answer {
+  #readiness(): Reply {
     const subscriptions = this.#runtime?.health() ?? [];
     const stalls = this.#runtime?.stalls?.() ?? [];
     const otherCauses = new Set(stalls.map(({ reason }) => reason));
@@ -206,15 +206,15 @@ class HttpHealthEndpoint implements HealthEndpoint {
     const phase = this.#phase();
     const reasons = [
       ...(phase === 'running' ? [] : [`the runtime is ${phase.replace('-', ' ')}`]),
-      ...subscriptions.flatMap((subscription) => unreadyBecause(subscription) ?? []),
+      ...subscriptions.flatMap((subscription) => unreadyReason(subscription) ?? []),
       ...otherCauses,
     ];
     const status = reasons.length === 0 ? 'ready' : 'not-ready';
     return json(reasons.length === 0 ? 200 : 503, { status, reasons, subscriptions });
   }
 
-  async #metricsText(): Promise<Answer> {
-    if (this.#waits.size >= MAX_METRICS_AT_ONCE) return json(503, { status: 'busy' });
+  async #metricsText(): Promise<Reply> {
+    if (this.#pendingScrapes.size >= MAX_CONCURRENT_SCRAPES) return json(503, { status: 'busy' });
     const body: unknown = await this.#withTimeout(this.#metrics?.());
     if (typeof body !== 'string') throw new Error(`"metrics" must return a string, got ${describeValue(body)}`);
     return { status: 200, body, headers: { 'content-type': 'text/plain; version=0.0.4; charset=utf-8' } };
@@ -222,44 +222,41 @@ class HttpHealthEndpoint implements HealthEndpoint {
 
   /** Requests that never get an answer would use up the connections. */
   async #withTimeout(work: unknown): Promise<unknown> {
-    let timer: Timer | undefined;
-    let end: () => void = () => undefined;
-    const tooLate = new Promise<never>((_, reject) => {
-      end = () => reject(new Error(`"metrics" timed out after ${METRICS_LIMIT_MS} ms`));
-      timer = this.#runtime?.clock.setTimer(METRICS_LIMIT_MS, end);
-    });
-    this.#waits.add(end);
+    const timeout = deferred<never>();
+    const end = (): void => timeout.reject(new Error(`"metrics" timed out after ${METRICS_TIMEOUT_MS} ms`));
+    const timer = this.#runtime?.clock.setTimer(METRICS_TIMEOUT_MS, end);
+    this.#pendingScrapes.add(end);
     try {
-      return await Promise.race([work, tooLate]);
+      return await Promise.race([work, timeout.promise]);
     } finally {
-      this.#waits.delete(end);
+      this.#pendingScrapes.delete(end);
       timer?.cancel();
     }
   }
 }
 
 /** Node looks for late requests each `connectionsCheckingInterval`. */
-function newServer(serve: (request: IncomingMessage, response: ServerResponse) => void): Server {
+function createLimitedServer(serve: (request: IncomingMessage, response: ServerResponse) => void): Server {
   const limits = {
-    headersTimeout: REQUEST_LIMIT_MS,
-    requestTimeout: REQUEST_LIMIT_MS,
+    headersTimeout: REQUEST_TIMEOUT_MS,
+    requestTimeout: REQUEST_TIMEOUT_MS,
     connectionsCheckingInterval: 1_000,
   };
   const server = createServer(
-    { ...limits, keepAliveTimeout: REQUEST_LIMIT_MS, maxHeaderSize: MAX_HEADER_BYTES },
+    { ...limits, keepAliveTimeout: REQUEST_TIMEOUT_MS, maxHeaderSize: MAX_HEADER_BYTES },
     serve,
   );
   server.maxConnections = MAX_CONNECTIONS;
   return server;
 }
 
-function unreadyBecause({ state, handler, reason }: SubscriptionHealth): string | undefined {
+function unreadyReason({ state, handler, reason }: SubscriptionHealth): string | undefined {
   return state === 'degraded'
     ? `handler ${JSON.stringify(handler)} is degraded: ${reason ?? 'no reason given'}`
     : undefined;
 }
 
-function json(status: number, body: unknown): Answer {
+function json(status: number, body: unknown): Reply {
   return { status, body: `${JSON.stringify(body)}\n` };
 }
 

@@ -107,9 +107,9 @@ class RateLimit implements Plugin {
   }
 }
 
-interface Waiting {
-  readonly go: () => void;
-  readonly giveUp: (reason: unknown) => void;
+interface Waiter {
+  readonly resolve: () => void;
+  readonly reject: (reason: unknown) => void;
 }
 
 /** Queues runs until a token is available. */
@@ -117,7 +117,7 @@ class TokenQueue {
   readonly #bucket: TokenBucket;
   readonly #clock: Clock;
   /** A Set preserves arrival order and allows removal from the middle. */
-  readonly #waiting = new Set<Waiting>();
+  readonly #waiting = new Set<Waiter>();
   #timer: Timer | undefined;
 
   constructor(rate: TokenRate, clock: Clock) {
@@ -134,17 +134,17 @@ class TokenQueue {
   take(signal: AbortSignal, abortError: (reason: unknown, waitedMs: number) => Error): Promise<void> {
     const begunMs = this.#clock.now();
     return new Promise((resolve, reject) => {
-      const abort = (): void => waiting.giveUp(signal.reason);
+      const abort = (): void => waiting.reject(signal.reason);
       const leave = (): void => {
         this.#waiting.delete(waiting);
         signal.removeEventListener('abort', abort);
       };
-      const waiting: Waiting = {
-        go: () => {
+      const waiting: Waiter = {
+        resolve: () => {
           leave();
           resolve();
         },
-        giveUp: (reason) => {
+        reject: (reason) => {
           leave();
           reject(abortError(reason, this.#clock.now() - begunMs));
         },
@@ -160,13 +160,13 @@ class TokenQueue {
     this.#timer?.cancel();
     this.#timer = undefined;
     const reason = new PulseworkError('ALREADY_CLOSED', 'the rateLimit plugin shut down while delaying a message');
-    for (const { giveUp } of this.#waiting) giveUp(reason);
+    for (const { reject } of this.#waiting) reject(reason);
   }
 
   #releaseWaiting(): void {
-    for (const { go } of this.#waiting) {
+    for (const { resolve } of this.#waiting) {
       if (!this.#takeOne()) break;
-      go();
+      resolve();
     }
     this.#setTimer();
   }
@@ -193,8 +193,8 @@ function checkOptions(options: RateLimitOptions): void {
   if (check.object('options', options, '{ perSecond: 10 }')) {
     check.required(options, { perSecond: 'a number above 0' });
     check.unknownOptions(options, OPTION_NAMES);
-    checkNumber('perSecond', options.perSecond, check, { least: Number.MIN_VALUE, rule: 'a finite number above 0' });
-    checkNumber('burst', options.burst, check, { least: 1, rule: 'a finite number of 1 or more' });
+    checkNumber('perSecond', options.perSecond, check, { min: Number.MIN_VALUE, rule: 'a finite number above 0' });
+    checkNumber('burst', options.burst, check, { min: 1, rule: 'a finite number of 1 or more' });
     check.oneOf('by', options.by, ['runtime', 'handler']);
     check.nonEmptyString('name', options.name);
     const { handlers } = options as { readonly handlers?: unknown };
@@ -208,9 +208,9 @@ function checkNumber(
   name: string,
   value: unknown,
   check: OptionChecker,
-  { least, rule }: { readonly least: number; readonly rule: string },
+  { min, rule }: { readonly min: number; readonly rule: string },
 ): void {
-  if (value === undefined || (typeof value === 'number' && value >= least && value < Infinity)) return;
+  if (value === undefined || (typeof value === 'number' && value >= min && value < Infinity)) return;
   check.problem(`${JSON.stringify(name)} must be ${rule}, got ${describeValue(value)}`);
 }
 

@@ -97,12 +97,12 @@ class SlowHandlerWarning implements Plugin {
     this.#timer = runtime.clock.setTimer(delayMs, () => {
       this.#timer = undefined;
       const now = runtime.clock.now();
-      this.#warnOfDue(runtime, now);
+      this.#warnOverdue(runtime, now);
       if (this.#first !== undefined) this.#setTimer(runtime, Math.max(1, this.#first.dueMs - now));
     });
   }
 
-  #warnOfDue({ logger }: RuntimeControl, now: number): void {
+  #warnOverdue({ logger }: RuntimeControl, now: number): void {
     let warned = 0;
     for (let run = this.#first; run !== undefined && run.dueMs <= now; run = this.#first) {
       this.#remove(run);

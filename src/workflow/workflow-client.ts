@@ -163,7 +163,7 @@ export class WorkflowClient {
     const key = this.#startKey(workflow, options, ['signal', 'payload', 'eventId']);
     const [start, signal] = await Promise.all([
       this.#startEvent(key, options),
-      this.#signalOf(key, options.signal, options.payload, { eventId: options.eventId }),
+      this.#createSignal(key, options.signal, options.payload, { eventId: options.eventId }),
     ]);
     if ((await this.#sender.send(key, { ...start, signal })) === 'ended')
       throw wrongState(key, 'has ended, so the signal was not delivered; delete the workflow or use another id');
@@ -189,7 +189,7 @@ export class WorkflowClient {
       describe: () => this.describe(key.name, id),
       history: () => this.history(key.name, id),
       timeline: async () => workflowTimeline(await this.history(key.name, id)),
-      events: (options = {}) => followed(this.#host, key, checkedFollow(options).signal),
+      events: (options = {}) => followed(this.#host, key, checkedEventsOptions(options).signal),
     };
   }
 
@@ -222,7 +222,12 @@ export class WorkflowClient {
     options: SignalSendOptions = {},
   ): Promise<void> {
     const key = checkedKey(this.#host, workflow, id);
-    await this.#sender.send(key, { v: 1, id, kind: 'signal', ...(await this.#signalOf(key, name, payload, options)) });
+    await this.#sender.send(key, {
+      v: 1,
+      id,
+      kind: 'signal',
+      ...(await this.#createSignal(key, name, payload, options)),
+    });
   }
 
   /**
@@ -281,17 +286,17 @@ export class WorkflowClient {
    * workflow.
    */
   async cancel(workflow: WorkflowReference, id: string): Promise<void> {
-    return this.#tell(workflow, id, 'cancel');
+    return this.#sendControlEvent(workflow, id, 'cancel');
   }
 
   /** Ends the workflow immediately, without compensation. Its children keep running. */
   async terminate(workflow: WorkflowReference, id: string): Promise<void> {
-    return this.#tell(workflow, id, 'terminate');
+    return this.#sendControlEvent(workflow, id, 'terminate');
   }
 
   /** Resumes a `stuck` workflow after you fix the cause. Resets the failed compensation's retry limit. */
   async resume(workflow: WorkflowReference, id: string): Promise<void> {
-    return this.#tell(workflow, id, 'resume');
+    return this.#sendControlEvent(workflow, id, 'resume');
   }
 
   /** Returns the current state, or undefined if the workflow does not exist. */
@@ -320,7 +325,7 @@ export class WorkflowClient {
     for (const name of ['createdFromMs', 'createdBeforeMs'] as const)
       if (filter[name] !== undefined && !Number.isFinite(filter[name]))
         check.problem(`"${name}" must be epoch milliseconds, got ${describeValue(filter[name])}`);
-    if (filter.after !== undefined && !isPlace(filter.after))
+    if (filter.after !== undefined && !isListCursor(filter.after))
       check.problem('"after" must be a record returned by list(), or its { createdMs, name, id }');
     if (filter.attributes !== undefined && !isStringMap(filter.attributes))
       check.problem('"attributes" must be an object with string values');
@@ -342,7 +347,11 @@ export class WorkflowClient {
     }
   }
 
-  async #tell(workflow: WorkflowReference, id: string, kind: 'cancel' | 'terminate' | 'resume'): Promise<void> {
+  async #sendControlEvent(
+    workflow: WorkflowReference,
+    id: string,
+    kind: 'cancel' | 'terminate' | 'resume',
+  ): Promise<void> {
     const key = checkedKey(this.#host, workflow, id);
     const ignored = await this.#sender.send(key, { v: 1, id, kind, eventId: this.#newId() });
     if (ignored !== undefined && kind === 'resume') await this.#warnIfFailed(key, kind);
@@ -363,7 +372,7 @@ export class WorkflowClient {
     return { v: 1, id: key.id, kind: 'start', version: newest?.options.version, input, attributes };
   }
 
-  async #signalOf(
+  async #createSignal(
     key: WorkflowKey,
     name: string,
     payload: unknown,
@@ -404,14 +413,14 @@ export class WorkflowClient {
   }
 }
 
-function checkedFollow(options: { readonly signal?: AbortSignal | undefined }): typeof options {
+function checkedEventsOptions(options: { readonly signal?: AbortSignal | undefined }): typeof options {
   const check = new OptionChecker('events');
   check.options(options, ['signal']);
   check.throwIfAny();
   return options;
 }
 
-function isPlace(after: unknown): boolean {
+function isListCursor(after: unknown): boolean {
   const { createdMs, name, id } = (after ?? {}) as Readonly<Record<string, unknown>>;
   return Number.isFinite(createdMs) && typeof name === 'string' && typeof id === 'string';
 }

@@ -93,13 +93,13 @@ function manifestFor(
     ...(isNew && { name, version: '0.1.0', private: true, type: 'module' }),
     ...existing,
     scripts: { ...template.scripts, ...Object.fromEntries(ownScripts) },
-    dependencies: { ...dependencies, ...missing({ pulsework: ownSource(program), ...template.dependencies }) },
+    dependencies: { ...dependencies, ...missing({ pulsework: installedSource(program), ...template.dependencies }) },
     devDependencies: { ...devDependencies, ...missing(template.devDependencies) },
   };
 }
 
 /** Where this copy of Pulsework was installed from. A version range could resolve to another package of that name. */
-function ownSource(program: string): string {
+function installedSource(program: string): string {
   const at = program.indexOf(`${sep}node_modules${sep}`);
   const installer = program.slice(0, at);
   const { dependencies, devDependencies } = at < 0 ? {} : readManifest(installer);

@@ -1,6 +1,7 @@
 // Remembers the previews of large values. Redacting a megabyte at every poll would slow the worker.
 import { createHash } from 'node:crypto';
 import { serialize } from 'node:v8';
+import { evictOldest } from '../../core/base/bounded.js';
 import type { Redact } from '../../core/outcome/redaction.js';
 import { presentValue, renderValue, type PresentedValue } from '../present.js';
 
@@ -16,8 +17,7 @@ export class Previews {
     const preview = presentValue(renderValue(value, redact), download, maxLength);
     // Without the copy, the truncated text would keep the whole text in memory.
     if (key !== undefined && preview.truncated) this.#recent.set(key, { redact, preview: structuredClone(preview) });
-    const [oldest = ''] = this.#recent.keys();
-    if (this.#recent.size > MAX_PREVIEWS) this.#recent.delete(oldest);
+    evictOldest(this.#recent, MAX_PREVIEWS);
     return preview;
   }
 }

@@ -32,8 +32,8 @@ interface Values {
 
 export interface WorkflowView extends WorkflowRow, Values, Pick<WorkflowRecord, 'version' | 'run' | 'retries'> {
   readonly parent: WorkflowKey | undefined;
-  /** `isWhole` is false if the attribute was redacted or truncated, so that a search for it would find nothing. */
-  readonly attributes: readonly { readonly name: string; readonly value: string; readonly isWhole: boolean }[];
+  /** `isSearchable` is false if the attribute was redacted or truncated, so that a search for it would find nothing. */
+  readonly attributes: readonly { readonly name: string; readonly value: string; readonly isSearchable: boolean }[];
   readonly canRetry: boolean;
   /** Suggestions for a signal's name, the awaited ones first. */
   readonly signals: readonly string[];
@@ -124,7 +124,7 @@ function attributesOf({ attributes }: WorkflowRecord, redact: Redact | undefined
   const shown = JSON.parse(renderValue(attributes, redact).text) as string | Record<string, string>;
   return Object.entries(typeof shown === 'string' ? { [shown]: shown } : shown).map((entry) => {
     const [name = '', value = ''] = entry.map((text) => presentText(text));
-    return { name, value, isWhole: attributes[name] === value };
+    return { name, value, isSearchable: attributes[name] === value };
   });
 }
 

@@ -12,7 +12,7 @@ export function crashConsequences(
   { recordsAttempts }: ExplanationFacts,
 ): readonly CrashConsequence[] {
   const nonPersistent = nonPersistentTopics(plan.spec);
-  if (nonPersistent === 'all') return [GONE];
+  if (nonPersistent === 'all') return [LOST_MESSAGE];
   const waiting = recordsAttempts
     ? 'the message is redelivered at once and waits until the retry time in the attempt store'
     : 'the message is redelivered at once, skipping the remaining delay';
@@ -20,25 +20,28 @@ export function crashConsequences(
   const holds = waits.some(({ strategies }) => strategies.includes('hold'));
   return [
     { stage: 'before the handler runs', consequence: 'the message is redelivered without using an attempt' },
-    { stage: 'while the handler runs', consequence: duringRun(recordsAttempts) },
-    followUps(plan),
+    { stage: 'while the handler runs', consequence: crashDuringHandler(recordsAttempts) },
+    outgoingMessagesConsequence(plan),
     ...(holds ? [{ stage: 'during a delayed nack', consequence: waiting + uncounted }] : []),
     { stage: 'while waiting in memory', consequence: waiting },
-    ...(plan.retry === undefined ? [] : republished()),
-    givenUp(plan),
-    { stage: 'attempt number after the crash', consequence: attemptsKnown(plan, recordsAttempts) },
-    ...(nonPersistent === 'some' ? [GONE] : []),
+    ...(plan.retry === undefined ? [] : retryTopicConsequences()),
+    finalFailureConsequence(plan),
+    { stage: 'attempt number after the crash', consequence: attemptCountConsequence(plan, recordsAttempts) },
+    ...(nonPersistent === 'some' ? [LOST_MESSAGE] : []),
   ];
 }
 
 /** Applies even with an attempt store. */
-const GONE: CrashConsequence = {
+const LOST_MESSAGE: CrashConsequence = {
   stage: 'at any time, on a non-persistent topic',
   consequence: 'the message is lost because the broker does not store it',
 };
 
 /** Describes the source of the attempt count after a crash. */
-function attemptsKnown({ spec, ordering, retry, brokerMayKeepOrder }: HandlerPlan, recordsAttempts: boolean): string {
+function attemptCountConsequence(
+  { spec, ordering, retry, brokerMayKeepOrder }: HandlerPlan,
+  recordsAttempts: boolean,
+): string {
   if (recordsAttempts) return 'continues from the attempt store';
   const letters = retry === undefined ? '' : 'read from the message if it came from the retry topic; otherwise ';
   if (brokerMayKeepOrder)
@@ -48,13 +51,13 @@ function attemptsKnown({ spec, ordering, retry, brokerMayKeepOrder }: HandlerPla
   return `${letters}taken from the redelivery count if another consumer is connected and the message is not batched, or else reset to 1`;
 }
 
-function duringRun(recordsAttempts: boolean): string {
+function crashDuringHandler(recordsAttempts: boolean): string {
   return recordsAttempts
     ? 'interrupted messages are retried one at a time, so only the message that causes the crash uses up attempts; after its last attempt, that message fails permanently with cause process-died'
     : 'the message is retried without counting the crash, so a message that crashes the worker causes a crash loop';
 }
 
-function followUps({ publishes, transactional }: HandlerPlan): CrashConsequence {
+function outgoingMessagesConsequence({ publishes, transactional }: HandlerPlan): CrashConsequence {
   if (transactional !== undefined) {
     const stage = 'during the transaction';
     const limit = durationText(transactional.timeoutMs);
@@ -72,7 +75,7 @@ function followUps({ publishes, transactional }: HandlerPlan): CrashConsequence 
   };
 }
 
-function republished(): readonly CrashConsequence[] {
+function retryTopicConsequences(): readonly CrashConsequence[] {
   return [
     {
       stage: 'after the message was copied to the retry topic, before the acknowledgement',
@@ -85,7 +88,7 @@ function republished(): readonly CrashConsequence[] {
   ];
 }
 
-function givenUp({ deadLetter, keyBlocks }: HandlerPlan): CrashConsequence {
+function finalFailureConsequence({ deadLetter, keyBlocks }: HandlerPlan): CrashConsequence {
   if (keyBlocks)
     return {
       stage: 'while its key is blocked',

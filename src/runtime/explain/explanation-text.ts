@@ -7,7 +7,7 @@ import type { HandlerExplanation, WaitExplanation } from './explanation-types.js
 
 type Explained = Omit<HandlerExplanation, 'text'>;
 
-const STRATEGY_WORDS: Readonly<Record<RedeliveryStrategy, string>> = {
+const STRATEGY_DESCRIPTIONS: Readonly<Record<RedeliveryStrategy, string>> = {
   hold: 'delayed nack',
   local: 'kept in memory',
   republish: 'sent to the retry topic',
@@ -30,7 +30,7 @@ export function explanationText(explained: Explained, crashesAs?: string): strin
     ['deferrals', [deferralsLine(explained)]],
     ['deliverAt', [delayLine(explained)]],
     ['limit', [limitLine(explained)]],
-    ['last failure', [...givenUpLines(explained), worstCaseLine(explained)]],
+    ['last failure', [...finalFailureLines(explained), worstCaseLine(explained)]],
   ];
   const width = Math.max(...sections.map(([name]) => name.length)) + 2;
   const body = sections.flatMap(([name, lines]) =>
@@ -67,14 +67,14 @@ export function startReport(explained: HandlerExplanation): LogFields {
     waits: strategiesLine(explained),
     deferrals: deferralsLine(explained),
     delayedDelivery,
-    givenUp: givenUpLines(explained)[0],
+    givenUp: finalFailureLines(explained)[0],
   };
 }
 
 function runsText({ concurrency, batch }: Explained): string {
-  if (batch === undefined) return counted(concurrency, 'run');
+  if (batch === undefined) return pluralize(concurrency, 'run');
   const { maxMessages, maxWaitMs } = batch;
-  return `${counted(concurrency, 'batch', 'batches')} of up to ${counted(maxMessages, 'message')} (each waits up to ${durationText(maxWaitMs)} to fill)`;
+  return `${pluralize(concurrency, 'batch', 'batches')} of up to ${pluralize(maxMessages, 'message')} (each waits up to ${durationText(maxWaitMs)} to fill)`;
 }
 
 function errorLines({ errorRules, outageRules }: Explained): readonly string[] {
@@ -110,7 +110,7 @@ function waitLines(explained: Explained): readonly string[] {
     if (next !== undefined && isSameWait(wait, next)) return;
     const first = explained.waits[start]?.afterDelivery ?? 1;
     const which = first === wait.afterDelivery ? `delivery ${first}` : `deliveries ${first} to ${wait.afterDelivery}`;
-    lines.push(`after ${which}: ${rangeText(wait)}, ${waitWords(wait, explained)}`);
+    lines.push(`after ${which}: ${rangeText(wait)}, ${describeWait(wait, explained)}`);
     start = i + 1;
   });
   const unlisted = explained.maxDeliveries - 1 - explained.waits.length;
@@ -126,15 +126,15 @@ function failed({ policyFailure }: WaitExplanation): boolean {
   return policyFailure !== undefined;
 }
 
-function waitWords(wait: WaitExplanation, explained: Explained): string {
-  const words = wait.strategies.map((strategy) => strategyWords(strategy, explained)).join(' or ');
+function describeWait(wait: WaitExplanation, explained: Explained): string {
+  const words = wait.strategies.map((strategy) => describeStrategy(strategy, explained)).join(' or ');
   const held = isLongHold(wait, explained) ? ' (consider "retryTopic" for a delay this long)' : '';
   const failure = failed(wait) ? ` (default delay, because the policy failed: ${wait.policyFailure ?? ''})` : '';
   return words + held + failure;
 }
 
-function strategyWords(strategy: RedeliveryStrategy, { ordering, orderedNegativeAck }: Explained): string {
-  const words = STRATEGY_WORDS[strategy];
+function describeStrategy(strategy: RedeliveryStrategy, { ordering, orderedNegativeAck }: Explained): string {
+  const words = STRATEGY_DESCRIPTIONS[strategy];
   if (strategy !== 'hold' || ordering === 'none' || orderedNegativeAck === 'required') return words;
   return `${words} if the broker supports ordered nacks, otherwise kept in memory`;
 }
@@ -148,7 +148,7 @@ function isLongHold({ maxMs }: WaitExplanation, { type, ordering, retryLetters, 
 function strategiesLine(explained: HandlerExplanation): string {
   const byWords = new Map<string, WaitExplanation[]>();
   for (const wait of explained.waits) {
-    const words = waitWords({ ...wait, policyFailure: undefined }, explained);
+    const words = describeWait({ ...wait, policyFailure: undefined }, explained);
     byWords.set(words, [...(byWords.get(words) ?? []), wait]);
   }
   if (byWords.size === 0) return 'none: a message is delivered once';
@@ -182,10 +182,10 @@ function delayLine({ delayedDelivery, type, ordering, keptByBroker }: Explained)
 }
 
 function limitLine({ maxHeld }: Explained): string {
-  return `${counted(maxHeld, 'message')} may wait for a retry or delay in this worker; at that limit, the subscription pauses`;
+  return `${pluralize(maxHeld, 'message')} may wait for a retry or delay in this worker; at that limit, the subscription pauses`;
 }
 
-function givenUpLines(explained: Explained): string[] {
+function finalFailureLines(explained: Explained): string[] {
   const lines = deadLetterLines(explained);
   return explained.onDeadLetter === 'continue'
     ? lines
@@ -224,7 +224,7 @@ function worstCaseLine({ worstCaseMs, timeoutMs, maxDeliveries, waits }: Explain
   if (worstCaseMs === undefined) return `the total time is not calculated for ${maxDeliveries} deliveries`;
   const parts = [
     ...(waits.length > 0 || worstCaseMs > 0 ? [durationText(worstCaseMs)] : []),
-    ...(timeoutMs === undefined ? [`the time of ${counted(maxDeliveries, 'run')}`] : []),
+    ...(timeoutMs === undefined ? [`the time of ${pluralize(maxDeliveries, 'run')}`] : []),
   ];
   return `the last attempt ends at most ${parts.join(' and ')} after the first delivery began, excluding deferrals, outages, pauses, queueing, and delays set by an outcome`;
 }
@@ -233,6 +233,6 @@ function rangeText({ minMs, maxMs }: Pick<WaitExplanation, 'minMs' | 'maxMs'>): 
   return minMs === maxMs ? durationText(minMs) : `${durationText(minMs)} to ${durationText(maxMs)}`;
 }
 
-function counted(count: number, noun: string, plural = `${noun}s`): string {
+function pluralize(count: number, noun: string, plural = `${noun}s`): string {
   return `${count} ${count === 1 ? noun : plural}`;
 }

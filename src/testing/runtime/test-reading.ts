@@ -52,11 +52,11 @@ export class TestReading {
   /** @param topic The full topic name, as in the methods below. @throws ConfigurationError */
   deadLetters(topic: string): readonly TestDeadLetter[] {
     const plans = this.#handlersOf(topic);
-    if (plans.length === 0) throw this.#unknown('deadLetters', topic, 'no handler listens to it');
+    if (plans.length === 0) throw this.#unknownTopicError('deadLetters', topic, 'no handler listens to it');
     const letterTopics = new Set(plans.map(({ deadLetterTopic }) => deadLetterTopic(topic)));
     const letters = [...letterTopics].flatMap((name) => this.#record.messages(name) ?? []);
     return letters
-      .filter(({ properties }) => plans.some((plan) => isLetterOf(properties, plan, topic)))
+      .filter(({ properties }) => plans.some((plan) => isDeadLetterFrom(properties, plan, topic)))
       .toSorted((a, b) => a.order - b.order)
       .map((letter) => this.#deadLetter(topic, letter));
   }
@@ -66,7 +66,7 @@ export class TestReading {
     const messages = this.#record.messages(topic);
     const declared = this.#plans.some(({ publishes }) => publishes?.has(topic));
     if (messages === undefined && !declared && this.#handlersOf(topic).length === 0)
-      throw this.#unknown(
+      throw this.#unknownTopicError(
         'published',
         topic,
         'nothing was published to it and no handler subscribes or publishes to it',
@@ -110,7 +110,7 @@ export class TestReading {
     return this.#plans.filter(({ spec }) => subscribesTo(spec, topic));
   }
 
-  #unknown(method: string, topic: string, why: string): ConfigurationError {
+  #unknownTopicError(method: string, topic: string, why: string): ConfigurationError {
     const known = this.#plans.flatMap(({ spec }) =>
       spec.pattern === undefined ? spec.topics : [String(spec.pattern)],
     );
@@ -120,7 +120,7 @@ export class TestReading {
 }
 
 /** Filters dead letters by origin, because several handlers or source topics may share a dead letter topic. */
-function isLetterOf(properties: MessageProperties, { name, spec }: HandlerPlan, topic: string): boolean {
+function isDeadLetterFrom(properties: MessageProperties, { name, spec }: HandlerPlan, topic: string): boolean {
   const from = properties['REAL_TOPIC'] ?? topic;
   return properties['pulsework-handler'] === name && (from === topic || !subscribesTo(spec, from));
 }

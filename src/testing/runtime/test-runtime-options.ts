@@ -54,7 +54,7 @@ export function planTest(given: unknown, kit: Omit<RuntimeOptions, 'handlers' | 
   const config = { ...defaults, ...withoutAbsent(own), plugins } as PulseworkConfig;
   if (config.workflows === undefined && config.outbox === undefined)
     check.required(config, { handlers: 'an array of handlers' });
-  const plan = planned(config, transport, check);
+  const plan = tryPlan(config, transport, check);
   const store = (options['workflowStore'] as WorkflowStore | undefined) ?? memoryWorkflowStore();
   const workflows = config.workflows && {
     ...testWorkflowDefaults(),
@@ -90,7 +90,7 @@ function withPlugin(plugins: unknown, plugin: object): unknown {
 }
 
 /** Returns undefined and collects the problems if startup validation fails. */
-function planned(
+function tryPlan(
   config: PulseworkConfig,
   transport: RuntimeOptions['transport'],
   check: OptionChecker,

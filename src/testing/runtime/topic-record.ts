@@ -17,7 +17,7 @@ export class TopicRecord implements BrokerStore {
   /** By partition, ledger and entry. */
   readonly #entries = new Map<string, Entry>();
   /** Reassembled chunked messages, by the id of their last chunk. */
-  readonly #joined = new Map<string, EncodedMessage>();
+  readonly #reassembled = new Map<string, EncodedMessage>();
   /** The chunks stored so far, by producer and message. */
   readonly #chunks = new Map<string, Entry[]>();
   #stored = 0;
@@ -30,13 +30,13 @@ export class TopicRecord implements BrokerStore {
 
   append(address: EntryAddress, entry: Entry): undefined {
     this.#entries.set(keyOf(address), entry);
-    if (entry.chunk === undefined) this.#note(address.topic, entry);
-    else this.#noteChunk(address, entry, entry.chunk);
+    if (entry.chunk === undefined) this.#recordEntry(address.topic, entry);
+    else this.#recordChunk(address, entry, entry.chunk);
   }
 
   /** Records a non-persistent entry. These all share one id, so they can be listed but not looked up. */
   passed(topic: string, entry: Entry): void {
-    this.#note(topic, entry);
+    this.#recordEntry(topic, entry);
   }
 
   acknowledge(): undefined {
@@ -50,24 +50,24 @@ export class TopicRecord implements BrokerStore {
 
   /** Returns the message as published, or undefined for an unknown id. @param id Must contain the full topic name. */
   find(id: MessageId): EncodedMessage | undefined {
-    return this.#joined.get(keyOf(id)) ?? this.#entries.get(keyOf(id))?.messageAt(Math.max(0, id.batchIndex));
+    return this.#reassembled.get(keyOf(id)) ?? this.#entries.get(keyOf(id))?.messageAt(Math.max(0, id.batchIndex));
   }
 
   /** @param partition The full topic name, including any partition suffix. */
-  #note(partition: string, entry: Entry): void {
-    for (let index = 0; index < entry.messageCount; index++) this.#noteOne(partition, entry.messageAt(index));
+  #recordEntry(partition: string, entry: Entry): void {
+    for (let index = 0; index < entry.messageCount; index++) this.#recordMessage(partition, entry.messageAt(index));
   }
 
   /** Records chunks as the single message that consumers receive. */
-  #noteChunk(address: EntryAddress, entry: Entry, chunk: ChunkOrigin): void {
+  #recordChunk(address: EntryAddress, entry: Entry, chunk: ChunkOrigin): void {
     this.#stored++;
-    const whole = this.#join(entry, chunk);
+    const whole = this.#reassemble(entry, chunk);
     if (whole === undefined) return;
-    this.#joined.set(keyOf(address), whole);
-    this.#noteOne(address.topic, whole);
+    this.#reassembled.set(keyOf(address), whole);
+    this.#recordMessage(address.topic, whole);
   }
 
-  #noteOne(partition: string, { payload, key, schema, properties }: EncodedMessage): void {
+  #recordMessage(partition: string, { payload, key, schema, properties }: EncodedMessage): void {
     const topic = withoutPartition(partition);
     const messages = this.#topics.get(topic) ?? [];
     this.#topics.set(topic, messages);
@@ -75,7 +75,7 @@ export class TopicRecord implements BrokerStore {
   }
 
   /** @returns The reassembled message, if this is the last chunk and all earlier chunks were stored in order. */
-  #join(entry: Entry, { uuid, index, count, totalBytes }: ChunkOrigin): EncodedMessage | undefined {
+  #reassemble(entry: Entry, { uuid, index, count, totalBytes }: ChunkOrigin): EncodedMessage | undefined {
     const key = JSON.stringify([entry.producerName, uuid]);
     const before = index === 0 ? [] : (this.#chunks.get(key) ?? []);
     const chunks = before.length === index ? [...before, entry] : before;
