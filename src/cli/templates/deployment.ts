@@ -9,14 +9,14 @@ COPY . .
 RUN npm run build && npm prune --omit=dev
 
 FROM node:22-slim
-USER node
-WORKDIR /home/node
+WORKDIR /app
 COPY --from=build /app/package.json ./
 COPY --from=build /app/node_modules node_modules
 COPY --from=build /app/dist dist
 # Without DATABASE_URL, the workflows are stored here. Mount a persistent volume.
-RUN mkdir .pulsework
-VOLUME /home/node/.pulsework
+RUN mkdir -m 1777 .pulsework
+VOLUME /app/.pulsework
+USER node
 ENV NODE_ENV=production PULSEWORK_CONFIG=dist/pulsework.config.js
 EXPOSE 8081
 # Started without npm or a shell, so that the worker receives SIGTERM.
