@@ -1,6 +1,7 @@
-// The dead letter policy of the standalone consumer keeps the schema of each message.
+// Copies of messages, such as those of the consumer's dead letter policy, keep their schema.
 import { expect, vi } from 'vitest';
 import { avroCodec } from '../../src/avro.js';
+import { CopyPublisher } from '../../src/core/client/message-copies.js';
 import { tailTopic } from '../../src/operations.js';
 import { int8Codec } from '../../src/schemas.js';
 import { wire } from '../../src/wire.js';
@@ -39,3 +40,20 @@ test.for([
     expect((await transport.schemaOf(deadLetterTopic))?.type).toBe(type);
   },
 );
+
+test('a second worker can dead-letter a message whose schema has an invalid default', async ({ pulsar }) => {
+  const transport = closedAfterTest(wire({ serviceUrl: pulsar.serviceUrl }));
+  const topic = pulsar.newTopic();
+  const codec = avroCodec({ type: 'record', name: 'R', fields: [{ name: 'n', type: ['null', 'int'], default: 1 }] });
+  const copy = { payload: codec.encode({ n: 2 }), properties: {}, schema: codec.pulsar.schema };
+
+  for (const copies of [new CopyPublisher(transport), new CopyPublisher(transport)])
+    await (
+      await copies.prepare(topic, copy, { subscription: 's' })
+    )();
+
+  const payloads: unknown[] = [];
+  for await (const { payload } of tailTopic({ transport, topic, from: 'earliest', follow: false }))
+    payloads.push(payload);
+  expect(payloads).toEqual([{ n: 2 }, { n: 2 }]);
+});

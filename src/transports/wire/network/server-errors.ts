@@ -47,27 +47,40 @@ const ERROR_MAPPINGS: readonly ErrorMapping[] = [
 ];
 
 export const SERVER_ERROR = {
+  unknown: 0,
   serviceNotReady: 6,
   quotaExceeded: 8,
   checksum: 9,
   topicNotFound: 11,
   topicTerminated: 15,
+  incompatibleSchema: 18,
   notAllowed: 22,
 } as const;
 
 /** Unknown errors are retriable. @param subject the request, e.g. `SUBSCRIBE of "persistent://…"`. */
 export function serverError(subject: string, number: number, message: string | undefined): TransportError {
-  // A proxy wraps the broker's text in JSON, and reports most failed lookups as ServiceNotReady.
+  // A proxy wraps the broker's text in JSON.
   const forwarded = /^\{"errorMsg":"(.*)","reqId":/s.exec(message ?? '')?.[1];
-  const isMissing =
-    number === SERVER_ERROR.serviceNotReady &&
-    /\b(namespace|topic)\b.* (not found|does not exist)/i.test(forwarded ?? '');
-  const mapping = ERROR_MAPPINGS[isMissing ? SERVER_ERROR.topicNotFound : number] ?? retriable(`error ${number}`);
   const reason = forwarded ?? message ?? '';
+  const mapping = ERROR_MAPPINGS[actualError(number, reason, forwarded !== undefined)] ?? retriable(`error ${number}`);
   const detail = reason === '' ? '' : `, "${reason}"`;
   const remedy = mapping.remedy === undefined ? '' : `; ${mapping.remedy}`;
   const text = `${subject}: the broker answered ${mapping.name}${detail}${remedy}`;
   return new TransportError(mapping.code, text, { retriable: mapping.retriable });
+}
+
+/** Two permanent errors arrive with the number of a transient one. */
+function actualError(number: number, reason: string, isForwarded: boolean): number {
+  // A proxy reports most failed lookups in this way.
+  if (
+    number === SERVER_ERROR.serviceNotReady &&
+    isForwarded &&
+    /\b(namespace|topic)\b.* (not found|does not exist)/i.test(reason)
+  )
+    return SERVER_ERROR.topicNotFound;
+  // A broker registers a schema with an invalid default, as the Python client can write it, but fails for its next producer.
+  const isInvalidSchema = number === SERVER_ERROR.unknown && reason.includes('org.apache.avro.AvroTypeException');
+  return isInvalidSchema ? SERVER_ERROR.incompatibleSchema : number;
 }
 
 /** Whether `serverError` created the error for a backlog quota with the policy `producer_exception`. */
