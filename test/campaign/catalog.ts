@@ -2,6 +2,7 @@
 import { batchedRetriesCampaign } from './batched-retries/batched-retries-campaign.js';
 import { dashboardCampaign } from './dashboard/dashboard-campaign.js';
 import { deadLettersCampaign } from './dead-letters/dead-letters-campaign.js';
+import { deploymentsCampaign } from './deployments/deployments-campaign.js';
 import { brokerScaleCampaign } from './broker-scale/broker-scale-campaign.js';
 import type { Campaign } from './campaign.js';
 import { transactionUnloadsCampaign } from './transaction-unloads/transaction-unloads-campaign.js';
@@ -48,6 +49,7 @@ export const CAMPAIGNS: readonly Campaign[] = [
   exactlyOnceCampaign,
   wireCutsCampaign,
   clusterCampaign,
+  deploymentsCampaign,
   transactionUnloadsCampaign,
   batchedRetriesCampaign,
   deadLettersCampaign,

@@ -11,7 +11,7 @@ import {
   type Transport,
 } from '../../src/index.js';
 import { missingFor, runConformanceCase, type ConformanceCase, type ConformanceHarness } from '../../src/testing.js';
-import { WireClient, wire, type WireTransport } from '../../src/wire.js';
+import { WireClient, wire, type WireOptions, type WireTransport } from '../../src/wire.js';
 import { brokerBehaviour } from '../support/servers/real-pulsar/broker-behaviour.js';
 import type { SharedPulsar } from '../support/servers/real-pulsar/integration-test.js';
 import { AdminCallError } from '../support/servers/real-pulsar/pulsar-admin.js';
@@ -81,10 +81,13 @@ export function realBrokerHarness(
 }
 
 /** The same over the wire, which can do what the port `Transport` has no word for. */
-export function wireHarness(pulsar: SharedPulsar, java?: PulsarPeer): ConformanceHarness {
-  const { serviceUrl } = pulsar;
+export function wireHarness(
+  pulsar: SharedPulsar,
+  java?: PulsarPeer,
+  connection: WireOptions = { serviceUrl: pulsar.serviceUrl },
+): ConformanceHarness {
   return {
-    ...realBrokerHarness(pulsar, async () => wire({ serviceUrl }), java),
+    ...realBrokerHarness(pulsar, async () => wire(connection), java),
     publisherAs: (transport, topic, accessMode) =>
       (transport as WireTransport).client.publisher(topic, { batching: { maxDelayMs: 0 }, accessMode }),
   };

@@ -8,7 +8,7 @@ import { sqliteOutbox } from 'pulsework/sqlite';
 import { wire } from 'pulsework/wire';
 import { expect, onTestFinished } from 'vitest';
 import { sqliteDrivers } from '../support/fixtures/metadata-places.js';
-import { PulsarProxy } from '../support/fakes/pulsar-proxy.js';
+import type { FaultyProxy } from '../support/servers/real-pulsar/faulty-proxy.js';
 import { test, type SharedPulsar } from '../support/servers/real-pulsar/integration-test.js';
 import { transportWith } from '../support/fakes/transport-with.js';
 
@@ -40,7 +40,7 @@ function losingReceipts(inner: Transport): Transport {
 }
 
 /** A database, and relays of its outbox one after the other. */
-async function newOutbox(proxy: PulsarProxy) {
+async function newOutbox(proxy: FaultyProxy) {
   const [Database] = Object.values(sqliteDrivers);
   if (Database === undefined) throw new Error('no driver of SQLite');
   const folder = mkdtempSync(join(tmpdir(), 'pulsework-relay-'));
@@ -103,8 +103,8 @@ interface Seen {
 test('outbox messages are published in key order, exactly once with topic deduplication and at least once without', async ({
   pulsar,
   java,
+  proxy,
 }) => {
-  const proxy = await PulsarProxy.start(new URL(pulsar.serviceUrl).host);
   const names = [
     await deduplicatingTopic({ admin: pulsar.admin, newTopic: (name) => pulsar.newTopic(name) }, pulsar.serviceUrl),
     pulsar.newTopic('again'),
@@ -124,7 +124,6 @@ test('outbox messages are published in key order, exactly once with topic dedupl
     else await anotherOne();
   }
   await isEmpty();
-  await proxy.close();
 
   const [once = [], atLeastOnce = []] = await Promise.all(
     names.map(async (name) =>

@@ -1,29 +1,140 @@
-// The wire client behind a Pulsar proxy: a stand-in for the proxy before a real broker.
-import { expect } from 'vitest';
-import { CountingPublisher, consume, texts } from '../support/fixtures/fault-clients.js';
-import { PulsarProxy } from '../support/fakes/pulsar-proxy.js';
-import { test } from '../support/servers/real-pulsar/integration-test.js';
+// The wire client behind the real Pulsar Proxy, in its most common set-up: TLS to the proxy, and plain connections behind it.
+import { randomInt } from 'node:crypto';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { conformanceCases } from 'pulsework/testing';
+import { wire } from 'pulsework/wire';
+import { afterAll, describe, expect } from 'vitest';
+import { runOnRealBroker, wireHarness } from '../conformance/real-broker-harness.js';
+import { closedAfterTest } from '../support/closed-after-test.js';
+import { DeadLetterWorld } from '../support/fixtures/dead-letter-world.js';
+import { LetterDashboard } from '../support/fixtures/letter-dashboard.js';
+import { runCli } from '../support/fixtures/run-cli.js';
+import { TestAuthority } from '../support/fixtures/test-certificates.js';
+import { receive, texts } from '../support/received.js';
+import { freePorts } from '../support/servers/real-pulsar/free-ports.js';
+import { test as base, needsClient, type SharedPulsar } from '../support/servers/real-pulsar/integration-test.js';
+import { startProxy } from '../support/servers/real-pulsar/proxy/pulsar-proxy.js';
 
-test('all traffic goes through a Pulsar proxy, also after an unload and lost connections', async ({ pulsar }) => {
-  const broker = new URL(pulsar.serviceUrl).host;
-  const proxy = await PulsarProxy.start(broker);
+/** Only Linux has further loopback addresses, on which the proxy can take the standard port without a conflict. */
+const HAS_OWN_ADDRESS = process.platform === 'linux';
+
+async function startTlsProxy(pulsar: SharedPulsar) {
+  const host = HAS_OWN_ADDRESS ? `127.66.${randomInt(256)}.${randomInt(1, 255)}` : '127.0.0.1';
+  const [freePort = 0, webServicePortTls = 0] = await freePorts(2);
+  const servicePortTls = HAS_OWN_ADDRESS ? 6651 : freePort;
+  const [authority, folder] = [new TestAuthority(), mkdtempSync(join(tmpdir(), 'pulsework-proxy-'))];
+  const files = { ...authority.issue({ alternativeName: `IP:${host}` }), ca: authority.ca };
+  authority.remove();
+  for (const [name, pem] of Object.entries(files)) writeFileSync(join(folder, name), pem);
+  const proxy = await startProxy(pulsar.address, {
+    bindAddress: host,
+    servicePortTls,
+    webServicePortTls,
+    tlsCertificateFilePath: join(folder, 'cert'),
+    tlsKeyFilePath: join(folder, 'key'),
+  });
+  return {
+    ...proxy,
+    folder,
+    httpsUrl: `https://${host}:${webServicePortTls}`,
+    connection: { serviceUrl: `pulsar+ssl://${host}:${servicePortTls}`, tls: { caFile: join(folder, 'ca') } },
+  };
+}
+
+let started: ReturnType<typeof startTlsProxy> | undefined;
+afterAll(async () => {
+  const proxy = await started;
+  await proxy?.stop();
+  if (proxy !== undefined) rmSync(proxy.folder, { recursive: true });
+});
+
+const test = base.extend<{ tlsProxy: Awaited<ReturnType<typeof startTlsProxy>> }>({
+  tlsProxy: async ({ pulsar, skip }, use) => {
+    await needsClient('java', skip);
+    await use(await (started ??= startTlsProxy(pulsar)));
+  },
+});
+
+// The shared broker has no transactions. The `deployments` campaign runs those cases through the proxy.
+const CASES = conformanceCases.filter(
+  ({ needs = [], realTime = 'gate' }) => realTime === 'gate' && !needs.includes('transactions'),
+);
+
+describe.concurrent('through Pulsar Proxy', () => {
+  for (const one of CASES) {
+    if (one.needs?.includes('producer-batches') === true)
+      test(one.title, ({ pulsar, java, tlsProxy, skip }) =>
+        runOnRealBroker(one, wireHarness(pulsar, java, tlsProxy.connection), skip),
+      );
+    else
+      test(one.title, ({ pulsar, tlsProxy, skip }) =>
+        runOnRealBroker(one, wireHarness(pulsar, undefined, tlsProxy.connection), skip),
+      );
+  }
+});
+
+test.for(['pulsar+ssl', 'https', 'http'])(
+  'publish and tail work through the proxy with a %s URL',
+  async (scheme, { pulsar, tlsProxy, skip }) => {
+    skip(scheme === 'https' && !HAS_OWN_ADDRESS, 'the proxy needs the standard port on an address of its own');
+    const { connection, httpsUrl, adminUrl } = tlsProxy;
+    const env =
+      scheme === 'http'
+        ? { PULSAR_URL: adminUrl }
+        : {
+            PULSAR_URL: scheme === 'https' ? httpsUrl : connection.serviceUrl,
+            PULSAR_TLS_CA_FILE: connection.tls.caFile,
+          };
+    const topic = pulsar.newTopic();
+    await pulsar.admin.createSubscription(topic, 'retains');
+
+    expect(await runCli(['publish', topic, '-d', '{"n":1}'], { env })).toMatchObject({ code: 0 });
+    expect((await runCli(['tail', topic, '--no-follow', '--json'], { env })).json()).toMatchObject([
+      { payload: { n: 1 } },
+    ]);
+  },
+);
+
+test('the dashboard lists and redrives dead letters through the proxy', async ({ pulsar, tlsProxy }) => {
+  const world = new DeadLetterWorld(
+    () => wire({ ...tlsProxy.connection, adminUrl: tlsProxy.httpsUrl }),
+    pulsar.newTopic(),
+  );
+  await world.store(2);
+  const view = await LetterDashboard.start(world);
+  const { id, payload } = await view.find('k1');
+  const env = {
+    PULSAR_URL: tlsProxy.connection.serviceUrl,
+    PULSAR_TLS_CA_FILE: tlsProxy.connection.tls.caFile,
+    PULSAR_ADMIN_URL: tlsProxy.httpsUrl,
+  };
+
+  expect(payload.text).toContain('"n": 1');
+  expect(await view.count({ action: 'redrive', id })).toMatchObject({ counted: { selected: 1 } });
+  expect(await runCli(['doctor'], { env, config: { handlers: [world.handler()] } })).toMatchObject({ code: 0 });
+});
+
+test('a lookup in a missing namespace fails at once, although the proxy reports it as transient', async ({
+  tlsProxy,
+}) => {
+  const { client } = closedAfterTest(wire(tlsProxy.connection));
+
+  await expect(client.publisher('public/missing/orders-partition-0')).rejects.toMatchObject({
+    code: 'TOPIC_NOT_FOUND',
+    message: expect.stringContaining('TopicNotFound, "Namespace not found"'),
+  });
+});
+
+test('a producer and a consumer continue after the proxy restarts', async ({ pulsar, tlsProxy }) => {
+  const { client } = closedAfterTest(wire({ ...tlsProxy.connection, reconnectMaxMs: 500 }));
   const topic = pulsar.newTopic();
-  await pulsar.admin.createPartitionedTopic(topic, 2);
-  const consumer = await consume(proxy.serviceUrl, topic);
-  const publisher = await CountingPublisher.open(proxy.serviceUrl, topic);
-  await publisher.publishAll(texts(0, 300));
-  await consumer.until(300);
-  // Each of the two clients has one connection for lookups, and one to the broker for all that it does there.
-  expect(proxy.targets.toSorted()).toEqual([broker, broker, undefined, undefined]);
+  const consumer = await client.subscribe({ topics: [topic], subscription: 's' });
+  const publisher = await client.publisher(topic);
 
-  await pulsar.admin.unload(topic);
-  const before = consumer.connections;
-  proxy.reset();
-  await publisher.publishAll(texts(300, 300));
-  await consumer.until(600);
+  await tlsProxy.restart();
+  await publisher.publish({ payload: Buffer.from('after'), properties: {} });
 
-  expect(consumer.missing(texts(0, 600))).toEqual([]);
-  expect(consumer.connections).toBeGreaterThan(before);
-  expect([new Set(proxy.targets), proxy.misplaced]).toEqual([new Set([undefined, broker]), []]);
-  await proxy.close();
+  expect(texts(await receive(consumer, 1, 60_000))).toEqual(['after']);
 });

@@ -31,9 +31,10 @@ export async function runKills(
   kills: number,
   broker: BrokerAddress,
   totals: KillTotals,
+  proxy?: ServiceSettings['proxy'],
 ): Promise<readonly string[]> {
   const folder = mkdtempSync(join(tmpdir(), 'pulsework-kills-'));
-  const run = new KillRun(killPlan(seed, kills), await ServicePlace.prepare(broker), folder);
+  const run = new KillRun(killPlan(seed, kills), await ServicePlace.prepare(broker), folder, proxy);
   try {
     return await run.violations(totals);
   } finally {
@@ -50,13 +51,13 @@ class KillRun {
   #underWay = 0;
   #living: ServiceProcess | undefined;
 
-  constructor(plan: KillPlan, place: ServicePlace, folder: string) {
+  constructor(plan: KillPlan, place: ServicePlace, folder: string, proxy: ServiceSettings['proxy']) {
     this.#plan = plan;
     this.#place = place;
     const { options, isIdempotent, recordsAttempts, kills } = plan;
     const { serviceUrl, jobs, results } = place;
     this.#settings = {
-      ...{ serviceUrl, jobs, results, options, isIdempotent },
+      ...{ serviceUrl, proxy, jobs, results, options, isIdempotent },
       maxDeliveries: MAX_DELIVERIES + (recordsAttempts ? kills.length : 0),
       attempts: recordsAttempts ? join(folder, 'attempts.log') : undefined,
     };

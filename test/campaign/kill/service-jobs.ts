@@ -22,6 +22,7 @@ import {
   type Outcome,
   type DeadLetterCause,
 } from '../../../src/index.js';
+import type { ProxyAccess } from '../../support/servers/real-pulsar/proxy/proxy-access.js';
 
 export const WORKERS = 'workers';
 
@@ -36,6 +37,8 @@ export type Job = z.infer<typeof JOB>;
 /** What a service is told: all of it is JSON, because it is an argument of a process. */
 export interface ServiceSettings {
   readonly serviceUrl: string;
+  /** Replaces `serviceUrl`. */
+  readonly proxy?: ProxyAccess | undefined;
   /** Full names. */
   readonly jobs: string;
   readonly results: string;

@@ -4,6 +4,7 @@ import { writeSync } from 'node:fs';
 import { Runtime } from 'pulsework';
 import { fileAttemptStore } from 'pulsework/file';
 import { wire } from 'pulsework/wire';
+import { wireOptionsFor } from '../../support/servers/real-pulsar/proxy/proxy-access.js';
 import { serviceHandler, type ServiceSettings } from './service-jobs.js';
 
 const STANDARD_OUTPUT = 1;
@@ -14,9 +15,9 @@ function tell(line: string): void {
 }
 
 const settings = JSON.parse(process.argv[2] ?? '') as ServiceSettings;
-const { serviceUrl, attempts } = settings;
+const { serviceUrl, proxy, attempts } = settings;
 const runtime = await Runtime.start({
-  transport: wire({ serviceUrl }),
+  transport: wire(proxy === undefined ? { serviceUrl } : wireOptionsFor(proxy)),
   handlers: [serviceHandler(settings, tell)],
   ...(attempts === undefined ? {} : { attemptStore: fileAttemptStore({ path: attempts }) }),
 });

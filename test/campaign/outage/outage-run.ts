@@ -17,6 +17,9 @@ const LOOK_AGAIN_MS = 100;
 /** For every repeated call to come around: the longest backoff between them is a minute. */
 const SETTLED_LIMIT_MS = 180_000;
 
+/** A broker, or a broker whose faults go to the proxy in front of it. */
+type OutageTarget = Pick<RealPulsar, 'serviceUrl' | 'admin' | 'kill' | 'restart' | 'freeze' | 'thaw'>;
+
 export interface Outage {
   /** Frozen: connections stay and nothing answers. Killed: they are lost, and nobody is there. */
   readonly how: 'frozen' | 'killed';
@@ -37,7 +40,7 @@ export interface OutageResult {
 }
 
 /** @param broker is the caller's own. */
-export async function runOutage(broker: RealPulsar, outage: Outage): Promise<OutageResult> {
+export async function runOutage(broker: OutageTarget, outage: Outage): Promise<OutageResult> {
   const place = await ServicePlace.prepare(broker);
   const jobs = Array.from({ length: JOBS }, (_, index): Job => {
     const kind = KINDS[index % KINDS.length]!;
@@ -49,7 +52,7 @@ export async function runOutage(broker: RealPulsar, outage: Outage): Promise<Out
 }
 
 class OutageRun {
-  readonly #broker: RealPulsar;
+  readonly #broker: OutageTarget;
   readonly #place: ServicePlace;
   readonly #jobs: readonly Job[];
   readonly #outage: Outage;
@@ -58,7 +61,7 @@ class OutageRun {
   #goes: () => void = () => undefined;
   readonly #gone = new Promise<void>((goes) => (this.#goes = goes));
 
-  constructor(broker: RealPulsar, place: ServicePlace, jobs: readonly Job[], outage: Outage) {
+  constructor(broker: OutageTarget, place: ServicePlace, jobs: readonly Job[], outage: Outage) {
     this.#broker = broker;
     this.#place = place;
     this.#jobs = jobs;

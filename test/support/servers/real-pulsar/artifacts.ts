@@ -2,7 +2,7 @@
 // of the two small programs beside this file. Both are kept outside the clone, so that a fresh clone downloads nothing.
 import { createHash, randomUUID } from 'node:crypto';
 import { existsSync } from 'node:fs';
-import { mkdir, readFile, readdir, rename, rm } from 'node:fs/promises';
+import { mkdir, readFile, readdir, rename, rm, writeFile } from 'node:fs/promises';
 import { homedir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -64,9 +64,23 @@ export async function brokerClassPath(pom: string = POM): Promise<string> {
   });
 }
 
+/** The class path of a standalone Pulsar 3.3.5. It takes Jackson and OpenTelemetry from 4.0.7, because its own do not resolve to a working set. */
+export async function oldBrokerClassPath(): Promise<string> {
+  const excluded =
+    '<exclusion><groupId>org.apache.pulsar</groupId><artifactId>pulsar-opentelemetry</artifactId></exclusion>';
+  const pom = join(cacheFolder(), 'pom-3.3.5.xml');
+  const current = (await brokerClassPath()).split(delimiter);
+  const text = (await readFile(POM, 'utf8')).replaceAll('4.0.7', '3.3.5');
+  await writeFile(pom, text.replace('<exclusions>', `<exclusions>${excluded}`));
+  const jarsOf = (pattern: RegExp): string[] => current.filter((jar) => pattern.test(jar));
+  return [...jarsOf(/fasterxml/), await brokerClassPath(pom), ...jarsOf(/opentelemetry|prometheus-metrics/)].join(
+    delimiter,
+  );
+}
+
 /** Compiles the Java programs in a folder, unless they are cached, and returns the folder of class files. */
 export async function javaPrograms(classPath: string, sourceFolder: string = JAVA_SOURCES): Promise<string> {
-  const sources = (await readdir(sourceFolder)).filter((name) => name.endsWith('.java')).sort();
+  const sources = (await readdir(sourceFolder, { recursive: true })).filter((name) => name.endsWith('.java')).sort();
   const paths = sources.map((name) => join(sourceFolder, name));
   const texts = await Promise.all(paths.map((path) => readFile(path)));
   const folder = join(cacheFolder(), `real-pulsar-programs-${digestOf([...texts, classPath])}`);

@@ -2,6 +2,8 @@
 import type { TestProject } from 'vitest/node';
 import { brokerClassPath, javaPrograms } from './artifacts.js';
 import { pythonMissing, pythonWithClient } from './client-peers.js';
+import { buildCorpus } from './corpus/corpus-peers.js';
+import { installProxy } from './proxy/pulsar-proxy.js';
 import { requireBroker } from './required-broker.js';
 import { schemaPeerClassPath } from './schemas/schema-peers.js';
 import { sharedBroker } from './shared-broker.js';
@@ -24,4 +26,6 @@ async function preparePython(): Promise<void> {
 async function prepareJava(): Promise<void> {
   await javaPrograms(await brokerClassPath());
   await schemaPeerClassPath();
+  await buildCorpus();
+  await installProxy();
 }

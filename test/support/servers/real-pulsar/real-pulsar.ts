@@ -2,7 +2,7 @@
 // It ends with the process that started it, however that ends.
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { brokerClassPath, javaPrograms } from './artifacts.js';
+import { brokerClassPath, javaPrograms, oldBrokerClassPath } from './artifacts.js';
 import { BrokerFolder, removeLeftBehind } from './broker-folder.js';
 import { BrokerProcess, BrokerStartError, type BrokerLaunch } from './broker-process.js';
 import { brokerSettings, type BrokerPorts, type BrokerSettingsOptions, type ProxyPorts } from './broker-settings.js';
@@ -10,6 +10,8 @@ import { freePorts } from './free-ports.js';
 import { PulsarAdmin } from './pulsar-admin.js';
 
 export interface PulsarOptions extends BrokerSettingsOptions {
+  /** @default '4.0.7' */
+  readonly version?: '4.0.7' | '3.3.5' | undefined;
   /** How many proxies can stand in front of the broker at once, see `faulty-proxy.ts`. @default 12 */
   readonly proxies?: number | undefined;
   /** Megabytes of heap, and again of direct memory. @default 768 */
@@ -33,8 +35,8 @@ const DEFAULT_MEMORY_MB = 768;
 /** Starts a broker on data of its own. Takes 10 to 20 s; the first time on a machine Maven downloads 145 MB of jars. */
 export async function startPulsar(options: PulsarOptions = {}, placement: PulsarPlacement = {}): Promise<RealPulsar> {
   removeLeftBehind();
-  const classPath = await brokerClassPath();
-  const programs = await javaPrograms(classPath);
+  const classPath = await (options.version === '3.3.5' ? oldBrokerClassPath() : brokerClassPath());
+  const programs = await javaPrograms(await brokerClassPath());
   for (let tries = 1; ; tries += 1) {
     const folder = placement.folder ?? BrokerFolder.create();
     const ports = await choosePorts(options.proxies ?? DEFAULT_PROXIES);

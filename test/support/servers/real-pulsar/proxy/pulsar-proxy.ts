@@ -13,6 +13,7 @@ export type Settings = Readonly<Record<string, string | number | boolean>>;
 export interface PulsarProxy {
   readonly serviceUrl: string;
   readonly adminUrl: string;
+  kill(): Promise<void>;
   /** Kills the proxy, and starts it again on the same ports. */
   restart(): Promise<void>;
   stop(): Promise<void>;
@@ -61,6 +62,7 @@ export async function startProxy(
   return {
     serviceUrl: `pulsar://${settings.bindAddress}:${settings.servicePort}`,
     adminUrl: `http://${settings.bindAddress}:${settings.webServicePort}`,
+    kill: () => running.kill(),
     async restart() {
       await running.kill();
       running = await startGuarded(launch);
