@@ -1,9 +1,18 @@
 // Options, defaults and validation for `Workflows.start`.
+import {
+  checkOptions,
+  defaultsOf,
+  option,
+  withDefaults,
+  type OptionTable,
+  type WithDefaults,
+} from '../core/base/option-table.js';
 import { OptionChecker, days, seconds } from '../core/base/options.js';
 import { checkRedact, type Redact } from '../core/outcome/redaction.js';
 import type { GlobalGuard } from '../ports/global-guard.js';
 import { WORKFLOW_STORE_METHODS, type WorkflowKey, type WorkflowStore } from '../ports/workflow-store.js';
 import type { HandlerResolver } from '../runtime/plan/handler-classes.js';
+import { resolveOption } from '../runtime/plan/runtime-options.js';
 import { internalsOf, type Runtime } from '../runtime/runtime.js';
 import type { Command } from './replay/command.js';
 import { DETERMINISM_GUARDS, type DeterminismGuard } from './define/determinism.js';
@@ -42,13 +51,28 @@ export interface WorkflowsOptions {
   readonly redact?: Redact | undefined;
 }
 
-export const DEFAULT_WORKFLOWS_OPTIONS = {
-  concurrency: 100,
-  leaseMs: seconds(30),
-  scanIntervalMs: seconds(5),
-  retentionMs: days(30),
-  determinismGuard: 'off',
-} as const;
+const WORKFLOWS_OPTIONS = {
+  runtime: option.custom(
+    (check, name, runtime) => {
+      if ((internalsOf(runtime as Runtime) as unknown) === undefined)
+        check.problem(`"${name}" must be created by Runtime.start() from the same copy of pulsework`);
+    },
+    { required: 'a running Runtime' },
+  ),
+  store: option.methods(['open', 'close', ...WORKFLOW_STORE_METHODS], 'e.g. memoryWorkflowStore()', {
+    required: 'a store such as memoryWorkflowStore()',
+  }),
+  definitions: option.checkedSeparately(),
+  resolve: resolveOption,
+  concurrency: option.positiveInteger({ default: 100 }),
+  leaseMs: option.durationMs({ minMs: seconds(1), default: seconds(30) }),
+  scanIntervalMs: option.durationMs({ minMs: 1, default: seconds(5) }),
+  retentionMs: option.durationMs({ default: days(30) }),
+  determinismGuard: option.oneOf(DETERMINISM_GUARDS, { default: 'off' }),
+  redact: option.custom((check, _, value) => checkRedact(value, check)),
+} satisfies OptionTable<WorkflowsOptions>;
+
+export const DEFAULT_WORKFLOWS_OPTIONS = defaultsOf(WORKFLOWS_OPTIONS);
 
 /** Returns a stub for a step, or undefined to run the real step. */
 export type StepStubs = (workflow: WorkflowKey, step: Command) => ((context: RunningStep) => unknown) | undefined;
@@ -62,16 +86,8 @@ export const KEPT_FROM: unique symbol = Symbol('pulsework.kept-from');
 /** Test hook that replaces the runtime's `random`. A constant would give all events the same id. */
 export const RANDOM: unique symbol = Symbol('pulsework.random');
 
-export interface ResolvedWorkflowsOptions {
+export interface ResolvedWorkflowsOptions extends WithDefaults<WorkflowsOptions, typeof WORKFLOWS_OPTIONS> {
   readonly random: (() => number) | undefined;
-  readonly runtime: Runtime;
-  readonly store: WorkflowStore;
-  readonly concurrency: number;
-  readonly leaseMs: number;
-  readonly scanIntervalMs: number;
-  readonly retentionMs: number;
-  readonly determinismGuard: DeterminismGuard;
-  readonly redact: Redact | undefined;
   /** Overrides the system guard. */
   readonly globalGuard: GlobalGuard | undefined;
   /** Overrides the execution cache's minimum journal length. */
@@ -79,19 +95,6 @@ export interface ResolvedWorkflowsOptions {
   readonly unbound: readonly UnboundWorkflow[];
   readonly stubs: StepStubs;
 }
-
-const NAMES = [
-  'runtime',
-  'store',
-  'definitions',
-  'resolve',
-  'concurrency',
-  'leaseMs',
-  'scanIntervalMs',
-  'retentionMs',
-  'determinismGuard',
-  'redact',
-] as const satisfies readonly (keyof WorkflowsOptions)[];
 
 /** @throws ConfigurationError listing every problem in the options and definitions */
 export function resolveWorkflowsOptions(
@@ -105,33 +108,14 @@ export function resolveWorkflowsOptions(
   const check = new OptionChecker('workflows');
   check.object('options', options, '{ runtime, store, definitions }');
   check.throwIfAny();
-  const { runtime, store, definitions, resolve } = options;
-  check.unknownOptions(options, NAMES);
-  check.required(options, { runtime: 'a running Runtime', store: 'a store such as memoryWorkflowStore()' });
-  if ((runtime as unknown) !== undefined && (internalsOf(runtime) as unknown) === undefined)
-    check.problem('"runtime" must be created by Runtime.start() from the same copy of pulsework');
-  check.methods('store', store, ['open', 'close', ...WORKFLOW_STORE_METHODS], 'e.g. memoryWorkflowStore()');
-  if (typeof resolve !== 'function') check.methods('resolve', resolve, ['resolve'], 'or a function');
-  check.positiveInteger('concurrency', options.concurrency);
-  check.durationMs('leaseMs', options.leaseMs, { minMs: seconds(1) });
-  check.durationMs('scanIntervalMs', options.scanIntervalMs, { minMs: 1 });
-  check.durationMs('retentionMs', options.retentionMs);
-  check.oneOf('determinismGuard', options.determinismGuard, DETERMINISM_GUARDS);
-  checkRedact(options.redact, check);
-  const unbound = readDefinitions(definitions, resolve !== undefined, check);
+  checkOptions(WORKFLOWS_OPTIONS, options, check);
+  const unbound = readDefinitions(options.definitions, options.resolve !== undefined, check);
   check.throwIfAny();
   return {
-    runtime,
-    store,
+    ...withDefaults(WORKFLOWS_OPTIONS, options as WorkflowsOptions),
     unbound,
     random: options[RANDOM],
     keptFrom: options[KEPT_FROM],
-    concurrency: options.concurrency ?? DEFAULT_WORKFLOWS_OPTIONS.concurrency,
-    leaseMs: options.leaseMs ?? DEFAULT_WORKFLOWS_OPTIONS.leaseMs,
-    scanIntervalMs: options.scanIntervalMs ?? DEFAULT_WORKFLOWS_OPTIONS.scanIntervalMs,
-    retentionMs: options.retentionMs ?? DEFAULT_WORKFLOWS_OPTIONS.retentionMs,
-    determinismGuard: options.determinismGuard ?? DEFAULT_WORKFLOWS_OPTIONS.determinismGuard,
-    redact: options.redact,
     globalGuard: options[GLOBAL_GUARD],
     stubs: options[STEP_STUBS] ?? (() => undefined),
   };

@@ -1,5 +1,14 @@
 // The limits of the embedded broker, with the values of a Pulsar broker where it has the same one.
 import { describeValue } from '../../core/base/errors.js';
+import {
+  checkValues,
+  defaultsOf,
+  option,
+  optionNames,
+  withDefaults,
+  type OptionTable,
+  type WithDefaults,
+} from '../../core/base/option-table.js';
 import { OptionChecker, seconds } from '../../core/base/options.js';
 import type { Clock } from '../../ports/clock.js';
 
@@ -83,47 +92,33 @@ export interface BrokerOptions {
   readonly delayedDeliveryStrict?: boolean | undefined;
 }
 
-export type ResolvedBrokerOptions = { readonly [K in keyof BrokerOptions]-?: NonNullable<BrokerOptions[K]> };
+const BROKER_OPTIONS = {
+  maxLedgerEntries: option.positiveInteger({ default: 10_000 }),
+  maxLedgerBytes: option.positiveInteger({ default: 16 * 1024 * 1024 }),
+  maxMessageBytes: option.positiveInteger({ default: 5 * 1024 * 1024 }),
+  activeConsumerFailoverDelayMs: option.durationMs({ default: seconds(1) }),
+  maxUnackedPerConsumer: option.positiveInteger({ default: 50_000 }),
+  maxUnackedPerSubscription: option.positiveInteger({ default: 200_000 }),
+  keySharedLookAheadPerConsumer: option.positiveInteger({ default: 2_000 }),
+  keySharedLookAheadPerSubscription: option.positiveInteger({ default: 20_000 }),
+  roundRobinChunk: option.positiveInteger({ default: 20 }),
+  keySharedConsistentHashing: option.boolean({ default: true }),
+  keySharedNegativeAckOrdering: option.boolean({ default: true }),
+  keySharedMaxRetryingPositions: option.positiveInteger({ default: 50_000 }),
+  deduplication: option.boolean({ default: false }),
+  messageTtlMs: option.durationMs({ default: 0 }),
+  maxDeliveryDelayMs: option.durationMs({ default: 0 }),
+  batchIndexAck: option.boolean({ default: true }),
+  delayedDeliveryTickMs: option.durationMs({ default: 0 }),
+  delayedDeliveryStrict: option.boolean({ default: true }),
+} satisfies OptionTable<BrokerOptions>;
 
-export const DEFAULT_BROKER_OPTIONS: ResolvedBrokerOptions = {
-  maxLedgerEntries: 10_000,
-  maxLedgerBytes: 16 * 1024 * 1024,
-  maxMessageBytes: 5 * 1024 * 1024,
-  activeConsumerFailoverDelayMs: seconds(1),
-  maxUnackedPerConsumer: 50_000,
-  maxUnackedPerSubscription: 200_000,
-  keySharedLookAheadPerConsumer: 2_000,
-  keySharedLookAheadPerSubscription: 20_000,
-  roundRobinChunk: 20,
-  keySharedConsistentHashing: true,
-  keySharedNegativeAckOrdering: true,
-  keySharedMaxRetryingPositions: 50_000,
-  deduplication: false,
-  messageTtlMs: 0,
-  maxDeliveryDelayMs: 0,
-  batchIndexAck: true,
-  delayedDeliveryTickMs: 0,
-  delayedDeliveryStrict: true,
-};
+export type ResolvedBrokerOptions = WithDefaults<BrokerOptions, typeof BROKER_OPTIONS>;
 
-const BOOLEAN_OPTIONS: readonly string[] = [
-  'keySharedConsistentHashing',
-  'keySharedNegativeAckOrdering',
-  'deduplication',
-  'batchIndexAck',
-  'delayedDeliveryStrict',
-];
-const DURATION_OPTIONS: readonly string[] = [
-  'activeConsumerFailoverDelayMs',
-  'messageTtlMs',
-  'maxDeliveryDelayMs',
-  'delayedDeliveryTickMs',
-];
+export const DEFAULT_BROKER_OPTIONS: ResolvedBrokerOptions = defaultsOf(BROKER_OPTIONS);
 
 /** Lets a store pack the ledger id and entry id into one safe integer. */
 const MAX_LEDGER_ENTRIES = 2 ** 24;
-
-const OPTION_NAMES = Object.keys(DEFAULT_BROKER_OPTIONS) as (keyof BrokerOptions)[];
 
 interface Parts {
   readonly clock: unknown;
@@ -150,18 +145,13 @@ export function resolveBrokerOptions(
 ): ResolvedBrokerOptions {
   const check = new OptionChecker('EmbeddedBroker');
   if (check.object('options', options)) {
-    check.unknownOptions(options, [...OPTION_NAMES, 'clock', 'store', 'transactions', 'pendingAcks']);
+    check.unknownOptions(options, [...optionNames(BROKER_OPTIONS), 'clock', 'store', 'transactions', 'pendingAcks']);
     checkMore(check);
-    for (const name of OPTION_NAMES) {
-      if (BOOLEAN_OPTIONS.includes(name)) check.boolean(name, options[name]);
-      else if (DURATION_OPTIONS.includes(name)) check.durationMs(name, options[name]);
-      else check.positiveInteger(name, options[name]);
-    }
+    checkValues(BROKER_OPTIONS, options, check);
     const entries = Number(options['maxLedgerEntries'] ?? 0);
     if (entries > MAX_LEDGER_ENTRIES)
       check.problem(`"maxLedgerEntries" must be at most ${MAX_LEDGER_ENTRIES}, got ${entries}`);
   }
   check.throwIfAny();
-  const given = OPTION_NAMES.filter((name) => options[name] !== undefined).map((name) => [name, options[name]]);
-  return { ...DEFAULT_BROKER_OPTIONS, ...(Object.fromEntries(given) as Partial<ResolvedBrokerOptions>) };
+  return withDefaults(BROKER_OPTIONS, options);
 }

@@ -1,5 +1,12 @@
 // Sweep intervals, retention and limits of the transaction coordinator.
-import { describeValue } from '../../core/base/errors.js';
+import {
+  checkOptions,
+  defaultsOf,
+  option,
+  withDefaults,
+  type OptionTable,
+  type WithDefaults,
+} from '../../core/base/option-table.js';
 import { OptionChecker, minutes } from '../../core/base/options.js';
 
 export interface CoordinatorOptions {
@@ -19,34 +26,25 @@ export interface CoordinatorOptions {
   readonly maxActiveTransactions?: number | undefined;
 }
 
-export type ResolvedCoordinatorOptions = { readonly [K in keyof CoordinatorOptions]-?: number };
+const COORDINATOR_OPTIONS = {
+  sweepIntervalMs: option.durationMs({ minMs: 1, default: minutes(1) }),
+  collectionIntervalMs: option.durationMs({ minMs: 1, default: minutes(5) }),
+  retentionMs: option.durationMs({ default: minutes(15) }),
+  maxActiveTransactions: option.satisfying(
+    'a non-negative integer',
+    (value) => Number.isSafeInteger(value) && Number(value) >= 0,
+    { default: 0 },
+  ),
+} satisfies OptionTable<CoordinatorOptions>;
 
-export const DEFAULT_COORDINATOR_OPTIONS: ResolvedCoordinatorOptions = {
-  sweepIntervalMs: minutes(1),
-  collectionIntervalMs: minutes(5),
-  retentionMs: minutes(15),
-  maxActiveTransactions: 0,
-};
+export type ResolvedCoordinatorOptions = WithDefaults<CoordinatorOptions, typeof COORDINATOR_OPTIONS>;
+
+export const DEFAULT_COORDINATOR_OPTIONS: ResolvedCoordinatorOptions = defaultsOf(COORDINATOR_OPTIONS);
 
 /** @throws ConfigurationError listing every problem. */
 export function resolveCoordinatorOptions(options: CoordinatorOptions): ResolvedCoordinatorOptions {
   const check = new OptionChecker('transactions');
-  if (check.object('options', options)) checkOptions(check, options);
+  if (check.object('options', options)) checkOptions(COORDINATOR_OPTIONS, options, check);
   check.throwIfAny();
-  return {
-    sweepIntervalMs: options.sweepIntervalMs ?? DEFAULT_COORDINATOR_OPTIONS.sweepIntervalMs,
-    collectionIntervalMs: options.collectionIntervalMs ?? DEFAULT_COORDINATOR_OPTIONS.collectionIntervalMs,
-    retentionMs: options.retentionMs ?? DEFAULT_COORDINATOR_OPTIONS.retentionMs,
-    maxActiveTransactions: options.maxActiveTransactions ?? DEFAULT_COORDINATOR_OPTIONS.maxActiveTransactions,
-  };
-}
-
-function checkOptions(check: OptionChecker, options: CoordinatorOptions): void {
-  check.unknownOptions(options, Object.keys(DEFAULT_COORDINATOR_OPTIONS));
-  check.durationMs('sweepIntervalMs', options.sweepIntervalMs, { minMs: 1 });
-  check.durationMs('collectionIntervalMs', options.collectionIntervalMs, { minMs: 1 });
-  check.durationMs('retentionMs', options.retentionMs);
-  const { maxActiveTransactions: max } = options;
-  if (max === undefined || (Number.isSafeInteger(max) && max >= 0)) return;
-  check.problem(`"maxActiveTransactions" must be a non-negative integer, got ${describeValue(max)}`);
+  return withDefaults(COORDINATOR_OPTIONS, options);
 }

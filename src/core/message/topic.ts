@@ -103,7 +103,7 @@ function checkTopicOptions(name: string, options: TopicOptions): void {
   check.throwIfAny();
 }
 
-function isSchema(value: unknown): boolean {
+export function isSchema(value: unknown): boolean {
   return (typeof value === 'function' || typeof value === 'object') && value !== null && '~standard' in value;
 }
 

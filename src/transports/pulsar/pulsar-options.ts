@@ -1,6 +1,15 @@
 // Options, defaults and validation for the official client adapter. The addon silently ignores unknown or mistyped
 // options, so all of them are checked here.
 import { ConfigurationError, describeValue } from '../../core/base/errors.js';
+import {
+  checkValues,
+  defaultsOf,
+  option,
+  optionNames,
+  withDefaults,
+  type OptionTable,
+  type WithDefaults,
+} from '../../core/base/option-table.js';
 import { OptionChecker, seconds } from '../../core/base/options.js';
 import { CLOCK_METHODS, type Clock } from '../../ports/clock.js';
 import type { Logger } from '../../ports/logger.js';
@@ -89,35 +98,32 @@ export interface PulsarOptions {
 
 export type PulsarCompression = 'None' | 'Zlib' | 'LZ4' | 'ZSTD' | 'SNAPPY';
 
-export const DEFAULT_PULSAR_OPTIONS = {
-  operationTimeoutMs: seconds(30),
-  connectTimeoutMs: seconds(10),
-  ioThreads: 1,
-  sendTimeoutMs: seconds(30),
-  maxPendingMessages: 1_000,
-  compression: 'None',
-  keyHash: 'java',
-  maxMessageBytes: 5 * 1024 * 1024 - 64 * 1024,
-  logLevel: 'warn',
-} as const;
+const LOGGER_METHODS = ['debug', 'info', 'warn', 'error'] as const;
 
-export interface ResolvedPulsarOptions {
-  readonly serviceUrl: string | undefined;
-  readonly client: OfficialClient | undefined;
-  readonly module: OfficialModule | undefined;
-  readonly authentication: PulsarAuthentication | undefined;
+const PULSAR_OPTIONS = {
+  serviceUrl: option.checkedSeparately(),
+  tls: option.checkedSeparately(),
+  operationTimeoutMs: option.durationMs({ minMs: 1, default: seconds(30) }),
+  connectTimeoutMs: option.durationMs({ minMs: 1, default: seconds(10) }),
+  ioThreads: option.positiveInteger({ default: 1 }),
+  listenerName: option.nonEmptyString(),
+  client: option.checkedSeparately(),
+  module: option.checkedSeparately(),
+  sendTimeoutMs: option.durationMs({ minMs: 1, default: seconds(30) }),
+  maxPendingMessages: option.positiveInteger({ default: 1_000 }),
+  compression: option.oneOf(['None', 'Zlib', 'LZ4', 'ZSTD', 'SNAPPY'], { default: 'None' }),
+  keyHash: option.oneOf(['java', 'murmur3'], { default: 'java' }),
+  maxMessageBytes: option.positiveInteger({ default: 5 * 1024 * 1024 - 64 * 1024 }),
+  logLevel: option.oneOf(LOGGER_METHODS, { default: 'warn' }),
+  logger: option.methods(LOGGER_METHODS, 'consoleLogger, pinoLogger(...)'),
+  clock: option.methods(CLOCK_METHODS, 'systemClock'),
+  authentication: option.custom((check, _, value) => checkAuthentication(value, check)),
+} satisfies OptionTable<PulsarOptions>;
+
+export const DEFAULT_PULSAR_OPTIONS = defaultsOf(PULSAR_OPTIONS);
+
+export interface ResolvedPulsarOptions extends WithDefaults<PulsarOptions, typeof PULSAR_OPTIONS> {
   readonly tls: PulsarTlsOptions;
-  readonly operationTimeoutMs: number;
-  readonly connectTimeoutMs: number;
-  readonly ioThreads: number;
-  readonly listenerName: string | undefined;
-  readonly sendTimeoutMs: number;
-  readonly maxPendingMessages: number;
-  readonly compression: PulsarCompression;
-  readonly keyHash: 'java' | 'murmur3';
-  readonly maxMessageBytes: number;
-  readonly logger: Logger | undefined;
-  readonly logLevel: 'debug' | 'info' | 'warn' | 'error';
   readonly clock: Clock;
 }
 
@@ -147,71 +153,23 @@ const CLIENT_CREATION_OPTIONS = [
   'logLevel',
 ] as const;
 
-const OPTION_NAMES: readonly (keyof PulsarOptions)[] = [
-  ...CLIENT_CREATION_OPTIONS,
-  'client',
-  'module',
-  'sendTimeoutMs',
-  'maxPendingMessages',
-  'compression',
-  'keyHash',
-  'maxMessageBytes',
-  'logger',
-  'clock',
-];
-
 const CLIENT_METHODS = ['subscribe', 'createProducer', 'getPartitionsForTopic', 'close'] as const;
-const LOGGER_METHODS = ['debug', 'info', 'warn', 'error'] as const;
 
 /** @throws ConfigurationError with every problem. */
 export function resolvePulsarOptions(options: PulsarOptions): ResolvedPulsarOptions {
   const check = new OptionChecker('pulsar');
   const unchecked: unknown = options;
   if (!check.object('options', unchecked)) throw new ConfigurationError(check.problems);
-  check.unknownOptions(options, OPTION_NAMES);
+  check.unknownOptions(options, optionNames(PULSAR_OPTIONS));
   checkSource(options, check);
-  check.durationMs('operationTimeoutMs', options.operationTimeoutMs, { minMs: 1 });
-  check.durationMs('connectTimeoutMs', options.connectTimeoutMs, { minMs: 1 });
-  check.durationMs('sendTimeoutMs', options.sendTimeoutMs, { minMs: 1 });
-  for (const name of ['ioThreads', 'maxPendingMessages', 'maxMessageBytes'] as const)
-    check.positiveInteger(name, options[name]);
+  checkValues(PULSAR_OPTIONS, options, check);
   for (const [name, most] of Object.entries(MAXIMUMS)) {
     const given = options[name as keyof typeof MAXIMUMS];
     if (typeof given === 'number' && given > most) check.problem(`"${name}" must be at most ${most}, got ${given}`);
   }
-  check.nonEmptyString('listenerName', options.listenerName);
-  check.oneOf('compression', options.compression, ['None', 'Zlib', 'LZ4', 'ZSTD', 'SNAPPY']);
-  check.oneOf('keyHash', options.keyHash, ['java', 'murmur3']);
-  check.oneOf('logLevel', options.logLevel, LOGGER_METHODS);
-  check.methods('logger', options.logger, LOGGER_METHODS, 'consoleLogger, pinoLogger(...)');
-  check.methods('clock', options.clock, CLOCK_METHODS, 'systemClock');
-  checkAuthentication(options.authentication, check);
   checkTls(options, check);
   check.throwIfAny();
-  return withDefaults(options);
-}
-
-function withDefaults(options: PulsarOptions): ResolvedPulsarOptions {
-  const defaults = DEFAULT_PULSAR_OPTIONS;
-  return {
-    serviceUrl: options.serviceUrl,
-    client: options.client,
-    module: options.module,
-    authentication: options.authentication,
-    tls: options.tls ?? {},
-    operationTimeoutMs: options.operationTimeoutMs ?? defaults.operationTimeoutMs,
-    connectTimeoutMs: options.connectTimeoutMs ?? defaults.connectTimeoutMs,
-    ioThreads: options.ioThreads ?? defaults.ioThreads,
-    listenerName: options.listenerName,
-    sendTimeoutMs: options.sendTimeoutMs ?? defaults.sendTimeoutMs,
-    maxPendingMessages: options.maxPendingMessages ?? defaults.maxPendingMessages,
-    compression: options.compression ?? defaults.compression,
-    keyHash: options.keyHash ?? defaults.keyHash,
-    maxMessageBytes: options.maxMessageBytes ?? defaults.maxMessageBytes,
-    logger: options.logger,
-    logLevel: options.logLevel ?? defaults.logLevel,
-    clock: options.clock ?? systemClock,
-  };
+  return { ...withDefaults(PULSAR_OPTIONS, options), tls: options.tls ?? {}, clock: options.clock ?? systemClock };
 }
 
 function checkSource(options: PulsarOptions, check: OptionChecker): void {
@@ -257,7 +215,7 @@ const AUTHENTICATION_FIELDS: Readonly<Record<string, { required: readonly string
 
 /** Problems never include the values, which are secrets. */
 function checkAuthentication(authentication: unknown, check: OptionChecker): void {
-  if (authentication === undefined || !check.object('authentication', authentication)) return;
+  if (!check.object('authentication', authentication)) return;
   const methods = Object.keys(AUTHENTICATION_FIELDS);
   check.required(authentication, { method: `one of ${methods.join(', ')}` }, 'authentication.');
   check.oneOf('authentication.method', authentication['method'], methods);

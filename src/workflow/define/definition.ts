@@ -59,18 +59,6 @@ export function workflowContract<C extends WorkflowContract>(contract: C): C {
   return contract;
 }
 
-export const WORKFLOW_OPTION_NAMES = [
-  'version',
-  'input',
-  'triggers',
-  'publishes',
-  'limits',
-  'result',
-  'signals',
-  'queries',
-  'updates',
-] as const satisfies readonly (keyof WorkflowOptions)[];
-
 /** A workflow method. `Result` is its return type, before the `result` schema is applied. */
 export type WorkflowMethod<Input, Result> = (flow: Flow, input: Input) => Promise<Result>;
 

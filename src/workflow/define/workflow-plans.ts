@@ -1,10 +1,10 @@
 // Validates workflow definitions and instantiates their classes. Reports all problems before creating any instance.
 import type { HandlerClass } from '../../core/handler/handler-definition.js';
 import { ConfigurationError, PulseworkError, describeValue } from '../../core/base/errors.js';
+import { checkOptions, option, type OptionTable } from '../../core/base/option-table.js';
 import { OptionChecker } from '../../core/base/options.js';
-import { isTopic } from '../../core/message/topic.js';
+import { isSchema, isTopic } from '../../core/message/topic.js';
 import {
-  WORKFLOW_OPTION_NAMES,
   isContract,
   optionsOf,
   isDefinition,
@@ -29,6 +29,24 @@ export interface UnboundWorkflow {
 }
 
 export type GivenDefinition = WorkflowDefinition | WorkflowClass;
+
+const STANDARD_SCHEMA = 'a Standard Schema (zod, valibot, arktype, ...)';
+const schemaMap = option.custom((check, name, value) => checkSchemas(name, value, check));
+
+const WORKFLOW_OPTIONS = {
+  version: option.positiveInteger({ required: 'a positive integer' }),
+  input: option.satisfying(STANDARD_SCHEMA, isSchema, { required: STANDARD_SCHEMA }),
+  triggers: option.checkedSeparately(),
+  publishes: option.satisfying(
+    'an array of topics created with topic()',
+    (value) => Array.isArray(value) && value.every(isTopic),
+  ),
+  limits: option.custom((check, _, value) => checkLimits(value, check)),
+  result: option.satisfying(STANDARD_SCHEMA, isSchema),
+  signals: schemaMap,
+  queries: schemaMap,
+  updates: option.custom((check, _, value) => checkUpdates(value, check)),
+} satisfies OptionTable<WorkflowOptions>;
 
 /** Adds problems to `check` instead of throwing. */
 export function readDefinitions(
@@ -99,17 +117,8 @@ function checkDeclared({ name, options }: DeclaredWorkflow): OptionChecker {
   if (!isWorkflowName(name))
     own.problem(`its name may contain only letters, digits, ".", "_" and "-", got ${describeValue(name)}`);
   if (own.object('options', options, '{ version, input }')) {
-    own.unknownOptions(options, WORKFLOW_OPTION_NAMES);
-    own.required(options, { version: 'a positive integer', input: 'a Standard Schema (zod, valibot, arktype, ...)' });
-    own.positiveInteger('version', options['version']);
-    const { publishes = [] } = options;
-    if (!Array.isArray(publishes) || !publishes.every(isTopic))
-      own.problem(`"publishes" must be an array of topics created with topic(), got ${describeValue(publishes)}`);
-    checkLimits(options['limits'], own);
+    checkOptions(WORKFLOW_OPTIONS, options, own);
     checkTriggers(options['triggers'], options['signals'], own);
-    for (const field of ['input', 'result']) checkSchema(field, options[field], own);
-    for (const field of ['signals', 'queries']) checkSchemas(field, options[field], own);
-    checkUpdates(options['updates'], own);
   }
   return own;
 }
@@ -126,7 +135,7 @@ function checked(workflow: UnboundWorkflow, check: OptionChecker): UnboundWorkfl
 }
 
 function checkUpdates(updates: unknown, check: OptionChecker): void {
-  if (updates === undefined || !check.object('updates', updates, '{ name: { input, result } }')) return;
+  if (!check.object('updates', updates, '{ name: { input, result } }')) return;
   for (const [name, schemas] of Object.entries(updates)) {
     const place = `updates.${name}`;
     if (!check.object(place, schemas, '{ input, result }')) continue;
@@ -138,16 +147,13 @@ function checkUpdates(updates: unknown, check: OptionChecker): void {
 }
 
 function checkSchemas(name: string, schemas: unknown, check: OptionChecker): void {
-  if (schemas === undefined || !check.object(name, schemas, '{ name: schema }')) return;
+  if (!check.object(name, schemas, '{ name: schema }')) return;
   for (const [key, schema] of Object.entries(schemas)) checkSchema(`${name}.${key}`, schema, check);
 }
 
 export function checkSchema(name: string, schema: unknown, check: OptionChecker): void {
-  const isSchema = (typeof schema === 'object' || typeof schema === 'function') && schema !== null;
-  if (schema === undefined || (isSchema && '~standard' in schema)) return;
-  check.problem(
-    `${JSON.stringify(name)} must be a Standard Schema (zod, valibot, arktype, ...), got ${describeValue(schema)}`,
-  );
+  if (schema !== undefined && !isSchema(schema))
+    check.problem(`${JSON.stringify(name)} must be ${STANDARD_SCHEMA}, got ${describeValue(schema)}`);
 }
 
 /** Workflows bound to their resolver. */

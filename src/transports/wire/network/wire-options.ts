@@ -1,5 +1,13 @@
 // Wire client options, defaults and validation.
 import { ConfigurationError, describeValue } from '../../../core/base/errors.js';
+import {
+  checkOptions,
+  defaultsOf,
+  option,
+  withDefaults,
+  type OptionTable,
+  type WithDefaults,
+} from '../../../core/base/option-table.js';
 import { OptionChecker, minutes, seconds } from '../../../core/base/options.js';
 import { CLOCK_METHODS, type Clock } from '../../../ports/clock.js';
 import type { Logger } from '../../../ports/logger.js';
@@ -80,125 +88,82 @@ export interface WireOptions {
   readonly random?: (() => number) | undefined;
 }
 
-export const DEFAULT_WIRE_OPTIONS = {
-  connectTimeoutMs: seconds(10),
-  requestTimeoutMs: seconds(30),
-  keepAliveMs: seconds(30),
-  operationTimeoutMs: seconds(30),
-  reconnectMinMs: 100,
-  reconnectMaxMs: minutes(1),
-  maxPendingBytes: 64 * 1024 * 1024,
-  maxDecompressedBytes: 64 * 1024 * 1024,
-} as const;
+const WIRE_OPTIONS = {
+  serviceUrl: option.checkedSeparately(),
+  authentication: option.custom((check, _, value) => checkAuthentication(value, check)),
+  tls: option.checkedSeparately(),
+  encryptionKeys: option.checkedSeparately(),
+  connectTimeoutMs: option.durationMs({ minMs: 1, default: seconds(10) }),
+  requestTimeoutMs: option.durationMs({ minMs: 1, default: seconds(30) }),
+  keepAliveMs: option.durationMs({ minMs: 1, default: seconds(30) }),
+  operationTimeoutMs: option.durationMs({ default: seconds(30) }),
+  reconnectMinMs: option.durationMs({ minMs: 1, default: 100 }),
+  reconnectMaxMs: option.checkedSeparately({ default: minutes(1) }),
+  maxPendingBytes: option.positiveInteger({ default: 64 * 1024 * 1024 }),
+  maxDecompressedBytes: option.positiveInteger({ default: 64 * 1024 * 1024 }),
+  adminUrl: option.custom((check, _, value) => checkAdminUrl(value, check)),
+  listenerName: option.nonEmptyString(),
+  experimentalOrderedNegativeAck: option.boolean({ default: false }),
+  repeatTransactionOutcomes: option.boolean({ default: true }),
+  logger: option.methods(['debug', 'info', 'warn', 'error'], 'e.g. consoleLogger()'),
+  clock: option.methods(CLOCK_METHODS, 'e.g. systemClock'),
+  random: option.function(),
+} satisfies OptionTable<WireOptions>;
 
-export interface ResolvedWireOptions {
+export const DEFAULT_WIRE_OPTIONS = defaultsOf(WIRE_OPTIONS);
+
+export interface ResolvedWireOptions extends Omit<
+  WithDefaults<WireOptions, typeof WIRE_OPTIONS>,
+  'serviceUrl' | 'tls' | 'encryptionKeys'
+> {
   readonly serviceUrl: ServiceUrl;
-  readonly authentication: Authentication | undefined;
   /** With `pulsar+ssl://` only. */
   readonly tls: ResolvedTls | undefined;
   readonly encryption: MessageCrypto;
-  readonly connectTimeoutMs: number;
-  readonly requestTimeoutMs: number;
-  readonly keepAliveMs: number;
-  readonly operationTimeoutMs: number;
-  readonly reconnectMinMs: number;
-  readonly reconnectMaxMs: number;
-  readonly maxPendingBytes: number;
-  readonly maxDecompressedBytes: number;
-  readonly adminUrl: string | undefined;
-  readonly listenerName: string | undefined;
-  readonly experimentalOrderedNegativeAck: boolean;
-  readonly repeatTransactionOutcomes: boolean;
   /** Suppresses repeated lines, see `LimitedLogger`. */
   readonly logger: LimitedLogger | undefined;
   readonly clock: Clock;
   readonly random: () => number;
 }
 
-const KNOWN: readonly (keyof WireOptions)[] = [
-  'serviceUrl',
-  'authentication',
-  'tls',
-  'encryptionKeys',
-  'connectTimeoutMs',
-  'requestTimeoutMs',
-  'keepAliveMs',
-  'operationTimeoutMs',
-  'reconnectMinMs',
-  'reconnectMaxMs',
-  'maxPendingBytes',
-  'maxDecompressedBytes',
-  'adminUrl',
-  'listenerName',
-  'experimentalOrderedNegativeAck',
-  'repeatTransactionOutcomes',
-  'logger',
-  'clock',
-  'random',
-];
-
 /** @throws ConfigurationError with every problem. */
 export function resolveWireOptions(options: WireOptions): ResolvedWireOptions {
   const check = new OptionChecker('wire');
   if (!check.object('options', options)) throw new ConfigurationError(check.problems);
-  check.unknownOptions(options, KNOWN);
   const serviceUrl = parseClientUrl(options.serviceUrl);
   if (typeof serviceUrl === 'string') {
     check.problem(`"serviceUrl" ${serviceUrl}, got ${describeValue(withoutUserInfo(options.serviceUrl))}`);
   }
-  for (const name of ['connectTimeoutMs', 'requestTimeoutMs', 'keepAliveMs', 'reconnectMinMs'] as const) {
-    check.durationMs(name, options[name], { minMs: 1 });
-  }
-  check.durationMs('operationTimeoutMs', options.operationTimeoutMs);
-  const reconnectMinMs = options.reconnectMinMs ?? DEFAULT_WIRE_OPTIONS.reconnectMinMs;
-  check.durationMs('reconnectMaxMs', options.reconnectMaxMs, { minMs: reconnectMinMs });
-  check.positiveInteger('maxPendingBytes', options.maxPendingBytes);
-  check.positiveInteger('maxDecompressedBytes', options.maxDecompressedBytes);
-  checkAdminUrl(options.adminUrl, check);
-  check.nonEmptyString('listenerName', options.listenerName);
-  check.boolean('experimentalOrderedNegativeAck', options.experimentalOrderedNegativeAck);
-  check.boolean('repeatTransactionOutcomes', options.repeatTransactionOutcomes);
-  check.methods('logger', options.logger, ['debug', 'info', 'warn', 'error'], 'e.g. consoleLogger()');
-  check.methods('clock', options.clock, CLOCK_METHODS, 'e.g. systemClock');
-  check.function('random', options.random);
-  checkAuthentication(options.authentication, check);
+  checkOptions(WIRE_OPTIONS, options, check);
+  const {
+    encryptionKeys,
+    logger,
+    clock = systemClock,
+    ...settings
+  } = withDefaults(WIRE_OPTIONS, options as WireOptions);
+  check.durationMs('reconnectMaxMs', options.reconnectMaxMs, { minMs: settings.reconnectMinMs });
   const usesTls = typeof serviceUrl !== 'string' && serviceUrl.tls;
   if (options.tls !== undefined && typeof serviceUrl !== 'string' && !usesTls) {
     check.problem('"tls" needs a serviceUrl that starts with pulsar+ssl://');
   }
   checkTlsAuthentication(options, usesTls, check);
   const tls = usesTls || options.tls !== undefined ? resolveTls(options.tls, check) : undefined;
-  const encryption = new MessageCrypto(resolveKeyRing(options.encryptionKeys, check));
+  const encryption = new MessageCrypto(resolveKeyRing(encryptionKeys, check));
   check.throwIfAny();
-  return { ...resolved(options), tls, encryption, serviceUrl: serviceUrl as ServiceUrl };
-}
-
-function resolved(options: WireOptions): Omit<ResolvedWireOptions, 'serviceUrl' | 'tls' | 'encryption'> {
   return {
-    authentication: options.authentication,
-    connectTimeoutMs: options.connectTimeoutMs ?? DEFAULT_WIRE_OPTIONS.connectTimeoutMs,
-    requestTimeoutMs: options.requestTimeoutMs ?? DEFAULT_WIRE_OPTIONS.requestTimeoutMs,
-    keepAliveMs: options.keepAliveMs ?? DEFAULT_WIRE_OPTIONS.keepAliveMs,
-    operationTimeoutMs: options.operationTimeoutMs ?? DEFAULT_WIRE_OPTIONS.operationTimeoutMs,
-    reconnectMinMs: options.reconnectMinMs ?? DEFAULT_WIRE_OPTIONS.reconnectMinMs,
-    reconnectMaxMs: Math.max(
-      options.reconnectMaxMs ?? DEFAULT_WIRE_OPTIONS.reconnectMaxMs,
-      options.reconnectMinMs ?? 0,
-    ),
-    maxPendingBytes: options.maxPendingBytes ?? DEFAULT_WIRE_OPTIONS.maxPendingBytes,
-    maxDecompressedBytes: options.maxDecompressedBytes ?? DEFAULT_WIRE_OPTIONS.maxDecompressedBytes,
-    adminUrl: options.adminUrl,
-    listenerName: options.listenerName,
-    experimentalOrderedNegativeAck: options.experimentalOrderedNegativeAck ?? false,
-    repeatTransactionOutcomes: options.repeatTransactionOutcomes !== false,
-    logger: options.logger === undefined ? undefined : limitedLog(options.logger, options.clock ?? systemClock),
-    clock: options.clock ?? systemClock,
-    random: options.random ?? systemEnvironment.random,
+    ...settings,
+    serviceUrl: serviceUrl as ServiceUrl,
+    tls,
+    encryption,
+    reconnectMaxMs: Math.max(settings.reconnectMaxMs, settings.reconnectMinMs),
+    logger: logger && limitedLog(logger, clock),
+    clock,
+    random: settings.random ?? systemEnvironment.random,
   };
 }
 
 function checkAuthentication(authentication: unknown, check: OptionChecker): void {
-  if (authentication === undefined || !check.object('authentication', authentication)) return;
+  if (!check.object('authentication', authentication)) return;
   const { method, data } = authentication;
   check.required(
     authentication,
@@ -222,7 +187,6 @@ function withoutUserInfo(url: unknown): unknown {
 }
 
 function checkAdminUrl(adminUrl: unknown, check: OptionChecker): void {
-  if (adminUrl === undefined) return;
   if (typeof adminUrl === 'string' && /^https?:\/\/[^@?#]+$/.test(adminUrl) && URL.canParse(adminUrl)) return;
   check.problem(
     `"adminUrl" must look like http://host:8080 or https://host:8443, got ${describeValue(withoutUserInfo(adminUrl))}`,
