@@ -18,6 +18,7 @@ import {
   patternNamespace,
   sourceTopics,
   topicUses,
+  unconsumedRetryTopics,
   workflowOutputs,
   type TopicUse,
 } from './topic-uses.js';
@@ -67,6 +68,7 @@ export async function diagnose(
     onTopic?.(use.topic);
     await doctor.checkTopic(use);
   }
+  for (const use of unconsumedRetryTopics(uses)) await doctor.checkLeftoverRetries(use);
   return [...doctor.report(), ...(await databaseFindings(config, plans))];
 }
 
@@ -145,6 +147,14 @@ class Doctor {
         );
       this.#skip('topics', 'schemas', 'retention');
     }
+  }
+
+  async checkLeftoverRetries({ topic, handler, subscription = '' }: TopicUse): Promise<void> {
+    const backlog = this.#inspector.adminUrl === undefined ? 0 : await this.#policies.backlog(topic, subscription);
+    if (backlog === 0) return;
+    const message = `"${handler}" no longer consumes ${topic}, whose backlog is ${backlog}`;
+    const fix = 'set "retryTopic" again, or add a second handler with this topic as its source, until it is empty';
+    this.#add('topics', 'warning', message, fix);
   }
 
   async checkTransactions(handler: string): Promise<void> {

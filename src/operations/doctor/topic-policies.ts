@@ -88,6 +88,16 @@ export class PolicyReader {
     return stats && [stats, ...Object.values(stats.partitions ?? {})].some(({ state }) => state === 'Terminated');
   }
 
+  /** The entries in a subscription's backlog. 0 if the topic is missing or the admin API does not tell. */
+  async backlog(topic: string, subscription: string): Promise<number> {
+    const stats = (await this.#get(`${topicPath(topic)}/stats`)
+      .catch(() => this.#get(`${topicPath(topic)}/partitioned-stats`))
+      .catch(() => undefined)) as
+      | { readonly subscriptions?: Record<string, { readonly msgBacklog: number }> }
+      | undefined;
+    return stats?.subscriptions?.[subscription]?.msgBacklog ?? 0;
+  }
+
   async #brokerDefaults(): Promise<TopicPolicies> {
     const response = await this.#get('brokers/configuration/runtime').catch(unlessUnavailable);
     if (response === undefined) return {};

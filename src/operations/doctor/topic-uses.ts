@@ -2,7 +2,7 @@
 import { OptionChecker } from '../../core/base/options.js';
 import type { Codec } from '../../core/message/codec.js';
 import type { SubscriptionSpec } from '../../core/message/subscription-spec.js';
-import { withoutPartition } from '../../core/message/topic-name.js';
+import { retryTopicName, withoutPartition } from '../../core/message/topic-name.js';
 import { subscribesTo, topicPattern } from '../../core/message/topic-pattern.js';
 import { explainHandler } from '../../runtime/explain/explanation.js';
 import type { HandlerPlan } from '../../runtime/plan/handler-plan.js';
@@ -74,6 +74,16 @@ export function topicUses(plan: HandlerPlan, sources: readonly string[]): TopicU
     uses.push({ topic, role: 'retry', handler, subscription, spec: plan.retry?.spec, unacknowledgedMs: longestMs });
   for (const [topic, codec] of plan.outputCodecs) uses.push({ topic, role: 'output', handler, codec });
   return uses;
+}
+
+/** The default retry topics that nothing consumes, where an earlier version of a handler may have left messages. */
+export function unconsumedRetryTopics(uses: readonly TopicUse[]): TopicUse[] {
+  return uses.flatMap(({ topic: source, role, handler, subscription }): TopicUse[] => {
+    if (role !== 'source' || subscription === undefined) return [];
+    const topic = retryTopicName(source, subscription);
+    const isConsumed = uses.some((use) => use.topic === topic && use.subscription === subscription);
+    return isConsumed ? [] : [{ topic, role: 'retry', handler, subscription }];
+  });
 }
 
 /** The topics that workflows publish to: their own event topics, and the ones that they declare. */
