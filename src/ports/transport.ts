@@ -8,6 +8,7 @@ import type { SchemaInfo } from '../core/message/schema-info.js';
 import type { SubscriptionSpec } from '../core/message/subscription-spec.js';
 import type { Clock } from './clock.js';
 import type { Logger } from './logger.js';
+import type { PrefetchControl } from './prefetch-control.js';
 import type { InTransaction, Transaction, TransactionOptions } from './transaction.js';
 
 /** Optional transport features. Startup fails if a handler needs one that the transport lacks. */
@@ -167,6 +168,8 @@ export interface Subscription {
   /** Stops granting permits until `resume`. Messages for permits already granted still arrive. */
   pause(): void;
   resume(): void;
+  /** @internal */
+  readonly prefetchControl?: PrefetchControl | undefined;
   /** Unacknowledged messages across all consumers. Undefined if not known synchronously. */
   backlog?(): number | undefined;
   /** Whether all topics are terminated and fully acknowledged (G-13). Omit it if the transport cannot tell. */

@@ -1,5 +1,6 @@
 // The delivery pipeline of one subscription: receive, schedule, invoke, settle. The stages return values to this
 // coordinator. When a timer or a broker event gives them new work, they call `wake`.
+import type { PrefetchLimiter } from './prefetch-limiter.js';
 import type { MessageKey } from '../core/message/message.js';
 import type { BatchDrain } from './batch-drain.js';
 import type { RunMeter } from './hooks/run-meter.js';
@@ -10,7 +11,7 @@ import type { Scheduler } from './schedule/scheduler.js';
 import { SentAcknowledgement } from './settle/sent-acknowledgement.js';
 import type { Settler } from './settle/settler.js';
 import { DeliveryRecord } from './state/delivery-record.js';
-import { POSTPONED, type Disposition } from './state/disposition.js';
+import { POSTPONED, type Disposition, type RunResult } from './state/disposition.js';
 
 export interface ConsumerLoopOptions {
   readonly receiver: Receiver;
@@ -20,6 +21,8 @@ export interface ConsumerLoopOptions {
   readonly meter: RunMeter;
   /** Undefined without an AttemptStore. */
   readonly attempts: AttemptRecorder | undefined;
+  /** Undefined if the transport cannot return prefetched messages. */
+  readonly limiter: PrefetchLimiter | undefined;
   readonly drainBatches: (deadlineMs: number) => BatchDrain;
   /** Called when a handler returns `fatal`. */
   readonly onFatal: (error: Error) => void;
@@ -72,7 +75,14 @@ export class ConsumerLoop {
       else void this.#deliver(record);
     }
 
-    if (receiver.isReady && scheduler.wantsMessage() && this.#batchDrain?.wantsMessage() !== false) receiver.request();
+    this.#requestMessage();
+}
+
+#requestMessage(): void {
+const { receiver, scheduler, limiter } = this.#options;
+const wantsMessage = receiver.isReady && scheduler.wantsMessage() && this.#batchDrain?.wantsMessage() !== false;
+    if (wantsMessage && limiter?.mayReceive !== false) receiver.request();
+    else limiter?.activity();
   }
 
   /** Invokes the handler and settles its outcome. A step is awaited only if it is asynchronous. Never rejects. */
@@ -87,8 +97,9 @@ export class ConsumerLoop {
         const { listener } = meter;
         const startedMs = listener === undefined ? 0 : listener.started();
         const invoked = attempt?.outcome ?? invoke(record);
-        const result = scheduler.invoked(record, invoked instanceof Promise ? await invoked : invoked);
+        const result = this.#invoked(record, invoked instanceof Promise ? await invoked : invoked);
         listener?.ended(startedMs);
+        
         const settled = settler.settle(record, result);
         if (settled instanceof SentAcknowledgement) disposition = settler.acknowledged(settled, await settled.receipt);
         else disposition = settled instanceof Promise ? await settled : settled;
@@ -102,10 +113,17 @@ export class ConsumerLoop {
     this.#complete(record, disposition);
   }
 
-  /** Finishes started producer batches, then calls `stopReceiving`. Resolves when all started deliveries are settled. */
+  #invoked(record: DeliveryRecord, result: RunResult): RunResult {
+const { scheduler, limiter } = this.#options;
+if (result !== 'postponed') limiter?.finished(record);
+return scheduler.invoked(record, result);
+}
+
+/** Finishes started producer batches, then calls `stopReceiving`. Resolves when all started deliveries are settled. */
   drain(deadlineMs: number = Infinity): Promise<void> {
     const drained = new Promise<void>((resolve) => (this.#onDrained = resolve));
     this.#options.settler.drain();
+    this.#options.limiter?.drain(deadlineMs);
     this.#batchDrain = this.#options.drainBatches(deadlineMs);
     if (!this.#batchDrain.shouldContinue()) this.stopReceiving();
     return drained;
@@ -113,11 +131,12 @@ export class ConsumerLoop {
 
   /** Ends the first phase of `drain`: stops receiving and releases the deliveries that have not started. */
   stopReceiving(): void {
-    const { receiver, scheduler } = this.#options;
+    const { receiver, scheduler, limiter } = this.#options;
     if (this.#batchDrain === undefined) return;
     this.#batchDrain.end();
     this.#batchDrain = undefined;
     receiver.stop();
+    if (!scheduler.isIdle) limiter?.returnReady();
     for (const record of scheduler.drain()) void this.#republish(record);
     this.wake();
   }
@@ -182,6 +201,7 @@ export class ConsumerLoop {
     if (disposition.kind === 'left-unacked' && disposition.fatal !== undefined) {
       onFatal(disposition.fatal);
       this.stopReceiving();
+      this.#options.limiter?.close();
     }
     this.wake();
   }

@@ -1,5 +1,6 @@
 // Builds the delivery pipeline of one handler: first the state that the stages share, then the stages. A feature that
 // the handler does not use is not constructed.
+import { PrefetchLimiter } from './prefetch-limiter.js';
 import { isClosed } from '../core/base/errors.js';
 import type { MessageId } from '../core/message/message-id.js';
 import type { Clock } from '../ports/clock.js';
@@ -62,6 +63,7 @@ export interface Pipeline extends SharedState {
   readonly scheduler: Scheduler;
   readonly invoker: HandlerInvoker;
   readonly settler: Settler;
+  readonly limiter: PrefetchLimiter | undefined;
   readonly loop: ConsumerLoop;
 }
 
@@ -123,7 +125,12 @@ export function createPipeline(plan: HandlerPlan, subscription: Subscription, co
   });
   const invoker = createInvoker(state, context);
   const settler = createSettler(state, context, scheduler);
+  const control = subscription.prefetchControl;
+  const limiter =
+    control &&
+    new PrefetchLimiter({ plan, control, receiver, scheduler, registry, connections, pauses, gate, clock, wake });
   const loop: ConsumerLoop = new ConsumerLoop({
+    limiter,
     receiver,
     scheduler,
     invoke: invoker.invoke,
@@ -134,7 +141,7 @@ export function createPipeline(plan: HandlerPlan, subscription: Subscription, co
       new BatchDrain({ plan, registry, receiver, scheduler, slots, pauses, clock, logger, wake }, deadlineMs),
     onFatal,
   });
-  return { ...state, receiver, scheduler, invoker, settler, loop };
+  return { ...state, receiver, scheduler, invoker, settler, limiter, loop };
 }
 
 function createSharedState(

@@ -32,6 +32,7 @@ export class SubscriptionRunner {
 
   pause(): void {
     if (this.#pipeline.pauses.set('operator', true)) this.#pipeline.outage.releaseProbes();
+    this.#pipeline.limiter?.activity();
   }
 
   resume(): void {
@@ -102,6 +103,7 @@ export class SubscriptionRunner {
   /** Aborts the signal of every running handler with `reason`. */
   interrupt(reason: Error): void {
     this.#pipeline.loop.stopReceiving();
+    this.#pipeline.limiter?.close();
     this.#pipeline.invoker.interruptAll(reason);
   }
 
@@ -110,6 +112,7 @@ export class SubscriptionRunner {
     const { scheduler, stalls, invoker, settler, deliveryPause, registry, orderedNegativeAcks } = this.#pipeline;
     for (const part of [scheduler, stalls, invoker, settler, deliveryPause, registry, orderedNegativeAcks])
       part?.close();
+    this.#pipeline.limiter?.close();
     const { calls, subscription, logger } = this.#pipeline;
     const closing = `closing subscription ${this.plan.spec.subscription}`;
     await calls.run(closing, () => subscription.close()).finally(() => logger.close());

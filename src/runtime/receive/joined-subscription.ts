@@ -1,6 +1,7 @@
 // Combines a handler's source and retry topic subscriptions. Retry letters are unwrapped, so the handler sees the
 // original message. Calls are routed by topic.
-import type { MessageId } from '../../core/message/message-id.js';
+import type { PrefetchControl } from '../../ports/prefetch-control.js';
+import { sameEntry, type MessageId } from '../../core/message/message-id.js';
 import type { ReceivedMessage } from '../../core/message/message.js';
 import { withoutPartition } from '../../core/message/topic-name.js';
 import { readRetryLetter } from '../../core/outcome/retry-letter.js';
@@ -23,7 +24,7 @@ export interface OpeningOptions {
 export interface JoinedSubscriptionOptions {
   readonly source: Subscription;
   readonly retries: Subscription;
-  /** Full names of the topics that `letters` is on. */
+  /** Full names of the topics that `retries` is on. */
   readonly retryTopics: readonly string[];
   /** The handler's name. */
   readonly handler: string;
@@ -89,6 +90,39 @@ export class JoinedSubscription implements Subscription {
     return [this.#source.subscription, this.#retries.subscription];
   }
 
+  /** Combines the controls of both subscriptions. A buffered message counts as queued. */
+  get prefetchControl(): PrefetchControl | undefined {
+    const parts = [this.#source, this.#retries];
+    const controls = parts.flatMap(({ subscription }) => subscription.prefetchControl ?? []);
+    const [first] = controls;
+    if (first === undefined || controls.length < parts.length) return undefined;
+    const controlOf = (topic: string) => this.#partOf({ topic }).subscription.prefetchControl;
+    const dropBuffered = (matches: (id: MessageId) => boolean): void => {
+      for (const part of parts) if (part.arrived !== undefined && matches(part.arrived.id)) part.arrived = undefined;
+    };
+    return {
+      returnsTransparently: first.returnsTransparently,
+      attach: (worker) => controls.forEach((control) => control.attach(worker)),
+      queued: () => [
+        ...parts.flatMap(({ arrived }) => arrived ?? []),
+        ...controls.flatMap((control) => control.queued()),
+      ],
+      overRequestedTopics: () => controls.flatMap((control) => control.overRequestedTopics?.() ?? []),
+      returnEntries: (ids) => {
+        dropBuffered((buffered) => ids.some((id) => id.topic === buffered.topic && sameEntry(id, buffered)));
+        for (const control of controls) control.returnEntries(ids.filter(({ topic }) => controlOf(topic) === control));
+      },
+      ...(first.replaceConsumer !== undefined && {
+        replaceConsumer: async (topic, isAllowed) =>
+          (await controlOf(topic)?.replaceConsumer?.(topic, isAllowed)) === true,
+      }),
+      closeConsumer: (topic) => {
+        dropBuffered((buffered) => buffered.topic === topic);
+        controlOf(topic)?.closeConsumer(topic);
+      },
+    };
+  }
+
   /** Keeps receiving from one subscription while the other fails. Ends when either ends. */
   async receive(signal: AbortSignal): Promise<ArrivedMessage | undefined> {
     for (;;) {
@@ -102,7 +136,7 @@ export class JoinedSubscription implements Subscription {
   }
 
   async acknowledge(ids: readonly MessageId[], where?: InTransaction): Promise<void> {
-    await this.#forEachPart(ids, (subscription, source) => subscription.acknowledge(source, where));
+    await this.#forEachPart(ids, (subscription, partIds) => subscription.acknowledge(partIds, where));
   }
 
   acknowledgeCumulative(id: MessageId): Promise<void> {
@@ -110,7 +144,7 @@ export class JoinedSubscription implements Subscription {
   }
 
   async redeliver(ids: readonly MessageId[]): Promise<void> {
-    await this.#forEachPart(ids, (subscription, source) => subscription.redeliver(source));
+    await this.#forEachPart(ids, (subscription, partIds) => subscription.redeliver(partIds));
   }
 
   pause(): void {
@@ -192,7 +226,7 @@ export class JoinedSubscription implements Subscription {
     });
   }
 
-  #partOf(id: MessageId): SubscriptionPart {
+  #partOf(id: Pick<MessageId, 'topic'>): SubscriptionPart {
     return this.#retryTopics.has(withoutPartition(id.topic)) ? this.#retries : this.#source;
   }
 
@@ -201,8 +235,8 @@ export class JoinedSubscription implements Subscription {
     call: (subscription: Subscription, ids: readonly MessageId[]) => Promise<void>,
   ): Promise<void> {
     const calls = [this.#source, this.#retries].map(async (part) => {
-      const source = ids.filter((id) => this.#partOf(id) === part);
-      if (source.length > 0) await call(part.subscription, source);
+      const partIds = ids.filter((id) => this.#partOf(id) === part);
+      if (partIds.length > 0) await call(part.subscription, partIds);
     });
     await Promise.all(calls);
   }

@@ -36,8 +36,8 @@ export interface ReceiverOptions {
 
 export class Receiver {
   readonly #options: ReceiverOptions;
-  readonly #stop: AbortController = new AbortController();
-  readonly #signal: AbortSignal = this.#stop.signal;
+  #stop: AbortController = new AbortController();
+  #signal: AbortSignal = this.#stop.signal;
   readonly #localIds: NonPersistentIds | undefined;
   readonly #mixedKeyBatches: MixedKeyBatches | undefined;
   /** The latest message of each topic, if more of its producer batch may follow. */
@@ -102,6 +102,13 @@ export class Receiver {
   stop(): void {
     this.#isStopped = true;
     this.#stop.abort();
+  }
+
+  /** Undoes `stop`. */
+  resume(): void {
+    this.#isStopped = false;
+    this.#stop = new AbortController();
+    this.#signal = this.#stop.signal;
   }
 
   #receive(): void {

@@ -30,6 +30,11 @@ export class ReadyDeliveries {
     return this.#fairness?.fullKey;
   }
 
+  /** The topics of the admitted deliveries. */
+  get topics(): readonly string[] {
+    return this.#records.map(({ message }) => message.id.topic);
+  }
+
   add(record: DeliveryRecord): void {
     if (this.#fairness === undefined) this.#records.push(record);
     else this.#fairness.enter(record);

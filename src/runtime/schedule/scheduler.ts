@@ -59,6 +59,8 @@ export class Scheduler {
   readonly #delayed: DelayedDeliveries;
   readonly #dueSettlements: DeliveryRecord[] = [];
   readonly #slice: TimeSlice;
+  /** The payload bytes that a batch handler's slots hold. An oversized message counts as one full batch. */
+  #batchBytes = 0;
   /** Once set, unfinished settlements are left for redelivery. */
   #isClosed = false;
 
@@ -92,6 +94,22 @@ export class Scheduler {
     return this.#ready.size + this.#ready.throttled > 0;
   }
 
+  get readyTopics(): readonly string[] {
+    return this.#ready.topics;
+  }
+
+  /** How many messages can be in progress at once. For a batch handler, this depends on their size. */
+  get slotCount(): number {
+    const { plan, outage, slots } = this.#options;
+    if (plan.batch === undefined || this.#batchBytes === 0) return outage.maxInFlight;
+    const fitting = Math.ceil((plan.concurrency * plan.batch.maxBytes * slots.inProgress) / this.#batchBytes);
+    return Math.min(outage.maxInFlight, fitting);
+  }
+
+  get freeSlots(): number {
+    return Math.max(0, this.slotCount - this.#options.slots.occupied);
+  }
+
   health(): SchedulerHealth {
     const { slots, plan } = this.#options;
     const running = Math.min(slots.occupied, plan.maxInFlight);
@@ -108,9 +126,10 @@ export class Scheduler {
 
   /** Whether another message should be received. Pauses or resumes the subscription according to its limits. */
   wantsMessage(): boolean {
-    const { slots, pauses, outage, deliveryPause } = this.#options;
+    const { plan, slots, pauses, outage, deliveryPause } = this.#options;
     const busy = this.limits.mayReadAhead(slots.inSettlementWindow) ? slots.occupied : slots.inProgress;
     if (busy >= outage.maxInFlight || this.#slice.isOver) return false;
+    if (plan.batch !== undefined && this.#batchBytes >= plan.concurrency * plan.batch.maxBytes) return false;
     if (deliveryPause?.canReceive(slots.unfinished + this.#ready.size) === false) return false;
     const isLimitReached = this.limits.mustPause(pauses.has('held-full'));
     const isKeyQueueFull = this.limits.fullKey !== undefined;
@@ -133,15 +152,16 @@ export class Scheduler {
 
   /** Returns the next delivery to invoke and gives it a slot. While a dependency is down, only probes and trials run. */
   next(): DeliveryRecord | undefined {
-    const { slots, outage, pauses, stalled, clock } = this.#options;
+    const { plan, slots, outage, pauses, gate, stalled, clock } = this.#options;
     outage.setOutputStalled(stalled.mustPause, stalled.wantsTrial);
     if (this.#ready.size === 0 && !outage.isActive) return undefined;
-    if (slots.occupied >= outage.maxInFlight || pauses.stopsRuns) return undefined;
+    if (slots.occupied >= outage.maxInFlight || pauses.stopsRuns || gate.mode === 'quiescing') return undefined;
     const nowMs = clock.now();
     if (!this.#slice.allows(nowMs)) return undefined;
     const record = outage.isActive ? this.#takeProbe() : this.#ready.take();
     if (record === undefined) return undefined;
     slots.take();
+    if (plan.batch !== undefined) this.#batchBytes += Math.min(record.payloadBytes, plan.batch.maxBytes);
     record.beginRun(nowMs);
     return record;
   }
@@ -159,8 +179,17 @@ export class Scheduler {
 
   /** Frees the slot and the quota that `next` assigned. */
   release(record: DeliveryRecord): void {
-    this.#options.slots.release();
+    const { plan, slots } = this.#options;
+    slots.release();
+    if (plan.batch !== undefined) this.#batchBytes -= Math.min(record.payloadBytes, plan.batch.maxBytes);
     this.#ready.ended(record);
+  }
+
+  /** Forgets the matching deliveries that wait for a slot or a quota. Not for handlers with `ordering`. */
+  removeReady(matches: (record: DeliveryRecord) => boolean): readonly DeliveryRecord[] {
+    const removed = this.#ready.remove(matches);
+    for (const record of removed) this.#options.registry.leaveUnacked(record);
+    return removed;
   }
 
   /** Acts on the result of a settlement: the delivery is done, waits in memory, or returns to the broker. */

@@ -1,14 +1,20 @@
-// Decides whether a scheduled delivery may still start after it has waited for its batch or for the attempt store.
+// Decides whether deliveries may start. A delivery asks again after it has waited for its batch or for the attempt store.
 import type { DeliveryRecord } from '../state/delivery-record.js';
 import type { TopicConnections } from '../state/topic-connections.js';
 import type { Outage } from './outage.js';
 import type { Pauses } from './pauses.js';
 
+/**
+ * - `quiescing`: no run starts until the current ones have ended, so that prefetched messages can go back to the broker.
+ * - `running-leftovers`: a shutdown runs the prefetched messages that cannot go back.
+ */
+type GateMode = 'open' | 'quiescing' | 'draining' | 'running-leftovers';
+
 export class StartGate {
   readonly #pauses: Pauses;
   readonly #outage: Outage;
   readonly #connections: TopicConnections;
-  #isDraining = false;
+  #mode: GateMode = 'open';
 
   constructor(pauses: Pauses, outage: Outage, connections: TopicConnections) {
     this.#pauses = pauses;
@@ -16,16 +22,33 @@ export class StartGate {
     this.#connections = connections;
   }
 
+  get mode(): GateMode {
+    return this.#mode;
+  }
+
   get isDraining(): boolean {
-    return this.#isDraining;
+    return this.#mode === 'draining' || this.#mode === 'running-leftovers';
+  }
+
+  /** Whether messages that are already received must wait, apart from probes and trials. */
+  get stopsNewRuns(): boolean {
+    return this.#mode !== 'open' || this.#pauses.stopsRuns || this.#outage.isActive;
+  }
+
+  setQuiescing(on: boolean): void {
+    if (!this.isDraining) this.#mode = on ? 'quiescing' : 'open';
   }
 
   drain(): void {
-    this.#isDraining = true;
+    this.#mode = 'draining';
+  }
+
+  runLeftovers(): void {
+    this.#mode = 'running-leftovers';
   }
 
   mayStart(record: DeliveryRecord): boolean {
-    return !this.#isDraining && this.mayJoinBatch(record);
+    return this.#mode !== 'draining' && this.mayJoinBatch(record);
   }
 
   /** Unlike `mayStart`, this allows partial batches to start during shutdown. */

@@ -146,6 +146,11 @@ export class DeliveryRecord {
     return Math.max(counted, failures) + 1;
   }
 
+  /** Whether it has neither run nor waited for a retry in this worker. */
+  get isUnstarted(): boolean {
+    return this.#state === 'queued' && !this.#hasSlot && this.#dueMs === 0 && this.#pending === undefined;
+  }
+
   get payloadBytes(): number {
     return this.message.payload?.length ?? 0;
   }

@@ -31,6 +31,9 @@ export interface WaitingRetry {
   readonly failures: number;
 }
 
+/** Why a topic's consumer must stay open: for runs and nacks that end by themselves, or for messages that wait longer. */
+export type TopicPin = 'temporary' | 'lasting';
+
 const DUPLICATE_OF_ACKNOWLEDGED = { duplicateOf: 'acknowledged' } as const;
 const DUPLICATE_OF_NACKED = { duplicateOf: 'nacked' } as const;
 
@@ -118,6 +121,14 @@ export class DeliveryRegistry {
     return oldestMs === Infinity ? undefined : oldestMs;
   }
 
+  /** Start of the newest run in progress, in epoch milliseconds. */
+  get newestRunMs(): number | undefined {
+    let newestMs = -Infinity;
+    for (const record of this.#records())
+      if (record.state === 'running') newestMs = Math.max(newestMs, record.startedMs);
+    return newestMs === -Infinity ? undefined : newestMs;
+  }
+
   /**
    * The earliest first failure among unsettled messages, in epoch milliseconds. If only the settlement fails, the start
    * of the run is used.
@@ -141,6 +152,41 @@ export class DeliveryRegistry {
   /** The producer batches that are not known to be fully acknowledged. */
   batches(): readonly BatchEntry[] {
     return this.#live.values().filter((known) => known instanceof BatchEntry);
+  }
+
+  /**
+   * The topics with messages that must stay in this worker.
+   * @param soonMs nacks that are due by this time pin a topic only temporarily.
+   * @param ignoresUnstarted whether messages that have not started may go back to the broker.
+   */
+  topicPins(soonMs: number, ignoresUnstarted: boolean): Map<string, TopicPin> {
+    const pins = new Map<string, TopicPin>();
+    const pin = ({ topic }: MessageId, isTemporary: boolean): void => {
+      if (pins.get(topic) !== 'lasting') pins.set(topic, isTemporary ? 'temporary' : 'lasting');
+    };
+    for (const record of this.#records()) {
+      const { id } = record.message;
+      if (!record.isUnstarted) pin(id, record.state === 'running');
+      else if (this.isEntryStarted(id)) pin(id, false);
+      else if (!ignoresUnstarted) pin(id, true);
+    }
+    for (const { id, dueMs } of this.#nacks.pending()) pin(id, dueMs <= soonMs);
+    return pins;
+  }
+
+  /** Whether returning the entry to the broker would repeat work or lose a retry delay. */
+  isEntryStarted(id: MessageId): boolean {
+    const known = this.#live.get(id);
+    if (!(known instanceof BatchEntry)) return known === undefined ? this.#nacks.isPending(id) : !known.isUnstarted;
+    if (known.acknowledged.size > 0 || known.nackDueTimes.size > 0) return true;
+    for (const record of known.records.values()) if (!record.isUnstarted) return true;
+    return false;
+  }
+
+  /** Whether the entry has started, or any of its messages is queued in the pipeline. */
+  holdsEntry(id: MessageId): boolean {
+    const known = this.#live.get(id);
+    return (known instanceof BatchEntry ? known.records.size > 0 : known !== undefined) || this.isEntryStarted(id);
   }
 
   admit(message: ArrivedMessage): Arrival {

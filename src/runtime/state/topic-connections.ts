@@ -19,8 +19,12 @@ export class TopicConnections {
 
   /** Full names of the topics that are attached now, without partitions. */
   get attached(): readonly string[] {
-    const topics = [...this.#topics].filter(([, { attached }]) => attached);
-    return [...new Set(topics.map(([topic]) => withoutPartition(topic)))];
+    return [...new Set(this.partitions.map(withoutPartition))];
+  }
+
+  /** Full names of the topics and partitions that are attached now. */
+  get partitions(): readonly string[] {
+    return [...this.#topics].flatMap(([topic, { attached }]) => (attached ? [topic] : []));
   }
 
   /** Full names of the suspended topics and partitions. */

@@ -1,4 +1,6 @@
 // An embedded subscription over one or more topics. They share a receive queue, which permits limit to `prefetch`.
+import { PermitRationing } from '../../core/client/permit-rationing.js';
+import type { PrefetchControl } from '../../ports/prefetch-control.js';
 import { TransportError } from '../../core/base/errors.js';
 import type { ReceivedMessage } from '../../core/message/message.js';
 import { checkMessageIdList, type MessageId } from '../../core/message/message-id.js';
@@ -22,6 +24,9 @@ import type { EmbeddedBroker } from '../../broker/embedded-broker.js';
 import { TopicAttachment } from './topic-attachment.js';
 import type { TopicSource } from './topic-source.js';
 
+/** Permits cost no round trip here, so a larger queue would only use memory. */
+const MAX_ADAPTIVE_PREFETCH = 32;
+
 export interface EmbeddedSubscriptionParts {
   readonly broker: EmbeddedBroker;
   readonly spec: SubscriptionSpec;
@@ -39,15 +44,34 @@ export class EmbeddedSubscription implements Subscription {
   /** By full topic name, with one entry per partition. */
   readonly #attachments = new Map<string, TopicAttachment>();
   readonly #listener = new StateListener<SubscriptionState>();
+  readonly #rationing: PermitRationing<TopicAttachment>;
   #paused = false;
   #closed = false;
+
+  /** @internal */
+  readonly prefetchControl: PrefetchControl = {
+    returnsTransparently: true,
+    attach: (worker) => (this.#rationing.worker = worker),
+    queued: () => this.#queue.filter(() => true),
+    returnEntries: (ids) => this.negativeAcknowledgeOrdered([], ids),
+    closeConsumer: (topic) => {
+      this.#attachments.get(topic)?.close();
+      this.#dropQueued(({ id }) => id.topic === topic);
+    },
+  };
 
   /** Connects at once, to all topics or none. @throws TransportError CONSUMER_BUSY, TOPIC_NOT_FOUND. */
   constructor(parts: EmbeddedSubscriptionParts) {
     this.#parts = parts;
     this.#spec = parts.spec;
-    this.#prefetch = parts.spec.prefetch;
     const { source, spec } = parts;
+    this.#prefetch = spec.adaptivePrefetch === true ? Math.min(spec.prefetch, MAX_ADAPTIVE_PREFETCH) : spec.prefetch;
+    this.#rationing = new PermitRationing({
+      clock: parts.broker.clock,
+      isStarved: () => this.#queue.hasWaiter && !this.#paused,
+      topicCount: () => this.#attachments.size,
+      grant: (attachment, limit) => attachment.link?.grantPermitsUpTo(Math.min(limit, this.#prefetchPerTopic || 1)),
+    });
     try {
       for (const topic of source.topics()) this.#attach(topic, spec.initialPosition).connect();
     } catch (error) {
@@ -70,6 +94,7 @@ export class EmbeddedSubscription implements Subscription {
     const next = this.#queue.wait(signal);
     // Otherwise the last receive already granted a permit, and scanning many topics is expensive.
     if (this.#prefetch === 0) this.#grantAllPermits();
+    else this.#rationing.grantIfStarved();
     return next;
   }
 
@@ -197,6 +222,7 @@ export class EmbeddedSubscription implements Subscription {
     if (this.#closed) return;
     this.#closed = true;
     this.#parts.source.close();
+    this.#rationing.close();
     for (const attachment of this.#attachments.values()) attachment.close();
     this.#queue.remove(() => true);
     this.#queue.resolveWaiter(undefined);
@@ -251,6 +277,7 @@ export class EmbeddedSubscription implements Subscription {
   #arrived(attachment: TopicAttachment, messages: readonly ReceivedMessage[]): void {
     if (messages.length === 0) this.#grantPermits(attachment);
     for (const message of messages) this.#queue.push(message);
+    this.#rationing.worker?.messagesQueued();
     if (!this.#queue.hasWaiter) return;
     const first = this.#queue.take();
     if (first === undefined) return;
@@ -274,6 +301,7 @@ export class EmbeddedSubscription implements Subscription {
   /** With `prefetch` 0, grants one permit per topic, and only while a `receive` is waiting. */
   #grantPermits(attachment: TopicAttachment): void {
     if (this.#paused) return;
+    if (this.#rationing.withholds(attachment)) return this.#rationing.grantIfStarved();
     const share = this.#prefetchPerTopic;
     const target = share === 0 && this.#queue.hasWaiter ? 1 : share;
     if (target > 0) attachment.link?.grantPermitsUpTo(target);

@@ -10,6 +10,8 @@ const MAX_PER_TOPIC = 1_000;
 /** Permits cannot be revoked, so these two limits are divided among all topics, including idle ones. */
 const MAX_MESSAGES = 10_000;
 const MAX_BYTES = 32 * 1024 * 1024;
+/** Until a message has arrived, its size is assumed to be this large. */
+const UNKNOWN_MESSAGE_BYTES = 1024 * 1024;
 /** The size estimate follows a larger message at once, and halves over about 70 smaller ones. */
 const SIZE_DECAY = 0.99;
 
@@ -41,11 +43,16 @@ export class AdaptivePrefetch {
   readonly #clock: Clock;
   readonly #total = new RecentCount();
   readonly #byTopic = new WeakMap<PrefetchedTopic, RecentCount>();
-  #messageBytes = 1;
+  #messageBytes = 0;
   #readsAhead = false;
 
   constructor(clock: Clock) {
     this.#clock = clock;
+  }
+
+  /** How many messages fit into the memory limit. It also caps the minimum prefetch. */
+  get memoryLimit(): number {
+    return MAX_BYTES / (this.#messageBytes || UNKNOWN_MESSAGE_BYTES);
   }
 
   /** From now on, only the count and memory limits apply. */
@@ -67,7 +74,7 @@ export class AdaptivePrefetch {
     const periodMs = Math.min(Math.max(MIN_PERIOD_MS, roundTripsMs), MAX_PERIOD_MS);
     // Topics share one queue. Without an even share as its minimum, a topic could not catch up with a busier one.
     const wanted = Math.max(topicRate.add(nowMs, periodMs), this.#total.add(nowMs, MIN_PERIOD_MS) / topicCount);
-    const limit = Math.min(MAX_MESSAGES, MAX_BYTES / this.#messageBytes) / topicCount;
+    const limit = Math.min(MAX_MESSAGES, this.memoryLimit) / topicCount;
     return Math.floor(Math.min(this.#readsAhead ? limit : wanted, limit, MAX_PER_TOPIC));
   }
 }

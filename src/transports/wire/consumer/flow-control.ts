@@ -1,38 +1,40 @@
-// Decides how many messages each topic of a subscription may request.
-//
-// An idle subscription needs a permit on every partition, and permits cannot be revoked, so more than `prefetch` messages
-// can arrive. On Shared, a surplus that is not being consumed goes back to the broker for other workers. Those topics
-// then wait without permits, and take turns as the queue empties.
-import type { ReceivedMessage } from '../../../core/message/message.js';
+// Decides how many messages each topic of a subscription may request, and returns messages that a worker will not start.
+// An idle subscription needs a permit on every partition, so more than `prefetch` messages can arrive.
+import { PermitRationing, type PrefetchWorker } from '../../../core/client/permit-rationing.js';
 import type { ReceiveQueue } from '../../../core/client/receive-queue.js';
-import type { Clock, Timer } from '../../../ports/clock.js';
+import { groupedByPart } from '../../../core/client/topic-parts.js';
+import type { MessageId } from '../../../core/message/message-id.js';
+import type { ReceivedMessage } from '../../../core/message/message.js';
+import type { Clock } from '../../../ports/clock.js';
+import type { PrefetchControl } from '../../../ports/prefetch-control.js';
 import { AdaptivePrefetch } from './adaptive-prefetch.js';
 import type { ConsumerSpec } from './subscribe-command.js';
 import type { TopicConsumer } from './topic-consumer.js';
 import type { TopicConsumers } from './topic-consumers.js';
 
-const SURPLUS_CHECK_INTERVAL_MS = 1_000;
-/** Messages that will be taken within this many intervals are not worth returning. */
-const INTERVALS_TO_KEEP = 5;
+/** Unused permits above this multiple of `prefetch` are worth a new consumer. */
+const OVER_REQUESTED_FACTOR = 2;
 
-export class FlowControl {
+export class FlowControl implements PrefetchControl {
+  readonly returnsTransparently = false;
   readonly #spec: ConsumerSpec;
   readonly #consumers: TopicConsumers;
   readonly #queue: ReceiveQueue;
-  readonly #clock: Clock;
   readonly #adaptive: AdaptivePrefetch | undefined;
-  /** Topics that get no permits until their turn, longest waiting first. */
-  readonly #waiting = new Set<TopicConsumer>();
-  #surplusCheck: Timer | undefined;
-  #takenSinceCheck = 0;
+  readonly #rationing: PermitRationing<TopicConsumer>;
   #paused = false;
 
   constructor(spec: ConsumerSpec, consumers: TopicConsumers, queue: ReceiveQueue, clock: Clock) {
     this.#spec = spec;
     this.#consumers = consumers;
     this.#queue = queue;
-    this.#clock = clock;
     this.#adaptive = spec.adaptivePrefetch === true && spec.prefetch > 0 ? new AdaptivePrefetch(clock) : undefined;
+    this.#rationing = new PermitRationing({
+      clock,
+      isStarved: () => queue.hasWaiter && !this.#paused,
+      topicCount: () => consumers.size,
+      grant: (consumer, limit) => consumer.grantUpTo(Math.min(limit, this.#prefetchPerTopic)),
+    });
   }
 
   setPaused(paused: boolean): void {
@@ -45,74 +47,81 @@ export class FlowControl {
   }
 
   grant(consumer: TopicConsumer): void {
-    consumer.grantUpTo(this.#share);
+    this.#grantOrWithhold(consumer);
+    this.#rationing.grantIfStarved();
   }
 
   grantAll(): void {
-    this.#waiting.clear();
-    for (const consumer of this.#consumers.values()) this.grant(consumer);
+    for (const consumer of this.#consumers.values()) this.#grantOrWithhold(consumer);
+    this.#rationing.grantIfStarved();
   }
 
   /** Call when a `receive` starts to wait. */
   starved(): void {
-    // Otherwise every topic has permits already, and there may be thousands of topics.
-    if (this.#spec.prefetch === 0 || this.#waiting.size > 0) this.grantAll();
+    // Otherwise most topics have permits already, and there may be thousands of topics.
+    if (this.#spec.prefetch === 0) this.grantAll();
+    else this.#rationing.grantIfStarved();
   }
 
   /** Call after messages have entered the queue. */
   arrived(messages: readonly ReceivedMessage[]): void {
     if (this.#adaptive !== undefined) for (const { payload } of messages) this.#adaptive.arrived(payload?.length ?? 0);
-    if (this.#surplusCheck === undefined) this.#watchSurplus();
+    this.#rationing.worker?.messagesQueued();
   }
 
   /** Call after the application has taken a message of `consumer`. */
   taken(consumer: TopicConsumer): void {
-    this.#takenSinceCheck += 1;
-    if (this.#paused) return;
-    const adapted = this.#adaptive?.taken(consumer, this.#consumers.size) ?? 0;
-    if (this.#waiting.size === 0) return consumer.grantUpTo(Math.max(this.#share, adapted));
-    this.#wait(consumer);
-    const [next = consumer] = this.#waiting;
-    if (this.#queue.length >= this.#spec.prefetch) return;
-    this.#waiting.delete(next);
-    this.grant(next);
+    if (!this.#paused) this.#grantOrWithhold(consumer, this.#adaptive?.taken(consumer, this.#consumers.size));
   }
 
-  /** Call after emptying the queue. */
   close(): void {
-    this.#surplusCheck?.cancel();
+    this.#rationing.close();
+  }
+
+  attach(worker: PrefetchWorker): void {
+    this.#rationing.worker = worker;
+  }
+
+  queued(): readonly ReceivedMessage[] {
+    return this.#queue.filter(() => true);
+  }
+
+  overRequestedTopics(): readonly string[] {
+    const limit = OVER_REQUESTED_FACTOR * Math.max(1, this.#spec.prefetch);
+    return this.#consumers.all().flatMap(({ topic, unusedPermits }) => (unusedPermits > limit ? [topic] : []));
+  }
+
+  returnEntries(ids: readonly MessageId[]): void {
+    for (const [consumer, entries] of groupedByPart(ids, ({ topic }) => this.#consumers.get(topic))) {
+      if (consumer?.canSettle !== true) continue; // The broker redelivers everything anyway.
+      consumer.grantUpTo(0);
+      consumer.redeliver(entries);
+      this.grant(consumer);
+    }
+  }
+
+  async replaceConsumer(topic: string, isAllowed: () => boolean): Promise<boolean> {
+    const consumer = this.#consumers.get(topic);
+    if (consumer === undefined || !(await consumer.replace(isAllowed))) return false;
+    this.grant(consumer);
+    return true;
+  }
+
+  closeConsumer(topic: string): void {
+    void this.#consumers.get(topic)?.close();
+    this.#queue.remove(({ id }) => id.topic === topic);
+  }
+
+  #grantOrWithhold(consumer: TopicConsumer, adapted = 0): void {
+    consumer.grantUpTo(this.#rationing.withholds(consumer) ? 0 : Math.max(this.#prefetchPerTopic, adapted));
   }
 
   /** Each topic's part of `prefetch`, at least 1. With `prefetch` 0, a topic gets one permit while a `receive` waits. */
-  get #share(): number {
+  get #prefetchPerTopic(): number {
     const { prefetch } = this.#spec;
     if (this.#paused) return 0;
     if (prefetch === 0) return this.#queue.hasWaiter ? 1 : 0;
-    return Math.max(1, Math.floor(prefetch / Math.max(1, this.#consumers.size)));
-  }
-
-  #wait(consumer: TopicConsumer): void {
-    consumer.grantUpTo(0);
-    this.#waiting.add(consumer);
-  }
-
-  #watchSurplus(): void {
-    const { type, prefetch } = this.#spec;
-    if (type !== 'shared' || prefetch === 0 || this.#queue.length <= prefetch) return;
-    if (this.#adaptive === undefined && this.#consumers.size === 1) return;
-    this.#takenSinceCheck = 0;
-    this.#surplusCheck = this.#clock.setTimer(SURPLUS_CHECK_INTERVAL_MS, () => void this.#returnSurplus());
-  }
-
-  async #returnSurplus(): Promise<void> {
-    for (const consumer of this.#consumers.all()) {
-      const keep = this.#paused ? 0 : Math.max(this.#spec.prefetch, this.#takenSinceCheck * INTERVALS_TO_KEEP);
-      if (consumer.queued === 0 || this.#queue.length - consumer.queued < keep) continue;
-      if (!(await consumer.returnQueued())) continue;
-      this.#wait(consumer);
-      if (this.#queue.length === 0) this.grantAll();
-    }
-    this.#surplusCheck = undefined;
-    this.#watchSurplus();
+    const total = this.#adaptive === undefined ? prefetch : Math.min(prefetch, this.#adaptive.memoryLimit);
+    return Math.max(1, Math.floor(total / Math.max(1, this.#consumers.size)));
   }
 }

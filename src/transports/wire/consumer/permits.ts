@@ -15,6 +15,10 @@ export class Permits {
     return this.#atBroker > 0;
   }
 
+  get atBroker(): number {
+    return this.#atBroker;
+  }
+
   get queued(): number {
     return this.#queued;
   }

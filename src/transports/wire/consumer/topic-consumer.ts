@@ -60,7 +60,7 @@ export class TopicConsumer implements ConsumerListener {
   readonly #context: WireContext;
   readonly #spec: ConsumerSpec;
   readonly #owner: ConsumerOwner;
-  /** Changes in `returnQueued`. */
+  /** Changes when the broker's consumer is replaced. */
   #id: number;
   readonly #partition: number;
   readonly #attachment: Attachment;
@@ -85,8 +85,7 @@ export class TopicConsumer implements ConsumerListener {
   readonly #seeks = new SeekQueue();
   #nextRegistration = deferred();
   readonly #location: TopicLocation;
-  /** How many messages have left the receive queue. */
-  #dequeued = 0;
+
   #endReached = false;
   #closed = false;
 
@@ -139,9 +138,13 @@ export class TopicConsumer implements ConsumerListener {
     return this.#attachment.open();
   }
 
-  /** This topic's messages in the receive queue. */
-  get queued(): number {
-    return this.#permits.queued;
+  get unusedPermits(): number {
+    return this.#permits.atBroker;
+  }
+
+  /** False while it is disconnected or seeking. */
+  get canSettle(): boolean {
+    return this.#connection !== undefined && !this.#seeks.isInFlight;
   }
 
   get roundTripMs(): number {
@@ -149,33 +152,34 @@ export class TopicConsumer implements ConsumerListener {
   }
 
   /**
-   * Returns the queued messages and unused permits to the broker, unless the application holds a message of this topic.
-   * Shared only. A redelivery request would count as a failed attempt, so this replaces the broker's consumer instead. The
-   * new one registers first, because a broker forgets all redelivery counts when its last consumer leaves.
-   * @returns whether the messages were returned. Never rejects.
+   * See `PrefetchControl.replaceConsumer`. The new consumer registers first, because a broker forgets all redelivery counts
+   * when its last consumer leaves.
    */
-  async returnQueued(): Promise<boolean> {
-    const { topic, queued } = this;
+  async replace(isAllowed: () => boolean): Promise<boolean> {
+    const { topic } = this;
     const connection = this.#connection;
-    if (connection === undefined || !topic.startsWith('persistent:')) return false;
     // An aborted transaction gives its messages back to the consumer that held them.
-    if (!this.#transactionalAcks.isIdle) return false;
-    const dequeued = this.#dequeued;
-    const isUndisturbed = (): boolean =>
-      this.#connection === connection && this.#dequeued === dequeued && this.#acks.isIdle && !this.#seeks.isInFlight;
-
-    if (this.#seeks.isInFlight) return false;
-    const stats = await connection.request('CONSUMER_STATS', { consumerId: this.#id }, topic).catch(() => undefined);
-    const holdsOnlyQueued = stats?.name === 'CONSUMER_STATS_RESPONSE' && stats.body.unackedMessages === queued;
-    if (!holdsOnlyQueued || !isUndisturbed()) return false;
-
+    if (connection === undefined || this.#seeks.isInFlight || !this.#transactionalAcks.isIdle) return false;
+    const generation = this.#generation;
     const consumerId = this.#context.nextId();
     const body = subscribeBody(this.#spec, { topic, consumerId, consumerEpoch: this.#epoch });
     const accepted = await connection.request('SUBSCRIBE', body, topic).catch(() => undefined);
-    const replaces = accepted !== undefined && isUndisturbed();
-    if (replaces) this.#switchTo(connection, consumerId);
-    else this.#closeOnBroker(connection, consumerId);
-    return replaces;
+    const isUnchanged = this.#generation === generation && this.canSettle && this.#acks.isIdle;
+    if (accepted === undefined || !isUnchanged || !isAllowed()) {
+      this.#closeOnBroker(connection, consumerId);
+      return false;
+    }
+    connection.consumers.delete(this.#id);
+    this.#closeOnBroker(connection);
+    this.#id = consumerId;
+    this.#target = 0;
+    connection.consumers.set(consumerId, this);
+    this.#unackedWatch?.close();
+    this.#arrivals.reset();
+    this.#drop(() => true);
+    this.#changeState('lost');
+    this.#registered(connection);
+    return true;
   }
 
   /** Grants permits so that `target` messages are queued or in flight. */
@@ -191,7 +195,6 @@ export class TopicConsumer implements ConsumerListener {
 
   /** Records messages that left the receive queue, whether delivered or dropped. */
   dequeued(messages: number): void {
-    this.#dequeued += messages;
     this.#permits.dequeued(messages);
     if (this.#permits.queued <= 0) this.#arrivals.queueEmptied();
   }
@@ -503,20 +506,6 @@ export class TopicConsumer implements ConsumerListener {
     connection.consumers.delete(this.#id);
     this.#closeOnBroker(connection);
     this.#checkOpen();
-  }
-
-  /** The generation stays the same, because the application holds no message from the old consumer. */
-  #switchTo(connection: Connection, consumerId: number): void {
-    connection.consumers.delete(this.#id);
-    this.#closeOnBroker(connection);
-    this.#id = consumerId;
-    connection.consumers.set(consumerId, this);
-    this.#arrivals.reset();
-    this.#drop(() => true);
-    this.#permits.reset();
-    this.#entryAcks.markAllReturned();
-    this.#unackedWatch?.close();
-    this.#watchUnacked(connection);
   }
 
   #closeOnBroker(connection: Connection, consumerId: number = this.#id): void {

@@ -1,4 +1,5 @@
 // Implements the Subscription port with one consumer per topic or partition and a shared receive queue.
+import type { PrefetchControl } from '../../../ports/prefetch-control.js';
 import { PulseworkError, TransportError, toError } from '../../../core/base/errors.js';
 import type { ReceivedMessage } from '../../../core/message/message.js';
 import { checkMessageIdList, type MessageId } from '../../../core/message/message-id.js';
@@ -203,6 +204,11 @@ export class WireSubscription implements Subscription {
    */
   readsTopicOf(id: MessageId): boolean {
     return this.#consumerIfSubscribed(id) !== undefined;
+  }
+
+  /** @internal */
+  get prefetchControl(): PrefetchControl {
+    return this.#flow;
   }
 
   /** Raises an adaptive prefetch to its limit, regardless of how fast messages are taken. */
