@@ -62,6 +62,11 @@ export interface Transport {
    * creates a dead letter topic's subscription at start, because the broker deletes idle topics that have none.
    */
   isAutoCreationOff?(topic: string): Promise<boolean>;
+  /**
+   * The unacknowledged entries of a Shared subscription, or 0 if the topic does not exist. Must not create the topic.
+   * @internal
+   */
+  backlogOf?(topic: string, subscription: string): Promise<number>;
   /** Whether producers and consumers can declare this schema. A transport without this method supports none. */
   supportsSchema?(schema: SchemaInfo): boolean;
   /**

@@ -76,11 +76,11 @@ export class ConsumerLoop {
     }
 
     this.#requestMessage();
-}
+  }
 
-#requestMessage(): void {
-const { receiver, scheduler, limiter } = this.#options;
-const wantsMessage = receiver.isReady && scheduler.wantsMessage() && this.#batchDrain?.wantsMessage() !== false;
+  #requestMessage(): void {
+    const { receiver, scheduler, limiter } = this.#options;
+    const wantsMessage = receiver.isReady && scheduler.wantsMessage() && this.#batchDrain?.wantsMessage() !== false;
     if (wantsMessage && limiter?.mayReceive !== false) receiver.request();
     else limiter?.activity();
   }
@@ -99,7 +99,7 @@ const wantsMessage = receiver.isReady && scheduler.wantsMessage() && this.#batch
         const invoked = attempt?.outcome ?? invoke(record);
         const result = this.#invoked(record, invoked instanceof Promise ? await invoked : invoked);
         listener?.ended(startedMs);
-        
+
         const settled = settler.settle(record, result);
         if (settled instanceof SentAcknowledgement) disposition = settler.acknowledged(settled, await settled.receipt);
         else disposition = settled instanceof Promise ? await settled : settled;
@@ -114,12 +114,12 @@ const wantsMessage = receiver.isReady && scheduler.wantsMessage() && this.#batch
   }
 
   #invoked(record: DeliveryRecord, result: RunResult): RunResult {
-const { scheduler, limiter } = this.#options;
-if (result !== 'postponed') limiter?.finished(record);
-return scheduler.invoked(record, result);
-}
+    const { scheduler, limiter } = this.#options;
+    if (result !== 'postponed') limiter?.finished(record);
+    return scheduler.invoked(record, result);
+  }
 
-/** Finishes started producer batches, then calls `stopReceiving`. Resolves when all started deliveries are settled. */
+  /** Finishes started producer batches, then calls `stopReceiving`. Resolves when all started deliveries are settled. */
   drain(deadlineMs: number = Infinity): Promise<void> {
     const drained = new Promise<void>((resolve) => (this.#onDrained = resolve));
     this.#options.settler.drain();

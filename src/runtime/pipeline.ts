@@ -118,12 +118,13 @@ export function createPipeline(plan: HandlerPlan, subscription: Subscription, co
     gate,
     deliveryPause,
     stalled,
+    stalls,
     telemetry,
     clock,
     logger,
     wake,
   });
-  const invoker = createInvoker(state, context);
+  const invoker = createInvoker(state, context, scheduler);
   const settler = createSettler(state, context, scheduler);
   const control = subscription.prefetchControl;
   const limiter =
@@ -213,7 +214,11 @@ function createSharedState(
   };
 }
 
-function createInvoker(state: SharedState, { options, plugins, telemetry, isInternal }: RunnerContext): HandlerInvoker {
+function createInvoker(
+  state: SharedState,
+  { options, plugins, telemetry, isInternal }: RunnerContext,
+  { orderedBatches }: Scheduler,
+): HandlerInvoker {
   const { plan, followUps, registry, pauses, outage, gate, clock, calls, logger, stalls, wake } = state;
   const { currentDelivery, environment } = options;
   const { random, host, processId } = environment;
@@ -236,6 +241,7 @@ function createInvoker(state: SharedState, { options, plugins, telemetry, isInte
   const warnsOfBusySlots = !isInternal && timeoutMs === undefined && ackTimeoutMs === undefined;
   const limit = (): number => outage.maxInFlight / (plan.batch?.maxMessages ?? 1);
   return new HandlerInvoker({
+    orderedBatches,
     plan,
     plugins,
     telemetry,

@@ -170,8 +170,8 @@ export class PrefetchLimiter implements PrefetchWorker {
     // A Key_Shared consumer keeps its keys until it closes.
     if (plan.spec.type !== 'shared') return;
     const readyTopics = gate.stopsNewRuns ? this.#options.scheduler.readyTopics : [];
-if (gate.isDraining) this.#startLeftovers(remaining);
-else await this.#replaceUnpinned([...topicsOf(remaining), ...readyTopics]);
+    if (gate.isDraining) this.#startLeftovers(remaining);
+    else await this.#replaceUnpinned([...topicsOf(remaining), ...readyTopics]);
   }
 
   /** The worker is running. @param finished the runs that have finished since the last check. */

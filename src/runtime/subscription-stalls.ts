@@ -16,6 +16,10 @@ const EXPIRY_INTERVALS = 3;
 /** Calls to an idempotency or effect store are retried with their message, at no fixed interval. */
 const HANDLER_STORE_RETRY_MS = 30_000;
 
+/** Full queues pause a healthy worker too. Its runs may be long, so only this long without progress is a stall. */
+const BACKPRESSURE_GRACE_MS = 60_000;
+const BACKPRESSURE: readonly PauseReason[] = ['held-full', 'lane-full'];
+
 const PAUSE_CAUSES: Readonly<Record<Exclude<PauseReason, 'operator'>, string>> = {
   outage: 'a dependency is down',
   'held-full': 'the messages waiting for a retry have reached "maxHeld" or "maxHeldBytes"',
@@ -34,6 +38,8 @@ export class SubscriptionStalls {
   readonly #scope: Pick<RuntimeStall, 'handler' | 'subscription'>;
   /** Ends the stall of a topic name or a pause reason. */
   readonly #clearCallbacks = new Map<string, () => void>();
+
+  #hasDelayed = false;
 
   constructor(plan: HandlerPlan, stalls: StallRegistry, clock: Clock) {
     this.#plan = plan;
@@ -69,7 +75,15 @@ export class SubscriptionStalls {
     if (!paused || reason === 'operator') return;
     const names = reason === 'outage' ? ` (${dependenciesDown.join(', ') || 'the broker or an output topic'})` : '';
     const error = new Error(`the subscription is paused: ${PAUSE_CAUSES[reason]}${names}`);
-    this.#clearCallbacks.set(reason, this.#registry.stalled({ ...this.#scope, kind: 'paused', error }));
+    const graceMs = BACKPRESSURE.includes(reason) && !this.#hasDelayed ? BACKPRESSURE_GRACE_MS : undefined;
+    this.#clearCallbacks.set(reason, this.#registry.stalled({ ...this.#scope, kind: 'paused', error, graceMs }));
+  }
+
+  /** Restarts the stall of a full queue after progress, or with the usual grace period once a message is delayed. */
+  updateBackpressure(hasProgressed: boolean, hasDelayed: boolean): void {
+    if (!hasProgressed && (!hasDelayed || this.#hasDelayed)) return;
+    this.#hasDelayed = hasDelayed;
+    for (const reason of BACKPRESSURE) if (this.#clearCallbacks.has(reason)) this.pauseChanged(reason, true, []);
   }
 
   receiveFailed(error: Error): void {

@@ -12,19 +12,26 @@ export interface BatchOptions {
    */
   readonly maxMessages?: number | undefined;
   /**
-   * How long the first delivery waits for the batch to fill, in milliseconds. With `ordering`, each consecutive message
-   * of a key waits this long. 0 batches only the messages already received. Shutdown ends the wait.
+   * How long the first delivery waits for the batch to fill, in milliseconds. With `ordering`, a batch does not
+   * wait for messages that cannot join it. 0 batches only the messages already received. Shutdown ends the wait.
    * @default 100, like batchReceive in Pulsar's clients
    */
   readonly maxWaitMs?: number | undefined;
   /** Maximum payload bytes per batch. A larger message forms its own batch. @default 10 MiB, like Pulsar's clients */
   readonly maxBytes?: number | undefined;
+  /**
+   * With `ordering`, the maximum number of consecutive messages of one key or partition in a batch. Process them in array
+   * order. If one fails, the later ones of its key run again after it, whatever their outcome, without using an attempt.
+   * @default 1
+   */
+  readonly maxMessagesPerKey?: number | undefined;
 }
 
 export const BATCH_OPTIONS = {
   maxMessages: option.positiveInteger({ default: 100 }),
   maxWaitMs: option.durationMs({ default: 100 }),
   maxBytes: option.positiveInteger({ default: 10 * 1024 * 1024 }),
+  maxMessagesPerKey: option.positiveInteger(),
 } satisfies OptionTable<BatchOptions>;
 
 export type BatchLimits = WithDefaults<BatchOptions, typeof BATCH_OPTIONS>;

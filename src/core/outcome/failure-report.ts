@@ -31,8 +31,31 @@ export function errorName(error: Error): string {
   return name === 'Error' ? readString(() => error.constructor.name, name) || name : name;
 }
 
+/** Node reports a refused connection as an AggregateError without a message, so its `errors` are listed. */
 export function errorMessage(error: Error): string {
-  return readString(() => error.message, '');
+  const message = readString(() => error.message, '');
+  const inner = innerErrors(error).map((member) => readString(() => member.message, '') || errorName(member));
+  const details = [...new Set(inner)].filter((text) => !message.includes(text)).join('; ');
+  return message === '' || details === '' ? message + details : `${message}: ${details}`;
+}
+
+function innerErrors(error: Error): readonly Error[] {
+  try {
+    const { errors } = error as { readonly errors?: unknown };
+    return Array.isArray(errors) ? errors.slice(0, MAX_CAUSES).filter(isError) : [];
+  } catch {
+    return [];
+  }
+}
+
+/** The error's message, followed by that of its innermost cause, as in `fetch failed: connect ECONNREFUSED ...`. */
+export function errorReason(error: Error): string {
+  const message = errorMessage(error) || errorName(error);
+  let root = '';
+  let cause = causeOf(error);
+  for (let depth = 0; depth < MAX_CAUSES && isError(cause); depth++, cause = causeOf(cause))
+    root = errorMessage(cause) || root;
+  return message.includes(root) ? message : `${message}: ${root}`;
 }
 
 export function errorStack(error: Error): string {

@@ -1,7 +1,7 @@
 // The outcomes that handlers return. They are data; settlement.ts decides the action. The union is branded, so both the
 // compiler and the runtime reject look-alike objects.
 import type { Backoff } from './backoff.js';
-import { errorMessage, errorName, type DeadLetterCause, type Failure } from './failure-report.js';
+import { errorReason, type DeadLetterCause, type Failure } from './failure-report.js';
 import { describeValue, isErrorClass, toError } from '../base/errors.js';
 import { isTopic, type OutgoingMessage } from '../message/topic.js';
 import { OptionChecker, isDurationMs } from '../base/options.js';
@@ -270,7 +270,7 @@ export function failureOf(reason: string | Error): Failure {
   if ((reason as unknown) === undefined || (reason as unknown) === null || reason === '') return NO_REASON;
   if (typeof reason === 'string') return { reason };
   const error = toError(reason);
-  return { reason: errorMessage(error) || errorName(error), error };
+  return { reason: errorReason(error), error };
 }
 
 /** A rule for a handler's `onError` option, created by `on()`. */

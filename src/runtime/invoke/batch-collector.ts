@@ -1,9 +1,11 @@
 // Groups concurrent deliveries into calls of a batch handler. To the HandlerInvoker it looks like an ordinary handler. Each
 // delivery gets its own outcome and is settled separately. A batch that throws is halved until the failing deliveries are alone.
+import type { GroupPosition } from '../state/group-position.js';
+import { SplitBackoff, type SplitProgress } from './split-backoff.js';
 import type { BatchHandlerFunction, BatchLimits } from '../../core/handler/batch-handler.js';
 import type { Delivery } from '../../core/handler/delivery.js';
-import { PulseworkError, containRejection, describeValue } from '../../core/base/errors.js';
-import { isOutcome, retry, type Outcome } from '../../core/outcome/outcome.js';
+import { PulseworkError, containRejection, describeValue, toError } from '../../core/base/errors.js';
+import { defer, isOutcome, retry, type Outcome } from '../../core/outcome/outcome.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import type { Logger } from '../../ports/logger.js';
 import type { BusySlots } from './busy-slots.js';
@@ -20,8 +22,10 @@ export interface BatchCollectorOptions {
   readonly mayStart: (delivery: Delivery) => boolean;
   /** Calls the batch handler for these deliveries. */
   readonly around: (deliveries: readonly Delivery[], run: () => Promise<unknown>) => Promise<unknown>;
-  /** Whether one message may have caused the error, so that the batch should be split. @default never */
-  readonly splitsOn?: (error: unknown) => boolean;
+  /** Applies the handler's error rules. Without it, no batch is split. */
+  readonly outcomeOf?: (error: unknown) => Outcome;
+  /** Whether the delivery's batch should start without waiting for `maxWaitMs`. */
+  readonly cannotWait?: ((delivery: Delivery) => boolean) | undefined;
   /** Called for each delivery of a batch that is split. */
   readonly onSplit?: (delivery: Delivery) => void;
   readonly busySlots?: BusySlots | undefined;
@@ -36,18 +40,24 @@ export interface BatchMember {
   readonly payloadBytes: number;
   /** Limits the size of its batch, because a larger one timed out. */
   readonly maxMessages?: number | undefined;
+  readonly position?: GroupPosition | undefined;
 }
 
 interface WaitingMember extends BatchMember {
   readonly joinedMs: number;
   /** It has waited for `maxWaitMs`. */
   due: boolean;
+  /** Shared by the members of a batch that was split. */
+  split?: SplitProgress;
   readonly resolve: (outcome: Outcome) => void;
   readonly reject: (error: unknown) => void;
 }
 
 /** The parts of one batch, which run one after the other. */
 type Parts = readonly (readonly WaitingMember[])[];
+
+/** These outcomes say that no single message caused the error. */
+const NEVER_SPLIT: readonly Outcome['kind'][] = ['dependency-down', 'defer', 'fatal'];
 
 export class BatchCollector {
   readonly #options: BatchCollectorOptions;
@@ -59,9 +69,12 @@ export class BatchCollector {
   #running = 0;
   #flushing = false;
   #timer: Timer | undefined;
+  #reviewTimer: Timer | undefined;
+  readonly #backoff: SplitBackoff;
 
   constructor(options: BatchCollectorOptions) {
     this.#options = options;
+    this.#backoff = new SplitBackoff(options.clock);
   }
 
   /** Resolves with the delivery's outcome. Rejects if the batch handler throws or does not start. */
@@ -72,6 +85,19 @@ export class BatchCollector {
       run.collect();
       this.#waiting.push({ ...member, joinedMs: this.#options.clock.now(), due: false, resolve, reject });
       this.#waitingBytes += member.payloadBytes;
+      this.#startDue();
+      this.reviewWait();
+    });
+  }
+
+  /** Ends the wait if `cannotWait` says so, after the deliveries that are ready now have joined. */
+  reviewWait(): void {
+    const { cannotWait, clock } = this.#options;
+    if (cannotWait === undefined || this.#waiting.length === 0) return;
+    this.#reviewTimer ??= clock.setTimer(0, () => {
+      this.#reviewTimer = undefined;
+      if (!this.#waiting.some(({ delivery }) => cannotWait(delivery))) return;
+      for (const member of this.#waiting) member.due = true;
       this.#startDue();
     });
   }
@@ -90,6 +116,7 @@ export class BatchCollector {
 
   close(): void {
     this.#timer?.cancel();
+    this.#reviewTimer?.cancel();
     this.#waiting.length = 0;
     this.#splits.length = 0;
   }
@@ -149,7 +176,8 @@ export class BatchCollector {
   async #start([taken = [], ...rest]: Parts): Promise<void> {
     // A plugin can end a run early by returning an outcome without awaiting the handler.
     const collecting = taken.filter(({ run }) => run.collecting);
-    const members = collecting.filter((member) => this.#mayStart(member));
+    const call = {};
+    const members = inKeyOrder(collecting).filter((member) => this.#mayStart(member, call));
     if (members.length === 0) return rest.length === 0 ? undefined : this.#start(rest);
     this.#running++;
     this.#options.busySlots?.started();
@@ -162,7 +190,9 @@ export class BatchCollector {
     try {
       this.#resolveAll(members, await this.#handle(members));
     } catch (error) {
-      rest.unshift(...this.#splitOrReject(members, error));
+      const outcome = this.#options.outcomeOf?.(error);
+      rest.unshift(...this.#splitOrReject(members, error, outcome));
+      if (members.length === 1 && outcome?.kind.startsWith('retry') === true) this.#backOffIfDue(rest, error);
     }
     batch.end();
     // The batch was abandoned for one member before it threw, so its slot is already free.
@@ -175,24 +205,40 @@ export class BatchCollector {
   }
 
   /** The halves run within the same attempt. An interrupted run cannot continue, because its signal has aborted. */
-  #splitOrReject(members: readonly WaitingMember[], error: unknown): Parts {
-    const { splitsOn, onSplit } = this.#options;
+  #splitOrReject(members: readonly WaitingMember[], error: unknown, outcome: Outcome | undefined): Parts {
+    const { onSplit } = this.#options;
     const mayContinue = ({ run }: WaitingMember): boolean => run.hasStarted && run.interruption === undefined;
-    const splits = members.length > 1 && members.some(mayContinue) && splitsOn?.(error) === true;
+    const splits =
+      members.length > 1 && members.some(mayContinue) && outcome !== undefined && !NEVER_SPLIT.includes(outcome.kind);
     for (const member of members) if (!splits || !mayContinue(member)) member.reject(error);
     if (!splits) return [];
     const remaining = members.filter(mayContinue);
-    for (const { delivery, run } of remaining) {
-      onSplit?.(delivery);
-      run.collect();
+    const split = remaining[0]?.split ?? this.#backoff.begin();
+    for (const member of remaining) {
+      member.split = split;
+      onSplit?.(member.delivery);
+      member.run.collect();
+    }
+    if (this.#backoff.isActive) {
+      // The messages that began the backoff came first, and their neighbours may be bad too.
+      const tested = remaining[0]?.position === undefined ? remaining.splice(-1) : remaining.splice(0, 1);
+      return [tested, remaining];
     }
     const middle = Math.ceil(remaining.length / 2);
     return [remaining.slice(0, middle), remaining.slice(middle)];
   }
 
+  /** Call when a message has failed alone. Defers the other parts of its batch if the failures look like an outage. */
+  #backOffIfDue(rest: (readonly WaitingMember[])[], error: unknown): void {
+    const split = rest.flat()[0]?.split;
+    const delayMs = split && this.#backoff.singleFailed(split);
+    if (delayMs !== undefined) for (const { resolve } of rest.splice(0).flat()) resolve(defer(delayMs, toError(error)));
+  }
+
   /** A pause, disconnect or interruption may have occurred since the delivery joined. */
-  #mayStart({ delivery, run, reject }: WaitingMember): boolean {
-    if (run.interruption === undefined && this.#options.mayStart(delivery)) return true;
+  #mayStart({ delivery, run, position, reject }: WaitingMember, call: object): boolean {
+    if (run.interruption === undefined && this.#options.mayStart(delivery) && position?.joinCall(call) !== false)
+      return true;
     reject(run.interruption ?? run.postpone());
     return false;
   }
@@ -208,7 +254,15 @@ export class BatchCollector {
   #resolveAll(members: readonly WaitingMember[], result: unknown): void {
     if (Array.isArray(result)) return this.#resolveEach(members, result);
     const problem = sharedOutcomeProblem(result);
-    for (const { resolve } of members) resolve(problem === undefined ? (result as Outcome) : this.#failed(problem));
+    for (const member of members)
+      this.#resolve(member, problem === undefined ? (result as Outcome) : this.#failed(problem));
+  }
+
+  #resolve({ position, resolve }: WaitingMember, outcome: Outcome): void {
+    const isHandled = outcome.kind === 'success' || outcome.kind === 'skip';
+    if (isHandled) this.#backoff.succeeded();
+    if (position !== undefined) position.isHandled = isHandled;
+    resolve(outcome);
   }
 
   /**
@@ -227,12 +281,13 @@ export class BatchCollector {
     for (const outcome of outcomes) containRejection(outcome);
     const returned = `it returned ${outcomes.length} outcomes for ${deliveries} deliveries`;
     const rule = 'return a single outcome or one per delivery';
-    for (const [i, { resolve }] of members.entries()) {
+    for (const [i, member] of members.entries()) {
+      const { resolve } = member;
       const outcome = outcomes[i];
       if (outcomes.length > deliveries)
         resolve(this.#failed(`${returned}, so they cannot be matched to messages; ${rule}`));
       else if (i >= outcomes.length) resolve(this.#failed(`${returned} and none for this one; ${rule}`));
-      else resolve(isOutcome(outcome) ? outcome : this.#failed(notAnOutcome(outcome)));
+      else this.#resolve(member, isOutcome(outcome) ? outcome : this.#failed(notAnOutcome(outcome)));
     }
   }
 
@@ -267,6 +322,12 @@ class RunningBatch implements BatchRun {
     this.#state = 'ended';
     if (wasRunning) this.#freeSlot();
   }
+}
+
+/** Asynchronous decoding and plugins can change the order in which consecutive messages join. */
+function inKeyOrder(members: WaitingMember[]): WaitingMember[] {
+  if (members.every(({ position }) => position === undefined)) return members;
+  return members.sort((a, b) => (a.position?.index ?? 0) - (b.position?.index ?? 0));
 }
 
 function sharedOutcomeProblem(result: unknown): string | undefined {

@@ -1,5 +1,6 @@
 // The third stage of the pipeline. Decodes a message and runs the plugins and the handler. Errors, timeouts, undecodable
 // payloads and invalid return values all become an Outcome. Optional features are composed once, in the constructor.
+import type { GroupPosition } from '../state/group-position.js';
 import { toError } from '../../core/base/errors.js';
 import type { BatchHandlerFunction, BatchLimits } from '../../core/handler/batch-handler.js';
 import type { Delivery } from '../../core/handler/delivery.js';
@@ -49,6 +50,16 @@ export interface HandlerInvokerOptions {
   /** Returns the services that `idempotent` or `effects` needs for one delivery. */
   readonly idempotency: (record: DeliveryRecord) => IdempotencyContext;
   readonly gate: { mayJoinBatch(record: DeliveryRecord): boolean };
+  /** Undefined unless a batch handler has `ordering`. */
+  readonly orderedBatches: BatchOrder | undefined;
+}
+
+/** See `OrderedBatches`. */
+interface BatchOrder {
+  onBacklog: () => void;
+  cannotWait(record: DeliveryRecord): boolean;
+  positionOf(record: DeliveryRecord): GroupPosition | undefined;
+  inOrder(record: DeliveryRecord, result: RunResult | Promise<RunResult>): RunResult | Promise<RunResult>;
 }
 
 export class HandlerInvoker {
@@ -72,7 +83,7 @@ export class HandlerInvoker {
     this.#busySlots = plan.batch === undefined ? options.busySlots : undefined;
 
     // From the innermost layer to the outermost.
-    let handle: Handle = plugins.wrapHandler(handlerOf(plan, this.#batches), plan.plugins);
+    let handle: Handle = plugins.wrapHandler(handlerOf(options, this.#batches), plan.plugins);
     if (options.currentDelivery) handle = withContext(handle);
     if (guard !== undefined) handle = this.#withIdempotency(handle, guard);
     let call: Call = withDecoding(handle, new PayloadDecoder(plan, options.logger));
@@ -80,7 +91,8 @@ export class HandlerInvoker {
     let step: Step = this.#withOutcomeRules(call);
     if (timeouts !== undefined) step = withTimeout(step, timeouts);
     if (ackTimeouts !== undefined) step = withTimeout(step, ackTimeouts);
-    if (plan.batch !== undefined) step = withBatchTiming(withTimeoutSplit(step, plan.policy), options);
+    if (plan.batch !== undefined)
+      step = withKeyOrder(withBatchTiming(withTimeoutSplit(step, plan.policy), options), options);
 
     this.invoke = (record) => {
       this.#lastRunMs = record.startedMs;
@@ -233,15 +245,20 @@ function withBatchTiming(step: Step, { plan, telemetry, clock }: HandlerInvokerO
   };
 }
 
+function withKeyOrder(step: Step, { orderedBatches }: HandlerInvokerOptions): Step {
+  return orderedBatches === undefined ? step : (record, run) => orderedBatches.inOrder(record, step(record, run));
+}
+
 function newCollector(limits: BatchLimits, rules: OutcomeRules, options: HandlerInvokerOptions): BatchCollector {
-  const { plan, telemetry, gate, busySlots, clock, logger } = options;
-  return new BatchCollector({
+  const { plan, telemetry, gate, orderedBatches, busySlots, clock, logger } = options;
+  const collector = new BatchCollector({
     name: plan.name,
     handle: plan.handle as BatchHandlerFunction<never>,
     limits,
     concurrency: plan.concurrency,
     mayStart: (delivery) => gate.mayJoinBatch(RunDelivery.partsOf(delivery).record),
-    splitsOn: (error) => !['dependency-down', 'defer', 'fatal'].includes(rules.fromError(error).kind),
+    cannotWait: orderedBatches && ((delivery) => orderedBatches.cannotWait(RunDelivery.partsOf(delivery).record)),
+    outcomeOf: (error) => rules.fromError(error),
     onSplit: (delivery) => {
       const { record } = RunDelivery.partsOf(delivery);
       telemetry.dropped(record.observer);
@@ -257,14 +274,25 @@ function newCollector(limits: BatchLimits, rules: OutcomeRules, options: Handler
     clock,
     logger,
   });
+  if (orderedBatches !== undefined) orderedBatches.onBacklog = () => collector.reviewWait();
+  return collector;
 }
 
 /** Calls the handler or joins a batch. */
-function handlerOf(plan: HandlerPlan, batches: BatchCollector | undefined): HandlerFunction<unknown> {
+function handlerOf(
+  { plan, orderedBatches }: HandlerInvokerOptions,
+  batches: BatchCollector | undefined,
+): HandlerFunction<unknown> {
   if (batches === undefined) return plan.handle as HandlerFunction<unknown>;
   return (delivery) => {
     const { record, run } = RunDelivery.partsOf(delivery);
-    return batches.join({ delivery, run, payloadBytes: record.payloadBytes, maxMessages: record.maxBatchSize });
+    return batches.join({
+      delivery,
+      run,
+      payloadBytes: record.payloadBytes,
+      maxMessages: record.maxBatchSize,
+      position: orderedBatches?.positionOf(record),
+    });
   };
 }
 

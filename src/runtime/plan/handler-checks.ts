@@ -52,6 +52,7 @@ export function handlerProblems(
     checkOptions(definition.options, style, check);
     checkCombinations(definition.options, check);
     checkOrdering(definition.options, context.transport, check);
+    checkMessagesPerKey(definition, check);
     checkTopicOptions(definition.options, fullName, check);
     checkClientOptions(definition.options, context.transport, check);
     checkDuplicateGuards(definition, check);
@@ -189,6 +190,16 @@ function checkTopicOptions(options: HandlerOptions, fullName: (name: string) => 
     if (typeof name === 'string' && name.trim() !== '') checkTopicName(name, fullName, check);
   for (const topic of Array.isArray(options.publishes) ? options.publishes.filter(isTopic) : [])
     checkTopicName(topic.name, fullName, check);
+}
+
+/** Idempotency would skip a message that has to run again in order, and a quota would be bypassed. */
+function checkMessagesPerKey({ options, batch }: HandlerDefinition, check: OptionChecker): void {
+  if (((batch as HandlerDefinition['batch'] | null)?.maxMessagesPerKey ?? 1) <= 1) return;
+  if ((options.ordering ?? 'none') === 'none')
+    check.problem('"batch.maxMessagesPerKey" requires "ordering"; without it, a batch takes any messages');
+  for (const name of ['idempotent', 'fairness'] as const)
+    if (options[name] !== undefined)
+      check.problem(`"batch.maxMessagesPerKey" cannot be combined with "${name}"; remove one of them`);
 }
 
 function checkDuplicateGuards({ options, source, batch }: HandlerDefinition, check: OptionChecker): void {

@@ -51,6 +51,12 @@ export class HoldingLimits {
     return gate.isDraining || this.#waitingRetryCount >= plan.maxHeld;
   }
 
+  /** Whether any message waits for a retry or a delay. */
+  get hasDelayed(): boolean {
+    const { registry, delayed } = this.#options;
+    return registry.delayedNackCount + delayed.size > 0;
+  }
+
   /** A key whose ordering or quota queue is full, if any. */
   get fullKey(): string | undefined {
     const { keyQueues, ready } = this.#options;

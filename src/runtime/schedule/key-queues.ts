@@ -36,6 +36,11 @@ export class KeyQueues {
     return waitingKeyCount;
   }
 
+  /** The number of keys with a message in this worker. */
+  get size(): number {
+    return this.#queues.size;
+  }
+
   /** Whether a key queue is a partition; else it is a key. */
   get byPartition(): boolean {
     return this.#ordering === 'partition';
@@ -99,6 +104,26 @@ export class KeyQueues {
     if (next === undefined) this.#queues.delete(key);
     else this.#count(next, -1);
     return next;
+  }
+
+  /** Removes the first record behind the head of `key` if it matches. */
+  takeNext(key: string, matches: (record: DeliveryRecord) => boolean): DeliveryRecord | undefined {
+    const waiting = this.#queues.get(key) ?? [];
+    const [next] = waiting;
+    if (next === undefined || !matches(next)) return undefined;
+    waiting.shift();
+    this.#count(next, -1);
+    this.#resized(key, waiting.length);
+    return next;
+  }
+
+  /** Undoes `takeNext`. */
+  putBack(record: DeliveryRecord): void {
+    const key = this.keyOf(record) ?? '';
+    const waiting = this.#queues.get(key) ?? [];
+    waiting.unshift(record);
+    this.#count(record, 1);
+    this.#resized(key, waiting.length);
   }
 
   /** Removes the records behind `head` that have the same topic. */

@@ -1,5 +1,6 @@
 // The second stage of the pipeline. Decides which delivery runs next, given key order, fairness, delays and pauses.
 // Deliveries that wait for a retry hold no slot. Due retries run before new messages.
+import { OrderedBatches, type FinishedMember } from './ordered-batches.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Logger } from '../../ports/logger.js';
 import type { SubscriptionHealth } from '../../ports/runtime-view.js';
@@ -38,6 +39,7 @@ export interface SchedulerOptions {
   readonly gate: StartGate;
   readonly deliveryPause: DeliveryPause | undefined;
   readonly stalled: StalledDeliveries;
+  readonly stalls: { updateBackpressure(hasProgressed: boolean, hasDelayed: boolean): void };
   readonly telemetry: TelemetryHost;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -52,6 +54,8 @@ type SchedulerHealth = Pick<
 export class Scheduler {
   readonly limits: HoldingLimits;
   readonly blockedKeys: BlockedKeys;
+  /** Undefined unless a batch handler has `ordering`. */
+  readonly orderedBatches: OrderedBatches | undefined;
   readonly #options: SchedulerOptions;
   /** Undefined without `ordering`. */
   readonly #keyQueues: KeyQueues | undefined;
@@ -81,6 +85,8 @@ export class Scheduler {
       ...options,
     });
     this.blockedKeys = new BlockedKeys(this.#keyQueues, this.#delayed);
+    this.orderedBatches =
+      plan.batch && this.#keyQueues && new OrderedBatches(plan.batch, this.#keyQueues, options.connections);
     options.outage.onTrialSucceeded((probe) => this.#delayed.expedite(probe));
   }
 
@@ -134,6 +140,7 @@ export class Scheduler {
     const isLimitReached = this.limits.mustPause(pauses.has('held-full'));
     const isKeyQueueFull = this.limits.fullKey !== undefined;
     if (!isLimitReached && !isKeyQueueFull && !pauses.isPaused) return true;
+    this.#options.stalls.updateBackpressure(false, this.limits.hasDelayed);
     pauses.set('held-full', isLimitReached);
     pauses.set('lane-full', isKeyQueueFull);
     return !pauses.stopsReceiving;
@@ -147,18 +154,21 @@ export class Scheduler {
     } else if (this.#keyQueues?.enter(record) ?? true) {
       if (this.#options.stalled.wantsTrial) this.#options.stalled.trialStarted();
       this.#scheduleHead(record);
+    } else {
+      this.orderedBatches?.queuedBehind(record);
     }
   }
 
   /** Returns the next delivery to invoke and gives it a slot. While a dependency is down, only probes and trials run. */
   next(): DeliveryRecord | undefined {
     const { plan, slots, outage, pauses, gate, stalled, clock } = this.#options;
+    const { orderedBatches } = this;
     outage.setOutputStalled(stalled.mustPause, stalled.wantsTrial);
-    if (this.#ready.size === 0 && !outage.isActive) return undefined;
+    if (this.#ready.size === 0 && !outage.isActive && orderedBatches?.mayHaveFollower !== true) return undefined;
     if (slots.occupied >= outage.maxInFlight || pauses.stopsRuns || gate.mode === 'quiescing') return undefined;
     const nowMs = clock.now();
     if (!this.#slice.allows(nowMs)) return undefined;
-    const record = outage.isActive ? this.#takeProbe() : this.#ready.take();
+    const record = orderedBatches === undefined ? this.#takeReady() : this.#takeInGroup(orderedBatches, nowMs);
     if (record === undefined) return undefined;
     slots.take();
     if (plan.batch !== undefined) this.#batchBytes += Math.min(record.payloadBytes, plan.batch.maxBytes);
@@ -194,6 +204,36 @@ export class Scheduler {
 
   /** Acts on the result of a settlement: the delivery is done, waits in memory, or returns to the broker. */
   complete(record: DeliveryRecord, disposition: Disposition): void {
+    const { pauses, stalls } = this.#options;
+    const group = this.orderedBatches?.finish(record, disposition);
+    if (group === undefined) this.#apply(record, disposition);
+    else if (group.length > 0) this.#completeGroup(group);
+    if (pauses.isPaused)
+      stalls.updateBackpressure(
+        disposition.kind === 'settled' || disposition.kind === 'republished',
+        this.limits.hasDelayed,
+      );
+  }
+
+  /** The first member that is not settled becomes the head of its key queue. Later ones wait behind it again. */
+  #completeGroup(members: readonly FinishedMember[]): void {
+    const { gate, connections, registry, stalled } = this.#options;
+    for (const { record, disposition } of members) if (disposition.kind === 'settled') stalled.delete(record);
+    const [head = members[0], ...later] = members.filter(({ disposition }) => disposition.kind !== 'settled');
+    for (const { record } of later.toReversed()) {
+      if (record.state === 'ended') continue;
+      record.requeue();
+      if (gate.isDraining) this.#leaveUnacked(record);
+      else if (connections.isConnected(record.message)) this.#keyQueues?.putBack(record);
+      else {
+        this.#options.telemetry.dropped(record.detachSettlementObserver());
+        registry.suspend(record);
+      }
+    }
+    if (head !== undefined) this.#apply(head.record, head.disposition);
+  }
+
+  #apply(record: DeliveryRecord, disposition: Disposition): void {
     const { plan, stalled, outage, clock } = this.#options;
     switch (disposition.kind) {
       case 'settled':
@@ -263,8 +303,17 @@ export class Scheduler {
     for (const record of this.#delayed.take(() => true)) this.#leaveUnacked(record);
   }
 
-  #takeProbe(): DeliveryRecord | undefined {
+  #takeInGroup(batches: OrderedBatches, nowMs: number): DeliveryRecord | undefined {
+    const follower = this.#options.outage.isActive ? undefined : batches.takeFollower(nowMs);
+    if (follower !== undefined) return follower;
+    const head = this.#takeReady();
+    if (head !== undefined) batches.headStarted(head);
+    return head;
+  }
+
+  #takeReady(): DeliveryRecord | undefined {
     const { outage } = this.#options;
+    if (!outage.isActive) return this.#ready.take();
     const probe = this.#ready.takeFirst((record) => outage.isProbe(record));
     if (probe !== undefined || !outage.wantsTrial) return probe;
     const trial = this.#ready.takeAdmitted((record) => outage.isTrialCandidate(record));

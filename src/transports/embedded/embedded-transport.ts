@@ -237,6 +237,17 @@ export class EmbeddedTransport implements Transport {
     return this.broker.topics().filter((topic) => topic.startsWith(`persistent://${namespace}/`));
   }
 
+  /** @internal */
+  async backlogOf(topic: string, subscription: string): Promise<number> {
+    const { broker } = this;
+    if (!broker.hasTopic(topic) && broker.partitionCount(topic) === 0) return 0;
+    const partitions = broker.partitionsOf(topic).filter((partition) => broker.hasTopic(partition));
+    return partitions.reduce(
+      (sum, name) => sum + (broker.stats(name).subscriptions.get(subscription)?.backlog ?? 0),
+      0,
+    );
+  }
+
   supportsSchema(): boolean {
     return true;
   }

@@ -25,6 +25,9 @@ import { MAX_INT32 } from './pulsar-options.js';
 /** The connection polling interval. The client waits about 100 ms to reconnect, so no disconnect is missed. */
 export const POLL_INTERVAL_MS = 25;
 
+/** The client's queue has no byte limit, and the default for a batch handler would be thousands of messages. */
+const MAX_DEFAULT_PREFETCH = 100;
+
 export class PulsarSubscription implements Subscription, LinkOwner {
   readonly #spec: SubscriptionSpec;
   readonly #official: OfficialConnection;
@@ -183,7 +186,8 @@ export class PulsarSubscription implements Subscription, LinkOwner {
   async #attach(spec: SubscriptionSpec): Promise<void> {
     const official = this.#official;
     const topics = new Set((await Promise.all(spec.topics.map((topic) => official.partitionsOf(topic)))).flat());
-    const queueSize = Math.min(Math.max(1, Math.floor(spec.prefetch / topics.size)), MAX_INT32);
+    const prefetch = spec.adaptivePrefetch === true ? Math.min(spec.prefetch, MAX_DEFAULT_PREFETCH) : spec.prefetch;
+    const queueSize = Math.min(Math.max(1, Math.floor(prefetch / topics.size)), MAX_INT32);
     const added = [...topics].filter((topic) => !this.#links.has(topic));
     const links = await openAll(
       added.map((topic) => ConsumerLink.open(topic, spec, queueSize, { official, owner: this })),

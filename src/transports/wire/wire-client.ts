@@ -1,12 +1,13 @@
 // The standalone client for Pulsar's binary protocol. `WireTransport` adapts it to the runtime.
 import { isSchemaRejection } from '../../core/client/message-copies.js';
+import { EarlyMessages } from './consumer/early-messages.js';
 import { fullTopicName } from '../../core/message/topic-name.js';
 import { redeliversSingly } from '../../core/message/subscription-spec.js';
 import type { Transaction, TransactionOptions } from '../../ports/transaction.js';
 import type { TransportObserver } from '../../ports/transport.js';
 import { ClusterInspector } from './cluster/cluster-inspector.js';
 import { findEquivalentSchema } from './cluster/equivalent-schema.js';
-import { isTopicMissing } from './cluster/missing-topic.js';
+import { isTopicMissing, topicExists } from './cluster/missing-topic.js';
 import { retryTransient } from './network/retry-transient.js';
 import {
   resolvePublisherOptions,
@@ -190,6 +191,22 @@ export class WireClient {
     return isTopicMissing(this.#context, this.#resolveTopic(topic));
   }
 
+  /** See `Transport.backlogOf`. The binary protocol reports a backlog only to a consumer. @internal */
+  async backlogOf(topic: string, subscription: string): Promise<number> {
+    if (!(await topicExists(this.#context, this.#resolveTopic(topic)))) return 0;
+    const opened = await this.openSubscription({
+      topics: [topic],
+      subscription,
+      prefetch: 0,
+      initialPosition: 'latest',
+    });
+    try {
+return [...(await opened.backlogExtents()).values()].reduce((sum, { entries = 0 }) => sum + entries, 0);
+} finally {
+await opened.close();
+}
+  }
+
   /**
    * Starts a transaction. Pass it to `publish` and `acknowledge`, then commit or abort it. Keep it short: until it
    * ends, consumers of its topics receive nothing published after its first message.
@@ -251,9 +268,11 @@ export class WireClient {
         },
         acknowledge: (id) => consumer.acknowledge([id]),
       });
+    const early = resolved.delaysInClient ? new EarlyMessages(options.clock) : undefined;
     const redelivery = new ConsumerRedelivery(
       {
         subscription,
+        early,
         deadLetters,
         redeliversIndividually: redeliversSingly(spec.type),
         subject: `subscription "${spec.subscription}"`,
@@ -267,7 +286,7 @@ export class WireClient {
     const parts = { subscription, redelivery, clock: options.clock, hasAdmission };
     const order = keepsOrder ? new ConsumerOrder(parts) : undefined;
     const forget = (closed: WireConsumer): void => void this.#open.delete(closed);
-    const consumer: WireConsumer = new WireConsumer(subscription, { redelivery, order, forget });
+    const consumer: WireConsumer = new WireConsumer(subscription, { redelivery, order, early, forget });
     return consumer;
   }
 

@@ -88,6 +88,11 @@ export class WireTransport implements Transport {
     return this.client.inspector.isAutoCreationOff(topic);
   }
 
+  /** @internal */
+  backlogOf(topic: string, subscription: string): Promise<number> {
+    return this.client.backlogOf(topic, subscription);
+  }
+
   supportsSchema(): boolean {
     return true;
   }

@@ -67,6 +67,11 @@ export class ConsumerDeadLetters {
     return this.#last.size;
   }
 
+  /** Whether the message has had all its deliveries, as after `redeliver()` or a failure in another consumer. */
+  isOverLimit({ redeliveryCount }: ReceivedMessage): boolean {
+    return redeliveryCount > this.#options.policy.maxRedeliverCount;
+  }
+
   received(message: ReceivedMessage): void {
     if (message.redeliveryCount < this.#options.policy.maxRedeliverCount) return;
     const members = this.#last.get(message.id) ?? new Map<number, ReceivedMessage>();

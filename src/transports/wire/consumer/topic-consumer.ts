@@ -1,5 +1,6 @@
 // The consumer of one topic or partition: registration, reconnects, permits and acknowledgements. Each registration
 // starts a new generation and invalidates the previous one's state.
+import { checkPartitionExists } from '../cluster/missing-topic.js';
 import { deferred, endsWithin } from '../../../core/base/waits.js';
 import { TransportError, containRejection, toError } from '../../../core/base/errors.js';
 import type { ReceivedMessage } from '../../../core/message/message.js';
@@ -86,6 +87,7 @@ export class TopicConsumer implements ConsumerListener {
   #nextRegistration = deferred();
   readonly #location: TopicLocation;
 
+  #isPartitionMissing = false;
   #endReached = false;
   #closed = false;
 
@@ -385,6 +387,12 @@ export class TopicConsumer implements ConsumerListener {
 
   async #attach(): Promise<void> {
     await this.#seeks.whenIdle();
+    // Reconnecting must not create a partition, so it first tries without. A partition can exist in metadata only.
+    const isReconnectToPartition = this.#generation > 0 && this.#partition >= 0;
+    if (this.#isPartitionMissing) await checkPartitionExists(this.#context, this.topic);
+    const spec =
+      isReconnectToPartition && !this.#isPartitionMissing ? { ...this.#spec, createTopics: false } : this.#spec;
+    this.#isPartitionMissing = false;
     const connection = await this.#location.connect();
     this.#checkOpen();
     // Opening fails; later the topic is suspended instead (K-50).
@@ -396,12 +404,14 @@ export class TopicConsumer implements ConsumerListener {
     connection.consumers.set(this.#id, this);
     try {
       const parts = { topic: this.topic, consumerId: this.#id, consumerEpoch: this.#epoch };
-      const response = connection.request('SUBSCRIBE', subscribeBody(this.#spec, parts), this.topic);
+      const response = connection.request('SUBSCRIBE', subscribeBody(spec, parts), this.topic);
       await this.#location.rejectIfMoved(response);
     } catch (error) {
       connection.consumers.delete(this.#id);
+      const code = error instanceof TransportError ? error.code : undefined;
+      this.#isPartitionMissing = isReconnectToPartition && code === 'TOPIC_NOT_FOUND';
       // After a timeout the broker may still have registered the consumer, which would hold messages forever.
-      if (error instanceof TransportError && error.code === 'CALL_TIMED_OUT') this.#closeOnBroker(connection);
+      if (code === 'CALL_TIMED_OUT') this.#closeOnBroker(connection);
       if (toError(error).message.includes(ID_IN_USE)) {
         this.#closeOnBroker(connection);
         this.#id = this.#context.nextId();

@@ -151,6 +151,12 @@ export interface WireConsumerOptions extends WireSubscribeOptions {
    * @default false
    */
   readonly orderedProcessingAdmission?: boolean | undefined;
+  /**
+   * With `client`, a message that arrives before its delivery time waits in memory, and later messages overtake it. Use it
+   * on Exclusive and Failover, where brokers ignore delivery times, or if the broker has delayed delivery turned off.
+   * @default 'broker'
+   */
+  readonly delayedDelivery?: 'broker' | 'client' | undefined;
 }
 
 /** Adds `orderedNegativeAck`, for callers that hold back later messages of a failed key themselves. */
@@ -209,6 +215,7 @@ function withOrder(resolved: ResolvedSubscription, mode: OrderedNegativeAckMode 
 export interface ResolvedConsumer extends ResolvedSubscription {
   readonly redelivery: RedeliveryOptions;
   readonly hasAdmission: boolean;
+  readonly delaysInClient: boolean;
   readonly deadLetterPolicy: DeadLetterPolicy | undefined;
 }
 
@@ -219,8 +226,15 @@ export function resolveConsumerOptions(options: WireConsumerOptions, client: Cli
     checkDeadLetterPolicy(options.deadLetterPolicy, options.type ?? DEFAULT_WIRE_SUBSCRIPTION.type, checker);
     checkOrderedNegativeAck(options, checker);
     checkAdmission(options, client, checker);
+    checker.oneOf('delayedDelivery', options.delayedDelivery, ['broker', 'client']);
   };
-  const names = [...REDELIVERY_OPTIONS, 'deadLetterPolicy', 'orderedNegativeAck', 'orderedProcessingAdmission'];
+  const names = [
+    ...REDELIVERY_OPTIONS,
+    'deadLetterPolicy',
+    'delayedDelivery',
+    'orderedNegativeAck',
+    'orderedProcessingAdmission',
+  ];
   const resolved = withOrder(resolve(options, client.random, { names, check }), orderMode(options, client));
   const { negativeAckRedeliveryDelayMs, negativeAckBackoff, ackTimeoutMs, ackTimeoutBackoff } = options;
   const redelivery = { negativeAckRedeliveryDelayMs, negativeAckBackoff, ackTimeoutMs, ackTimeoutBackoff };
@@ -233,6 +247,7 @@ export function resolveConsumerOptions(options: WireConsumerOptions, client: Cli
     deadLetterPolicy,
     redelivery,
     hasAdmission: options.orderedProcessingAdmission === true,
+    delaysInClient: options.delayedDelivery === 'client',
   };
 }
 

@@ -1,5 +1,6 @@
 // Schedules a consumer's redeliveries for negative acknowledgements and ack timeouts. An entry is requested once, by
 // whichever is due first.
+import type { EarlyMessages } from './early-messages.js';
 import { toError } from '../../../core/base/errors.js';
 import type { MessageId } from '../../../core/message/message-id.js';
 import type { ReceivedMessage } from '../../../core/message/message.js';
@@ -15,6 +16,8 @@ const DEAD_LETTER_RETRY_MS = 5_000;
 export interface ConsumerRedeliveryParts {
   /** Undefined without `deadLetterPolicy`. */
   readonly deadLetters?: ConsumerDeadLetters | undefined;
+  /** Undefined unless the client delays messages. */
+  readonly early?: EarlyMessages | undefined;
   readonly subscription: Pick<Subscription, 'redeliver'>;
   /** Whether entries can be redelivered individually, as on Shared and Key_Shared (N-31). */
   readonly redeliversIndividually: boolean;
@@ -72,6 +75,13 @@ export class ConsumerRedelivery {
     return this.#nacks.size === 0 && (this.#timeouts?.size ?? 0) === 0 && (this.#parts.deadLetters?.size ?? 0) === 0;
   }
 
+  /** Call before delivery. @returns true if the message is dead-lettered instead. */
+  deadLetterIfOverLimit(message: ReceivedMessage): boolean {
+    if (this.#parts.deadLetters?.isOverLimit(message) !== true) return false;
+    void this.#deadLetter(message);
+    return true;
+  }
+
   delivered(message: ReceivedMessage): void {
     if (!this.#isFromCurrentConnection(message)) return;
     this.#timeouts?.add(message);
@@ -112,6 +122,7 @@ export class ConsumerRedelivery {
   /** Cancels the timers of returned entries, including other messages of the same batches. */
   redeliveryRequested(ids: readonly MessageId[]): void {
     if (!this.#parts.redeliversIndividually) return this.#clear();
+    this.#parts.early?.dropEntries(ids);
     this.acknowledged(ids.map((id) => ({ ...id, batchIndex: -1 })));
   }
 
@@ -127,6 +138,7 @@ export class ConsumerRedelivery {
 
   async close(): Promise<void> {
     this.#nacks.close();
+    this.#parts.early?.drop(() => true);
     this.#timeouts?.close();
     await this.#parts.deadLetters?.close();
   }
@@ -142,7 +154,7 @@ export class ConsumerRedelivery {
   #deadLetterIfExhausted(entry: MessageId): boolean {
     const messages = this.#parts.deadLetters?.exhausted(entry) ?? [];
     if (messages.length === 0) return false;
-    this.redeliveryRequested([entry]);
+    this.acknowledged([{ ...entry, batchIndex: -1 }]);
     for (const message of messages) void this.#deadLetter(message);
     return true;
   }
@@ -169,6 +181,7 @@ export class ConsumerRedelivery {
 
   #clear(topic?: string): void {
     this.#nacks.clear(topic);
+    this.#parts.early?.drop((id) => topic === undefined || id.topic === topic);
     this.#parts.deadLetters?.clear(topic);
     this.#timeouts?.clear(topic);
   }

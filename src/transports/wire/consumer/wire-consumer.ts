@@ -1,6 +1,8 @@
 // The standalone consumer: a subscription plus negative acknowledgement backoff (PIP-106) and an ack timeout. The
 // runtime manages its own delays and uses `WireSubscription` directly.
-import { PulseworkError, notSent } from '../../../core/base/errors.js';
+import { signalProblem } from '../../../core/client/receive-queue.js';
+import type { EarlyMessages } from './early-messages.js';
+import { PulseworkError, TransportError, notSent } from '../../../core/base/errors.js';
 import type { ReceivedMessage } from '../../../core/message/message.js';
 import { checkMessageId, type MessageId } from '../../../core/message/message-id.js';
 import { StateListener } from '../../../core/client/state-listener.js';
@@ -19,6 +21,8 @@ export interface WireConsumerParts {
   readonly redelivery: ConsumerRedelivery;
   /** Undefined if ordered negative acknowledgements are disabled. */
   readonly order: ConsumerOrder | undefined;
+  /** Undefined unless the client delays messages. */
+  readonly early: EarlyMessages | undefined;
   /** Called once at close. */
   readonly forget: (closed: WireConsumer) => void;
 }
@@ -27,14 +31,16 @@ export class WireConsumer implements Subscription {
   readonly #subscription: WireSubscription;
   readonly #redelivery: ConsumerRedelivery;
   readonly #order: ConsumerOrder | undefined;
+  readonly #early: EarlyMessages | undefined;
   readonly #forget: (closed: WireConsumer) => void;
   readonly #listener = new StateListener<SubscriptionState>();
   #closed = false;
 
-  constructor(subscription: WireSubscription, { redelivery, order, forget }: WireConsumerParts) {
+  constructor(subscription: WireSubscription, { redelivery, order, early, forget }: WireConsumerParts) {
     this.#subscription = subscription;
     this.#redelivery = redelivery;
     this.#order = order;
+    this.#early = early;
     this.#forget = forget;
     if (order !== undefined) subscription.watchMessages(order);
     subscription.onState((state) => this.#stateChanged(state));
@@ -44,7 +50,7 @@ export class WireConsumer implements Subscription {
    * Waits for the next message. Returns undefined after `close()` or when `signal` aborts. Do not call concurrently.
    */
   receive(signal: AbortSignal): Promise<ReceivedMessage | undefined> {
-    const next = this.#subscription.receive(signal);
+    const next = this.#next(signal);
     return this.#order === undefined && !this.#redelivery.tracksDeliveries ? next : this.#deliver(next, signal);
   }
 
@@ -114,10 +120,15 @@ export class WireConsumer implements Subscription {
 
   /**
    * Acknowledges all messages up to and including `id`.
-   * @throws TransportError NOT_SUPPORTED on Shared and Key_Shared.
+   * @throws TransportError NOT_SUPPORTED on Shared and Key_Shared; NOT_ALLOWED if the client is delaying an earlier message.
    */
   async acknowledgeCumulative(id: MessageId): Promise<void> {
     this.#subscription.checkCumulative(id);
+    if (this.#early?.hasBefore(id) === true) {
+      const text =
+        'a cumulative acknowledgement would include a delayed message that is not due yet; acknowledge individually';
+      throw new TransportError('NOT_ALLOWED', text, { retriable: false });
+    }
     this.#redelivery.acknowledgedThrough(id);
     await this.#subscription.acknowledgeCumulative(id);
   }
@@ -175,14 +186,21 @@ export class WireConsumer implements Subscription {
     await Promise.all([this.#redelivery.close(), this.#subscription.close()]);
   }
 
+  #next(signal: AbortSignal): Promise<ReceivedMessage | undefined> {
+    if (this.#early === undefined || signalProblem(signal) !== undefined) return this.#subscription.receive(signal);
+    return this.#early.next((interruption) => this.#subscription.receive(interruption), signal);
+  }
+
+  #withholds(message: ReceivedMessage): boolean {
+    return this.#order?.returnIfKeyBlocked(message) === true || this.#redelivery.deadLetterIfOverLimit(message);
+  }
+
   async #deliver(
     first: Promise<ReceivedMessage | undefined>,
     signal: AbortSignal,
   ): Promise<ReceivedMessage | undefined> {
     let message = await first;
-    while (message !== undefined && this.#order?.returnIfKeyBlocked(message) === true) {
-      message = await this.#subscription.receive(signal);
-    }
+    while (message !== undefined && this.#withholds(message)) message = await this.#next(signal);
     if (message !== undefined) this.#redelivery.delivered(message);
     return message;
   }

@@ -2,6 +2,8 @@
 import { expect, it } from 'vitest';
 import {
   ScriptedTopic,
+  TOPIC,
+  startClient,
   batchSection,
   receiveMany,
   receiveTexts,
@@ -29,58 +31,58 @@ it.each([
 );
 
 /** A paused subscription with three queued messages. */
-async function pausedWithSurplus(unackedMessages: number) {
-  const script: Script = {
-    CONSUMER_STATS: ({ requestId }, peer) => peer.send('CONSUMER_STATS_RESPONSE', { requestId, unackedMessages }),
-  };
-  const started = await start(ADAPTIVE, script);
-  started.subscription.pause();
-  started.deliver(0, batchSection(['a', 'b', 'c']));
-  await started.settled();
-  return { ...started, script };
+async function pausedWithSurplus() {
+  const script: Script = {};
+  const { client, server, ...started } = await startClient(script);
+  const subscription = await client.openSubscription({ topics: [TOPIC], subscription: 's', ...ADAPTIVE });
+  const { consumerId } = await server.command('SUBSCRIBE');
+  const topic = new ScriptedTopic(server, consumerId).face();
+  subscription.pause();
+  topic.deliver(0, batchSection(['a', 'b', 'c']));
+  await topic.settled();
+  const replace = async (isAllowed = true) =>
+    subscription.prefetchControl.replaceConsumer?.(subscription.topics()[0]!, () => isAllowed);
+  return { ...started, ...topic, server, subscription, script, replace, oldId: consumerId };
 }
 
-it('a paused consumer returns surplus messages by resubscribing, and uses the new consumer after resume', async () => {
-  const { subscription, server, after, consumerIds, all } = await pausedWithSurplus(3);
-  expect(await after(1_000)).toEqual([]);
-  const closed = await server.command('CLOSE_CONSUMER');
-  const [old, consumerId] = consumerIds();
-  expect(closed.consumerId).toBe(old);
-  expect(all('FLOW')).toHaveLength(1);
+it('a replaced consumer returns its queued messages, and the new one is used after resume', async () => {
+  const { subscription, server, all, replace, oldId } = await pausedWithSurplus();
+  expect(await replace()).toBe(true);
+  expect(await server.command('CLOSE_CONSUMER')).toMatchObject({ consumerId: oldId });
+  expect([all('FLOW').length, all('REDELIVER_UNACKNOWLEDGED_MESSAGES')]).toEqual([1, []]);
 
+  const { consumerId } = await server.command('SUBSCRIBE', 2);
   subscription.resume();
   expect(await server.command('FLOW', 2)).toEqual({ consumerId, messagePermits: 2 });
-  new ScriptedTopic(server, consumerId!).face().deliver(1, section('d'));
+  new ScriptedTopic(server, consumerId).face().deliver(1, section('d'));
   const [message] = await receiveMany(subscription, 1);
   await subscription.acknowledge([message!.id]);
   expect(all('ACK')).toMatchObject([{ consumerId, messageId: [{ entryId: 1 }] }]);
 });
 
-it('a paused consumer keeps surplus messages while the application holds one', async () => {
-  const { subscription, server, after, consumerIds } = await pausedWithSurplus(4);
-  await after(1_000);
-  await server.command('CONSUMER_STATS');
-  await after(0);
-  await after(0);
-  expect(consumerIds()).toHaveLength(1);
-  expect(await receiveTexts(subscription, 3)).toEqual(['a', 'b', 'c']);
-});
-
-it('a paused consumer is not replaced if a message is received while its replacement subscribes', async () => {
-  const { subscription, server, script, after, say } = await pausedWithSurplus(3);
-  script.SUBSCRIBE = () => undefined;
-  await after(1_000);
-  const { requestId, consumerId } = await server.command('SUBSCRIBE', 2);
-  await receiveMany(subscription, 1);
-  say('SUCCESS', { requestId });
+it('a consumer is not replaced if the worker has started a message in the meantime', async () => {
+  const { subscription, server, replace } = await pausedWithSurplus();
+  expect(await replace(false)).toBe(false);
+  const { consumerId } = await server.command('SUBSCRIBE', 2);
   expect(await server.command('CLOSE_CONSUMER')).toMatchObject({ consumerId });
-  expect(await receiveTexts(subscription, 2)).toEqual(['b', 'c']);
+  expect(await receiveTexts(subscription, 3)).toEqual(['a', 'b', 'c']);
 });
 
-it('a paused consumer is not replaced if the broker rejects its replacement', async () => {
-  const { subscription, server, script, after, consumerIds } = await pausedWithSurplus(3);
+it('a consumer is not replaced if the broker rejects its replacement', async () => {
+  const { subscription, server, script, replace } = await pausedWithSurplus();
   script.SUBSCRIBE = ({ requestId }, peer) => peer.send('ERROR', { requestId, error: 5, message: 'consumer limit' });
-  await after(1_000);
-  expect((await server.command('CLOSE_CONSUMER')).consumerId).toBe(consumerIds()[1]);
+  expect(await replace()).toBe(false);
+  const { consumerId } = await server.command('SUBSCRIBE', 2);
+  expect(await server.command('CLOSE_CONSUMER')).toMatchObject({ consumerId });
   expect(await receiveTexts(subscription, 3)).toEqual(['a', 'b', 'c']);
+});
+
+it('a default prefetch starts small, and large messages keep it small', async () => {
+  const { subscription, deliver, granted, after } = await start({ prefetch: 1_600, adaptivePrefetch: true });
+  await after(0);
+  expect(granted()).toBe(32);
+  deliver(0, section('x'.repeat(2 * 1024 * 1024)));
+  await receiveMany(subscription, 1);
+  await after(0);
+  expect(granted()).toBe(32);
 });

@@ -1,0 +1,153 @@
+// Combines `ordering` with a batch handler. With `batch.maxMessagesPerKey`, the head of a key queue and the messages behind
+// it run as a *group*. A member reaches the handler only after its predecessor, and its result counts only if the
+// predecessor's did. The other members return to the key queue without using an attempt.
+import { deferred, type Deferred } from '../../core/base/waits.js';
+import type { BatchLimits } from '../../core/handler/batch-handler.js';
+import type { DeliveryRecord } from '../state/delivery-record.js';
+import type { Disposition, RunResult } from '../state/disposition.js';
+import { GroupPosition } from '../state/group-position.js';
+import type { TopicConnections } from '../state/topic-connections.js';
+import type { KeyQueues } from './key-queues.js';
+
+interface Group {
+  readonly key: string;
+  readonly head: DeliveryRecord;
+  readonly members: Member[];
+  readonly finished: FinishedMember[];
+  bytes: number;
+  /** Whether a member has a result, so that no message may join. */
+  hasResult: boolean;
+}
+
+interface Member {
+  readonly group: Group;
+  readonly previous: Member | undefined;
+  readonly position: GroupPosition;
+  /** Whether this message and all before it are being acknowledged. Acknowledgements reach the broker in order. */
+  readonly isAcknowledging: Deferred<boolean>;
+  /** Whether this message and all before it are settled. */
+  readonly isSettled: Deferred<boolean>;
+}
+
+export interface FinishedMember {
+  readonly record: DeliveryRecord;
+  readonly disposition: Disposition;
+  readonly index: number;
+}
+
+export class OrderedBatches {
+  /** Called when a message starts to wait behind its key's head. */
+  onBacklog: () => void = () => undefined;
+  readonly #limits: BatchLimits;
+  readonly #maxPerKey: number;
+  readonly #keyQueues: KeyQueues;
+  readonly #connections: TopicConnections;
+  readonly #groups = new Map<string, Group>();
+  readonly #members = new Map<DeliveryRecord, Member>();
+  /** The groups whose key queue may have a message that can join. */
+  readonly #growing = new Set<Group>();
+
+  constructor(limits: BatchLimits, keyQueues: KeyQueues, connections: TopicConnections) {
+    this.#limits = limits;
+    this.#maxPerKey = Math.min(limits.maxMessagesPerKey ?? 1, limits.maxMessages);
+    this.#keyQueues = keyQueues;
+    this.#connections = connections;
+  }
+
+  get mayHaveFollower(): boolean {
+    return this.#growing.size > 0;
+  }
+
+  /** Whether waiting for a fuller batch is pointless, or would delay messages that cannot join it. */
+  cannotWait(record: DeliveryRecord): boolean {
+    const keyQueues = this.#keyQueues;
+    if (keyQueues.waitingBehind(record) > 0) return true;
+    if (!keyQueues.byPartition || keyQueues.size < this.#connections.partitions.length) return false;
+    return this.#maxPerKey === 1 || [...this.#groups.values()].every((group) => !this.#canGrow(group));
+  }
+
+  positionOf(record: DeliveryRecord): GroupPosition | undefined {
+    return this.#members.get(record)?.position;
+  }
+
+  /** Call when the head of a key queue gets a slot. */
+  headStarted(head: DeliveryRecord): void {
+    const key = this.#maxPerKey > 1 ? this.#keyQueues.keyOf(head) : undefined;
+    if (key === undefined) return;
+    const group: Group = { key, head, members: [], finished: [], bytes: 0, hasResult: false };
+    this.#groups.set(key, group);
+    this.#growing.add(group);
+    this.#join(group, head);
+  }
+
+  /** Call when a message has entered a key queue behind its head. */
+  queuedBehind(record: DeliveryRecord): void {
+    const group = this.#groups.get(this.#keyQueues.keyOf(record) ?? '');
+    if (group !== undefined) this.#growing.add(group);
+    this.onBacklog();
+  }
+
+  /** Removes a message from its key queue that can join a group. It must start at once. */
+  takeFollower(nowMs: number): DeliveryRecord | undefined {
+    for (const group of this.#growing) {
+      const fits = ({ pending, dueMs, payloadBytes }: DeliveryRecord): boolean =>
+        pending === undefined && dueMs <= nowMs && group.bytes + payloadBytes <= this.#limits.maxBytes;
+      const follower = this.#canGrow(group) ? this.#keyQueues.takeNext(group.key, fits) : undefined;
+      if (follower !== undefined) return this.#join(group, follower);
+      this.#growing.delete(group);
+    }
+    return undefined;
+  }
+
+  /** Withholds a member's result until it may be settled, and discards it if an earlier member has failed. */
+  inOrder(record: DeliveryRecord, result: RunResult | Promise<RunResult>): RunResult | Promise<RunResult> {
+    const member = this.#members.get(record);
+    return member === undefined ? result : awaitTurn(member, result);
+  }
+
+  /** @returns the members in key order once all have finished, none before that, or undefined without a group. */
+  finish(record: DeliveryRecord, disposition: Disposition): readonly FinishedMember[] | undefined {
+    const member = this.#members.get(record);
+    if (member === undefined) return undefined;
+    const { group, previous } = member;
+    const isSettled = disposition.kind === 'settled' && (previous?.isSettled.promise ?? true);
+    member.isAcknowledging.resolve(isSettled);
+    member.isSettled.resolve(isSettled);
+    this.#members.delete(record);
+    group.hasResult = true;
+    group.finished.push({ record, disposition, index: member.position.index });
+    if (group.finished.length < group.members.length) return [];
+    this.#groups.delete(group.key);
+    return group.finished.sort((a, b) => a.index - b.index);
+  }
+
+  #canGrow({ head, members, hasResult }: Group): boolean {
+    const limit = Math.min(this.#maxPerKey, head.maxBatchSize ?? Infinity);
+    return !hasResult && members.length < limit && members[0]?.position.call === undefined;
+  }
+
+  #join(group: Group, record: DeliveryRecord): DeliveryRecord {
+    const previous = group.members.at(-1);
+    const position = new GroupPosition(previous?.position);
+    const member: Member = { group, previous, position, isAcknowledging: deferred(), isSettled: deferred() };
+    group.members.push(member);
+    group.bytes += record.payloadBytes;
+    this.#members.set(record, member);
+    return record;
+  }
+}
+
+async function awaitTurn(member: Member, running: RunResult | Promise<RunResult>): Promise<RunResult> {
+  const { group, previous, position } = member;
+  const result = await running;
+  group.hasResult = true;
+  if (typeof result === 'string') return result;
+  const onlyAcknowledges = result.kind === 'skip' || (result.kind === 'success' && result.messages.length === 0);
+  if (previous !== undefined) {
+    // A member that did not reach the handler must not wait, because its predecessor may be waiting for it to finish.
+    if (position.call === undefined) return 'postponed';
+    if (!(await (onlyAcknowledges ? previous.isAcknowledging : previous.isSettled).promise)) return 'postponed';
+  }
+  if (onlyAcknowledges) member.isAcknowledging.resolve(true);
+  return result;
+}

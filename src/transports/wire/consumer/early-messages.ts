@@ -1,0 +1,84 @@
+// Client-side delayed delivery for the standalone consumer. A message that arrives before its delivery time waits here.
+// A redelivery request would raise its count, and on Exclusive and Failover would repeat every other message.
+import { sameEntry, type MessageId } from '../../../core/message/message-id.js';
+import { comparePositions } from '../../../core/client/entry-order.js';
+import { deliverAtMsOf } from '../../../core/message/deliver-at.js';
+import type { ReceivedMessage } from '../../../core/message/message.js';
+import type { Clock, Timer } from '../../../ports/clock.js';
+
+/** The same defaults as a handler's `maxHeld` and `maxHeldBytes`. */
+const MAX_MESSAGES = 40_000;
+const MAX_BYTES = 64 * 1024 * 1024;
+
+export class EarlyMessages {
+  readonly #clock: Clock;
+  readonly #timers = new Map<ReceivedMessage, Timer>();
+  /** In the order of their delivery times. */
+  readonly #due = new Set<ReceivedMessage>();
+  #bytes = 0;
+  #onChange: (() => void) | undefined;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  /** The next message that is due, from here or from `receive`. Nothing is received while the limits are reached. */
+  async next(
+    receive: (signal: AbortSignal) => Promise<ReceivedMessage | undefined>,
+    signal: AbortSignal,
+  ): Promise<ReceivedMessage | undefined> {
+    while (!signal.aborted) {
+      const [due] = this.#due;
+      if (due !== undefined) return this.#remove(due);
+      const interruption = new AbortController();
+      const interrupt = (): void => interruption.abort();
+      this.#onChange = interrupt;
+      signal.addEventListener('abort', interrupt);
+      const isFull = this.#timers.size >= MAX_MESSAGES || this.#bytes >= MAX_BYTES;
+      const arrival = isFull ? whenAborted(interruption.signal) : receive(interruption.signal);
+      const message = await arrival.finally(() => signal.removeEventListener('abort', interrupt));
+      if (message === undefined ? !interruption.signal.aborted : !this.#delayIfEarly(message)) return message;
+    }
+    return undefined;
+  }
+
+  /** Whether a cumulative acknowledgement of `id` would include a message that has not been delivered. */
+  hasBefore(id: MessageId): boolean {
+    const isOfTopic = (topic: string): boolean => id.topic === '' || topic === id.topic;
+    return [...this.#timers.keys()].some((early) => isOfTopic(early.id.topic) && comparePositions(early.id, id) <= 0);
+  }
+
+  /** Drops the messages of entries that the broker redelivers. */
+  dropEntries(ids: readonly MessageId[]): void {
+    this.drop((early) => ids.some((id) => id.partition === early.partition && sameEntry(id, early)));
+  }
+
+  drop(matches: (id: MessageId) => boolean): void {
+    for (const message of this.#timers.keys()) if (matches(message.id)) this.#remove(message);
+    this.#onChange?.();
+  }
+
+  #delayIfEarly(message: ReceivedMessage): boolean {
+    const delayMs = deliverAtMsOf(message) - this.#clock.now();
+    if (delayMs <= 0) return false;
+    const timer = this.#clock.setTimer(delayMs, () => {
+      this.#due.add(message);
+      this.#onChange?.();
+    });
+    this.#timers.set(message, timer);
+    this.#bytes += message.payload?.length ?? 0;
+    return true;
+  }
+
+  #remove(message: ReceivedMessage): ReceivedMessage {
+    this.#timers.get(message)?.cancel();
+    this.#timers.delete(message);
+    this.#due.delete(message);
+    this.#bytes -= message.payload?.length ?? 0;
+    return message;
+  }
+}
+
+function whenAborted(signal: AbortSignal): Promise<undefined> {
+  return new Promise((resolve) => signal.addEventListener('abort', () => resolve(undefined)));
+}

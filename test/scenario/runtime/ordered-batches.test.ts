@@ -1,0 +1,163 @@
+// Batch handlers with `ordering`, and the splitting of batches during an outage.
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import {
+  dependencyDown,
+  hours,
+  idempotent,
+  memoryIdempotencyStore,
+  poison,
+  retry,
+  seconds,
+  success,
+  topic,
+  type HandlerOptions,
+} from '../../../src/index.js';
+import { BatchWorld, type Orders } from '../../support/fixtures/batch-world.js';
+import { payloadOf } from '../../support/fixtures/runtime-world.js';
+
+let world: BatchWorld;
+beforeEach(() => void (world = new BatchWorld()));
+afterEach(() => world.end());
+
+const BY_PARTITION = { type: 'failover', ordering: 'partition' } as const;
+const BY_KEY = { type: 'key-shared', ordering: 'key' } as const;
+
+describe('with one message per key', () => {
+  it('a batch starts at once if every partition has a message in it', async () => {
+    await world.startBatches(() => success(), { ...BY_PARTITION, batch: { maxWaitMs: seconds(5) } });
+    await world.publishAll('a1 a2 a3');
+    await world.clock.advanceBy(10);
+    expect(world.batches).toEqual(['a1#1', 'a2#1', 'a3#1']);
+  });
+
+  it('a batch waits for other keys only while no message is queued behind it', async () => {
+    await world.startBatches(() => success(), { ...BY_KEY, batch: { maxWaitMs: seconds(5) } });
+    await world.publishAll('a1 b1', true);
+    await world.clock.advanceBy(seconds(1));
+    expect(world.batches).toEqual([]);
+    await world.publishAll('a2', true);
+    await world.clock.advanceBy(10);
+    expect(world.batches).toEqual(['a1#1 b1#1']);
+  });
+});
+
+describe.each<HandlerOptions>([BY_PARTITION, BY_KEY])('with maxMessagesPerKey and %j', (ordering) => {
+  const options = { ...ordering, batch: { maxMessages: 4, maxMessagesPerKey: 4 } };
+  const run = async (
+    handle: Parameters<BatchWorld['startBatches']>[0],
+    more: HandlerOptions = {},
+    names = 'a1 a2 a3 a4',
+  ) => {
+    await world.startBatches(handle, { ...options, ...more });
+    await world.publishAll(names, true);
+    await world.clock.advanceBy(seconds(10));
+    return world.batches;
+  };
+
+  it('a batch takes consecutive messages', async () => {
+    expect(await run(() => success(), {}, 'a1 a2 a3 a4 a5 a6')).toEqual(['a1#1 a2#1 a3#1 a4#1', 'a5#1 a6#1']);
+    expect(world.backlog('orders', 's')).toBe(0);
+  });
+
+  it('the messages after a failed one run again after it, without using an attempt', async () => {
+    const handle = (all: Orders) =>
+      all.map(({ payload, attempt }) => (payload === 'a2' && attempt === 1 ? retry() : success()));
+    expect(await run(handle)).toEqual(['a1#1 a2#1 a3#1 a4#1', 'a2#2 a3#1 a4#1']);
+    expect(world.settled).toEqual(['success#1', 'retry#1', 'success#2', 'success#1', 'success#1']);
+  });
+
+  it('a split never runs a message before its failed predecessor', async () => {
+    const written: string[] = [];
+    await run((all) => {
+      if (all.some(({ payload, attempt }) => payload === 'a2' && attempt === 1)) throw new Error('bad row');
+      written.push(...all.map(({ payload }) => payload));
+      return success();
+    });
+    expect(written).toEqual(['a1', 'a2', 'a3', 'a4']);
+  });
+
+  it('the messages after a dead letter are acknowledged without running again', async () => {
+    expect(await run((all) => all.map(({ payload }) => (payload === 'a2' ? poison('bad') : success())))).toHaveLength(
+      1,
+    );
+    expect(world.settled).toEqual(['success#1', 'poison#1', 'success#1', 'success#1']);
+  });
+
+  it('a blocked key keeps the later messages unacknowledged', async () => {
+    await run((all) => all.map(({ payload }) => (payload === 'a2' ? poison('bad') : success())), {
+      onDeadLetter: 'block-key',
+    });
+    expect(world.backlog('orders', 's')).toBe(3);
+  });
+
+  it('an outage probes with the first message only', async () => {
+    const batches = await run(() => (world.batches.length <= 2 ? dependencyDown('database') : success()));
+    expect(batches.slice(0, 3)).toEqual(['a1#1 a2#1 a3#1 a4#1', 'a1#1', 'a1#1']);
+    expect(batches.slice(3).join(' ')).toBe('a2#1 a3#1 a4#1');
+  });
+
+  it('outgoing messages are published in key order', async () => {
+    const out = topic<string>('out');
+    await run((all) => all.map(({ payload }) => success(out.message(payload))));
+    expect((await world.read('out')).map(payloadOf)).toEqual(['a1', 'a2', 'a3', 'a4']);
+  });
+});
+
+it.each<[HandlerOptions, string]>([
+  [{}, 'requires "ordering"'],
+  [{ ...BY_KEY, fairness: { ratePerSecond: 1 } }, 'cannot be combined with "fairness"'],
+  [
+    {
+      ...BY_KEY,
+      idempotent: idempotent({ store: memoryIdempotencyStore(), key: ({ originId }) => originId, ttlMs: hours(1) }),
+    },
+    'cannot be combined with "idempotent"',
+  ],
+])('startup rejects maxMessagesPerKey in combination %#', async (options, problem) => {
+  await expect(world.startBatches(() => success(), { ...options, batch: { maxMessagesPerKey: 2 } })).rejects.toThrow(
+    problem,
+  );
+});
+
+describe('splitting', () => {
+  const options = { batch: { maxMessages: 100 }, redelivery: { maxDeliveries: 10 } };
+  const rows = (count: number): string => Array.from({ length: count }, (_, row) => row).join(' ');
+
+  it('backs off during an outage, and only messages that failed alone use an attempt', async () => {
+    let isUp = false;
+    await world.startBatches(() => {
+      if (!isUp) throw new Error('too many connections');
+      return success();
+    }, options);
+    await world.publishAll(rows(400));
+    await world.clock.advanceBy(seconds(10));
+    const failed = [...world.batches];
+    expect(failed.length).toBeLessThan(100);
+    expect(world.settled.filter((text) => text.startsWith('retry'))).toHaveLength(
+      failed.filter((batch) => !batch.includes(' ')).length,
+    );
+    isUp = true;
+    await world.clock.advanceBy(seconds(10));
+    expect(world.backlog('orders', 's')).toBe(0);
+    expect(await world.deadLetterPayloads()).toEqual([]);
+  });
+
+  it.each([20, 100])('dead-letters exactly the bad rows if the first %i of 100 are bad', async (bad) => {
+    await world.startBatches(
+      (all) => {
+        if (all.some(({ payload }) => Number(payload) < bad)) throw new Error('constraint violated');
+        return success();
+      },
+      { batch: options.batch },
+    );
+    await world.publishAll(rows(100));
+    await world.clock.advanceBy(hours(1));
+    expect(
+      (await world.deadLetterPayloads())
+        .map(Number)
+        .toSorted((a, b) => a - b)
+        .join(' '),
+    ).toBe(rows(bad));
+    expect(world.backlog('orders', 's')).toBe(0);
+  });
+});

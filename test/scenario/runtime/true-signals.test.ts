@@ -1,0 +1,95 @@
+// Health, warnings and dead letter reasons describe what actually happens.
+import { afterEach, beforeEach, expect, it } from 'vitest';
+import { sleep } from '../../../src/core/base/waits.js';
+import {
+  defineHandler,
+  retryAfter,
+  seconds,
+  success,
+  topic,
+  type HandlerFunction,
+  type HandlerOptions,
+} from '../../../src/index.js';
+import { World } from '../../support/fixtures/runtime-world.js';
+
+let world: World;
+beforeEach(() => void (world = new World()));
+afterEach(() => world.end());
+
+function handlerOf(handle: HandlerFunction<unknown>, options: HandlerOptions = {}, source = 'jobs') {
+  return defineHandler({ name: source, source: topic(source), subscription: 's', ...options, handle });
+}
+
+const warnings = (text: string) => world.log.filter(({ level, message }) => level === 'warn' && message.includes(text));
+const ORDERED = { type: 'key-shared', ordering: 'key', maxLaneMessages: 20 } as const;
+
+it.each<[HandlerOptions, number]>([
+  [ORDERED, seconds(4)],
+  [ORDERED, seconds(20)],
+  [{ fairness: { ratePerSecond: 0.2 }, maxLaneMessages: 20 }, 0],
+])('a backlog of one key is no stall while messages succeed (%j, runs of %i ms)', async (options, runMs) => {
+  const runtime = await world.start({
+    handlers: [handlerOf(() => sleep(world.clock, runMs).then(() => success()), options)],
+  });
+  for (let job = 0; job < 100; job++) await world.publish('jobs', job, { key: 'big' });
+  const states = new Set<string | undefined>();
+  for (let second = 0; second < 90; second++) {
+    await world.clock.advanceBy(seconds(1));
+    states.add(runtime.health()[0]?.state);
+  }
+  expect([...states]).toContain('paused');
+  expect([...states]).not.toContain('degraded');
+  expect(warnings('progress stalled')).toEqual([]);
+});
+
+it('a full key queue behind a hanging run is a stall after a minute', async () => {
+  world.endsEarly = true;
+  const runtime = await world.start({ handlers: [handlerOf(() => new Promise(() => undefined), ORDERED)] });
+  for (let job = 0; job < 30; job++) await world.publish('jobs', job, { key: 'big' });
+  await world.clock.advanceBy(seconds(61));
+  expect(runtime.health()[0]).toMatchObject({ state: 'degraded', pausedBy: ['lane-full'] });
+});
+
+it('a worker warns of retries left in a removed retry topic, and a second handler finishes them', async () => {
+  const old = await world.start({ handlers: [handlerOf(() => retryAfter(seconds(200)), { retryTopic: true })] });
+  for (const job of [1, 2]) await world.publish('jobs', job);
+  await world.clock.advanceBy(100);
+  await world.drain(old);
+  const done: unknown[] = [];
+  const handle: HandlerFunction<unknown> = ({ payload }) => (done.push(payload), success());
+
+  await world.drain(await world.start({ handlers: [handlerOf(handle)] }));
+  const fields = { handler: 'jobs', topic: 'persistent://public/default/jobs-s-RETRY', backlog: 2 };
+  expect(warnings('retry topic')).toMatchObject([{ fields }]);
+
+  await world.start({ handlers: [handlerOf(handle), handlerOf(handle, {}, 'jobs-s-RETRY')] });
+  await world.clock.advanceBy(seconds(100));
+  expect(done).toEqual([]);
+  await world.clock.advanceBy(seconds(30));
+  expect(done).toEqual([1, 2]);
+  expect(warnings('retry topic')).toHaveLength(1);
+});
+
+it('the check for leftover retries does not create the retry topic', async () => {
+  await world.start({ handlers: [handlerOf(() => success())] });
+  await world.clock.advanceBy(100);
+  expect(world.broker.hasTopic('jobs-s-RETRY')).toBe(false);
+});
+
+const refused = new AggregateError([
+  new Error('connect ECONNREFUSED ::1:5432'),
+  new Error('connect ECONNREFUSED 127.0.0.1:5432'),
+]);
+const BOTH = 'connect ECONNREFUSED ::1:5432; connect ECONNREFUSED 127.0.0.1:5432';
+
+it.each([
+  [BOTH, refused],
+  [`fetch failed: ${BOTH}`, new TypeError('fetch failed', { cause: refused })],
+  ['cannot save: disk full', new Error('cannot save: disk full', { cause: new Error('disk full') })],
+])('a dead letter has the reason "%s"', async (reason, error) => {
+  await world.start({ handlers: [handlerOf(() => Promise.reject(error), { redelivery: { maxDeliveries: 1 } })] });
+  await world.publish('jobs', 1);
+  await world.clock.advanceBy(100);
+  const [letter] = await world.deadLetters('jobs', 's');
+  expect(letter?.properties['pulsework-reason']).toBe(reason);
+});

@@ -1,0 +1,44 @@
+// Client-side delayed delivery of the standalone consumer, against a scripted server in virtual time.
+import { expect, it } from 'vitest';
+import { never, receiveMany, receiveTexts, section } from '../../../../support/fakes/scripted-consumer.js';
+import { start } from './wire-consumer-kit.js';
+
+async function withEarlyMessage() {
+  const started = await start({ type: 'exclusive', delayedDelivery: 'client' });
+  started.deliver(0, section('early', { deliverAtTime: started.clock.now() + 5_000 }));
+  started.deliver(1, section('now'));
+  const [now] = await receiveMany(started.subscription, 1);
+  return { ...started, now: now! };
+}
+
+it('an early message is delivered when it is due, without a redelivery request', async () => {
+  const { subscription, after, now } = await withEarlyMessage();
+  expect(now.id.entryId).toBe(1);
+  const received: unknown[] = [];
+  void receiveTexts(subscription, 1).then((texts) => received.push(...texts));
+  await after(4_999);
+  expect(received).toEqual([]);
+  expect(await after(1)).toEqual([]);
+  expect(received).toEqual(['early']);
+});
+
+it('a cumulative acknowledgement that includes an early message is rejected', async () => {
+  const { subscription, now, all } = await withEarlyMessage();
+  await expect(subscription.acknowledgeCumulative(now.id)).rejects.toMatchObject({ code: 'NOT_ALLOWED' });
+  expect(all('ACK')).toEqual([]);
+});
+
+it('an early message is dropped when the broker redelivers everything', async () => {
+  const { subscription, after, now, deliver } = await withEarlyMessage();
+  await subscription.redeliver([now.id]);
+  await after(5_000);
+  deliver(2, section('next'), { consumerEpoch: 1 });
+  expect(await receiveTexts(subscription, 1)).toEqual(['next']);
+});
+
+it('closing ends a receive that waits for an early message', async () => {
+  const { subscription } = await withEarlyMessage();
+  const waiting = subscription.receive(never);
+  await subscription.close();
+  expect(await waiting).toBeUndefined();
+});
