@@ -14,6 +14,8 @@ import { durableKillsCampaign } from './durable-kills/durable-kills-campaign.js'
 import { faultsCampaign } from './faults/faults-campaign.js';
 import { differentialCampaign } from './differential/differential-campaign.js';
 import { killCampaign } from './kill/kill-campaign.js';
+import { loadBalanceCampaign } from './load-balance/load-balance-campaign.js';
+import { slowJobsCampaign } from './load-balance/slow-jobs-campaign.js';
 import { longOutagesCampaign } from './long-outages/long-outages-campaign.js';
 import { nackScheduleCampaign } from './nack-schedule/nack-schedule-campaign.js';
 import { optionPairsCampaign } from './option-pairs/option-pairs-campaign.js';
@@ -41,6 +43,7 @@ export const CAMPAIGNS: readonly Campaign[] = [
   faultsCampaign,
   retryRulesCampaign,
   longOutagesCampaign,
+  loadBalanceCampaign,
   killCampaign,
   durableKillsCampaign,
   orderingKillsCampaign,
@@ -67,6 +70,7 @@ export const CAMPAIGNS: readonly Campaign[] = [
   otelLinesCampaign,
   outageCampaign,
   redeliveryDelayCampaign,
+  slowJobsCampaign,
   brokerScaleCampaign,
   consumersCampaign,
   soakCampaign,
