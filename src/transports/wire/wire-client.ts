@@ -201,10 +201,10 @@ export class WireClient {
       initialPosition: 'latest',
     });
     try {
-return [...(await opened.backlogExtents()).values()].reduce((sum, { entries = 0 }) => sum + entries, 0);
-} finally {
-await opened.close();
-}
+      return [...(await opened.backlogExtents()).values()].reduce((sum, { entries = 0 }) => sum + entries, 0);
+    } finally {
+      await opened.close();
+    }
   }
 
   /**

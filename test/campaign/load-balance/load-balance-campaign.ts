@@ -1,7 +1,16 @@
 // `load-balance`: handler speed, message size and the number of workers change during a run, in virtual time.
 import { sleep } from '../../../src/core/base/waits.js';
 import { EmbeddedBroker, embedded } from '../../../src/embedded.js';
-import { Runtime, defineHandler, seconds, success, topic, type Delivery, type Plugin, type Subscription } from '../../../src/index.js';
+import {
+  Runtime,
+  defineHandler,
+  seconds,
+  success,
+  topic,
+  type Delivery,
+  type Plugin,
+  type Subscription,
+} from '../../../src/index.js';
 import { FakeClock } from '../../../src/testing.js';
 import { scattered } from '../../support/seeded.js';
 import type { Campaign } from '../campaign.js';
@@ -44,7 +53,12 @@ class LoadProgram {
   constructor(seed: number) {
     this.#random = scattered(seed);
     const mode = this.#pick(['shared', 'shared', 'retry-topic', 'ordered']);
-    this.#shape = { mode, concurrency: this.#pick([1, 4, 16]), batches: this.#pick([false, true]), partitions: this.#pick([0, 3]) };
+    this.#shape = {
+      mode,
+      concurrency: this.#pick([1, 4, 16]),
+      batches: this.#pick([false, true]),
+      partitions: this.#pick([0, 3]),
+    };
     if (this.#shape.partitions > 0) this.#broker.createPartitionedTopic('jobs', this.#shape.partitions);
   }
 
@@ -55,13 +69,18 @@ class LoadProgram {
       const padding = 'x'.repeat(this.#pick([10, MAX_PADDING]));
       for (let left = this.#pick([3, 20, 60]); left > 0; left--) {
         const job: Job = { id: this.#published++, ms, padding };
-        await this.#broker.publish('jobs', { payload: Buffer.from(JSON.stringify(job)), properties: {}, key: `k${job.id % KEYS}` });
+        await this.#broker.publish('jobs', {
+          payload: Buffer.from(JSON.stringify(job)),
+          properties: {},
+          key: `k${job.id % KEYS}`,
+        });
       }
       await this.#observe(1);
       await this.#changeWorkers();
       await this.#observe(this.#pick([1, 10, 40]));
     }
-    for (const { runtime } of this.#workers) if (runtime?.state === 'running') runtime.subscription('s', 'jobs').resume();
+    for (const { runtime } of this.#workers)
+      if (runtime?.state === 'running') runtime.subscription('s', 'jobs').resume();
     for (let left = 1_000; left > 0 && this.#started.size < this.#published; left--) await this.#observe(10);
     if (this.#started.size < this.#published) this.#violations.add('some jobs never ran');
     const drained = Promise.all(this.#workers.map(async ({ runtime }) => runtime?.drain()));
@@ -112,7 +131,11 @@ class LoadProgram {
     };
     const isOrdered = mode === 'ordered';
     const options = {
-      name: 'h', source: topic<Job>('jobs'), subscription: 's', concurrency, retryTopic: mode === 'retry-topic',
+      name: 'h',
+      source: topic<Job>('jobs'),
+      subscription: 's',
+      concurrency,
+      retryTopic: mode === 'retry-topic',
       ...(isOrdered && ({ type: 'key-shared', ordering: 'key' } as const)),
     };
     const batch = { maxMessages: 20, maxBytes: MAX_BATCH_BYTES, maxMessagesPerKey: isOrdered ? 5 : undefined };
@@ -120,15 +143,30 @@ class LoadProgram {
       ? defineHandler({ ...options, batch, handle: (deliveries) => this.#handle(deliveries) })
       : defineHandler({ ...options, handle: (delivery) => this.#handle([delivery]) });
     const ignore = (): void => undefined;
-    const logger = { debug: ignore, info: ignore, warn: ignore, error: (text: string) => void this.#violations.add(`logged "${text}"`) };
-    worker.runtime = await Runtime.start({ transport, clock: this.#clock, logger, plugins: [meter], handlers: [handler] });
+    const logger = {
+      debug: ignore,
+      info: ignore,
+      warn: ignore,
+      error: (text: string) => void this.#violations.add(`logged "${text}"`),
+    };
+    worker.runtime = await Runtime.start({
+      transport,
+      clock: this.#clock,
+      logger,
+      plugins: [meter],
+      handlers: [handler],
+    });
     this.#workers.push(worker);
   }
 
   async #handle(deliveries: readonly Delivery<Job>[]) {
-    for (const { payload: { id }, attempt } of deliveries) {
+    for (const {
+      payload: { id },
+      attempt,
+    } of deliveries) {
       if (this.#started.has(id) || attempt !== 1) this.#violations.add(`job ${id} ran again, or used an attempt`);
-      if (this.#shape.mode === 'ordered' && id < (this.#lastOfKey.get(id % KEYS) ?? 0)) this.#violations.add(`job ${id} was overtaken`);
+      if (this.#shape.mode === 'ordered' && id < (this.#lastOfKey.get(id % KEYS) ?? 0))
+        this.#violations.add(`job ${id} was overtaken`);
       this.#started.add(id);
       this.#lastOfKey.set(id % KEYS, id);
     }
@@ -147,7 +185,8 @@ class LoadProgram {
         worker.idleMs = isWorkWaiting && worker.isTakingWork && worker.messages === 0 ? worker.idleMs + seconds(1) : 0;
         if (worker.idleMs > MAX_IDLE_MS) this.#violations.add('a worker was idle while another held unstarted jobs');
         const prefetched = worker.subscriptions.flatMap(({ prefetchControl }) => prefetchControl?.queued() ?? []);
-        if (worker.bytes > maxInPipeline || prefetched.length > MAX_PREFETCH) this.#violations.add('a worker exceeded its memory bound');
+        if (worker.bytes > maxInPipeline || prefetched.length > MAX_PREFETCH)
+          this.#violations.add('a worker exceeded its memory bound');
       }
     }
   }

@@ -51,7 +51,9 @@ class Fleet {
     });
     const ignore = (): void => undefined;
     const logger = { debug: ignore, info: ignore, warn: ignore, error: ignore };
-    this.workers.push(await Runtime.start({ transport: wire({ serviceUrl: this.#serviceUrl }), logger, handlers: [handler] }));
+    this.workers.push(
+      await Runtime.start({ transport: wire({ serviceUrl: this.#serviceUrl }), logger, handlers: [handler] }),
+    );
   }
 
   /** Publishes one entry per job, or producer batches through a publisher of their own. */
@@ -60,7 +62,9 @@ class Fleet {
       ? this.#client.publisher(this.#name)
       : (this.#publisher ??= this.#client.publisher(this.#name, { batching: false })));
     const jobs = Array.from({ length: count }, (): Job => ({ id: this.#sent++, ms, sentMs: Date.now() }));
-    await Promise.all(jobs.map((job) => publisher.publish({ payload: Buffer.from(JSON.stringify(job)), properties: {} })));
+    await Promise.all(
+      jobs.map((job) => publisher.publish({ payload: Buffer.from(JSON.stringify(job)), properties: {} })),
+    );
   }
 
   async untilFinished(): Promise<void> {
