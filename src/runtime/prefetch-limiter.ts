@@ -37,7 +37,8 @@ export interface PrefetchLimiterOptions {
   readonly control: PrefetchControl;
   readonly receiver: Receiver;
   readonly scheduler: Scheduler;
-  readonly registry: DeliveryRegistry;
+  readonly invoker: { readonly roomInBatches: number };
+readonly registry: DeliveryRegistry;
   readonly connections: TopicConnections;
   readonly pauses: { readonly stopsReceiving: boolean };
   readonly gate: StartGate;
@@ -74,8 +75,7 @@ export class PrefetchLimiter implements PrefetchWorker {
 
   freeSlots(): number | undefined {
     if (!this.#isSlow) return undefined;
-    const { gate, scheduler } = this.#options;
-    return gate.isDraining ? 0 : Math.max(1, scheduler.freeSlots);
+    return this.#options.gate.isDraining ? 0 : Math.max(1, this.#freeSlots);
   }
 
   messagesQueued(): void {
@@ -103,8 +103,10 @@ export class PrefetchLimiter implements PrefetchWorker {
 
   /** Whether the consumer loop may ask the transport for a message. */
   get mayReceive(): boolean {
-    const { mode } = this.#options.gate;
-    return mode === 'open' || (mode === 'running-leftovers' && this.#hasLeftovers());
+    const { gate, invoker } = this.#options;
+if (gate.mode !== 'open') return gate.mode === 'running-leftovers' && this.#hasLeftovers();
+// A shutdown receives only the rest of its producer batches.
+return !this.#isSlow || invoker.roomInBatches > 0 || this.#shutdown !== undefined;
   }
 
   drain(deadlineMs: number): void {
@@ -139,7 +141,7 @@ export class PrefetchLimiter implements PrefetchWorker {
   }
 
   async #check(): Promise<void> {
-    const { gate, pauses, clock, control, wake } = this.#options;
+    const { gate, pauses, wake } = this.#options;
     const timer = this.#timer;
     const finished = this.#finishedSinceCheck;
     this.#finishedSinceCheck = 0;
@@ -152,12 +154,24 @@ export class PrefetchLimiter implements PrefetchWorker {
     wake();
     if (this.#timer !== timer) return;
     this.#timer = undefined;
-    // Once nothing has happened for this long, only a new event can change the result of a check.
-    const mayChange = clock.now() - this.#lastActivityMs <= SOON_MS + CHECK_INTERVAL_MS;
-    const holdsWork = control.queued().length > 0 || (control.overRequestedTopics?.().length ?? 0) > 0;
+    
     if (gate.mode === 'quiescing') this.#schedule(QUIESCE_CHECK_INTERVAL_MS);
-    else if (mayChange && holdsWork) this.#schedule(CHECK_INTERVAL_MS);
-  }
+    else if (this.#needsAnotherCheck()) this.#schedule(CHECK_INTERVAL_MS);
+}
+
+#needsAnotherCheck(): boolean {
+const { control, registry, clock } = this.#options;
+if (control.queued().length === 0 && (control.overRequestedTopics?.().length ?? 0) === 0) return false;
+// Once nothing has happened for this long, only a new event can change the result of a check.
+const sinceMs = clock.now() - SOON_MS - CHECK_INTERVAL_MS;
+return this.#lastActivityMs >= sinceMs || (registry.newestRunMs ?? -Infinity) >= sinceMs;
+}
+
+/** A batch handler can have room for more messages although it cannot start another batch. */
+get #freeSlots(): number {
+const { scheduler, invoker } = this.#options;
+return Math.min(scheduler.freeSlots, invoker.roomInBatches);
+}
 
   /** The worker is paused or shutting down. */
   async #returnAll(): Promise<void> {
@@ -193,7 +207,7 @@ export class PrefetchLimiter implements PrefetchWorker {
   /** Estimates how many queued messages start within `SOON_MS`. An explicit `prefetch` is the minimum. */
   #startsSoon(finished: number): number {
     const { plan, scheduler, registry, clock } = this.#options;
-    if (finished === 0 && scheduler.freeSlots === 0)
+    if (finished === 0 && this.#freeSlots === 0)
       this.#runMs = Math.max(this.#runMs ?? 0, clock.now() - (registry.newestRunMs ?? Infinity));
     const runMs = this.#runMs ?? 0;
     const expected = runMs >= SOON_MS ? 0 : (scheduler.slotCount * SOON_MS) / runMs;
@@ -257,7 +271,7 @@ export class PrefetchLimiter implements PrefetchWorker {
     const pins = this.#pins();
     const returnable = control.queued().filter(({ id }) => pins.get(id.topic) !== 'lasting' && !isNonPersistent(id));
     if (gate.mode !== 'quiescing') this.#underusedSinceMs = undefined;
-    else if (scheduler.freeSlots > 0) this.#underusedSinceMs ??= nowMs;
+    else if (this.#freeSlots > 0) this.#underusedSinceMs ??= nowMs;
     const underusedMs = nowMs - (this.#underusedSinceMs ?? nowMs);
     const isInVain = !canReplace || underusedMs > Math.max(SOON_MS, this.#runMs ?? 0);
     const isWorthwhile = returnable.length > QUIESCE_FROM * scheduler.slotCount && nowMs >= this.#nextQuiesceMs;

@@ -105,7 +105,12 @@ export class HandlerInvoker {
     return this.#lastRunMs;
   }
 
-  /** Starts partial batches without waiting for more messages. */
+  /** How many more messages fit into batches that could start now. Infinity unless this is a batch handler. */
+get roomInBatches(): number {
+return this.#batches?.room ?? Infinity;
+}
+
+/** Starts partial batches without waiting for more messages. */
   flush(): void {
     this.#batches?.flush();
   }

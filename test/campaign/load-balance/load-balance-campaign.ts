@@ -45,7 +45,9 @@ class LoadProgram {
   readonly #random: () => number;
   readonly #shape;
   readonly #workers: Worker[] = [];
-  readonly #started = new Set<number>();
+  /** Jobs that have started or have joined a batch. */
+readonly #accepted = new Set<number>();
+readonly #started = new Set<number>();
   readonly #lastOfKey = new Map<number, number>();
   readonly #violations = new Set<string>();
   #published = 0;
@@ -100,7 +102,7 @@ class LoadProgram {
     if (change === 'add') return;
     worker.isTakingWork = false;
     if (change === 'pause') worker.runtime?.subscription('s', 'jobs').pause();
-    else void worker.runtime?.drain();
+    else void worker.runtime?.drain({ deadlineMs: seconds(600) });
   }
 
   async #addWorker(): Promise<void> {
@@ -116,10 +118,11 @@ class LoadProgram {
     const meter: Plugin = {
       name: 'meter',
       aroundHandler: async (delivery, next) => {
-        const { length } = (delivery.payload as Job).padding;
+        const { id, padding } = delivery.payload as Job;
+this.#accepted.add(id);
         const count = (change: 1 | -1): void => {
           worker.messages += change;
-          worker.bytes += change * length;
+          worker.bytes += change * padding.length;
         };
         count(1);
         try {
@@ -180,7 +183,7 @@ class LoadProgram {
     for (let second = 0; second < durationSeconds; second++) {
       await this.#clock.advanceBy(seconds(1));
       // On Key_Shared, a job cannot move to any idle worker.
-      const isWorkWaiting = mode !== 'ordered' && this.#published > this.#started.size;
+      const isWorkWaiting = mode !== 'ordered' && this.#published > this.#accepted.size;
       for (const worker of this.#workers) {
         worker.idleMs = isWorkWaiting && worker.isTakingWork && worker.messages === 0 ? worker.idleMs + seconds(1) : 0;
         if (worker.idleMs > MAX_IDLE_MS) this.#violations.add('a worker was idle while another held unstarted jobs');

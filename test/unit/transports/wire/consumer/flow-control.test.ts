@@ -1,4 +1,6 @@
 // Permits and the return of surplus messages, against a scripted server on virtual time.
+import { FakeClock } from '../../../../../src/testing.js';
+import { AdaptivePrefetch } from '../../../../../src/transports/wire/consumer/adaptive-prefetch.js';
 import { expect, it } from 'vitest';
 import {
   ScriptedTopic,
@@ -77,12 +79,18 @@ it('a consumer is not replaced if the broker rejects its replacement', async () 
   expect(await receiveTexts(subscription, 3)).toEqual(['a', 'b', 'c']);
 });
 
-it('a default prefetch starts small, and large messages keep it small', async () => {
+it('a default prefetch starts small, and grows once the messages are known to be small', async () => {
   const { subscription, deliver, granted, after } = await start({ prefetch: 1_600, adaptivePrefetch: true });
   await after(0);
   expect(granted()).toBe(32);
-  deliver(0, section('x'.repeat(2 * 1024 * 1024)));
+  deliver(0, section('small'));
   await receiveMany(subscription, 1);
   await after(0);
-  expect(granted()).toBe(32);
+  expect(granted()).toBe(1_601);
+});
+
+it('large messages limit a default prefetch to 32 MiB', () => {
+  const prefetch = new AdaptivePrefetch(new FakeClock());
+  prefetch.arrived(4 * 1024 * 1024);
+  expect(prefetch.memoryLimit).toBe(8);
 });
