@@ -129,7 +129,19 @@ export function createPipeline(plan: HandlerPlan, subscription: Subscription, co
   const control = subscription.prefetchControl;
   const limiter =
     control &&
-    new PrefetchLimiter({ plan, control, receiver, scheduler, invoker, registry, connections, pauses, gate, clock, wake });
+    new PrefetchLimiter({
+      plan,
+      control,
+      receiver,
+      scheduler,
+      invoker,
+      registry,
+      connections,
+      pauses,
+      gate,
+      clock,
+      wake,
+    });
   const loop: ConsumerLoop = new ConsumerLoop({
     limiter,
     receiver,

@@ -38,7 +38,7 @@ export interface PrefetchLimiterOptions {
   readonly receiver: Receiver;
   readonly scheduler: Scheduler;
   readonly invoker: { readonly roomInBatches: number };
-readonly registry: DeliveryRegistry;
+  readonly registry: DeliveryRegistry;
   readonly connections: TopicConnections;
   readonly pauses: { readonly stopsReceiving: boolean };
   readonly gate: StartGate;
@@ -104,9 +104,9 @@ export class PrefetchLimiter implements PrefetchWorker {
   /** Whether the consumer loop may ask the transport for a message. */
   get mayReceive(): boolean {
     const { gate, invoker } = this.#options;
-if (gate.mode !== 'open') return gate.mode === 'running-leftovers' && this.#hasLeftovers();
-// A shutdown receives only the rest of its producer batches.
-return !this.#isSlow || invoker.roomInBatches > 0 || this.#shutdown !== undefined;
+    if (gate.mode !== 'open') return gate.mode === 'running-leftovers' && this.#hasLeftovers();
+    // A shutdown receives only the rest of its producer batches.
+    return !this.#isSlow || invoker.roomInBatches > 0 || this.#shutdown !== undefined;
   }
 
   drain(deadlineMs: number): void {
@@ -154,24 +154,24 @@ return !this.#isSlow || invoker.roomInBatches > 0 || this.#shutdown !== undefine
     wake();
     if (this.#timer !== timer) return;
     this.#timer = undefined;
-    
+
     if (gate.mode === 'quiescing') this.#schedule(QUIESCE_CHECK_INTERVAL_MS);
     else if (this.#needsAnotherCheck()) this.#schedule(CHECK_INTERVAL_MS);
-}
+  }
 
-#needsAnotherCheck(): boolean {
-const { control, registry, clock } = this.#options;
-if (control.queued().length === 0 && (control.overRequestedTopics?.().length ?? 0) === 0) return false;
-// Once nothing has happened for this long, only a new event can change the result of a check.
-const sinceMs = clock.now() - SOON_MS - CHECK_INTERVAL_MS;
-return this.#lastActivityMs >= sinceMs || (registry.newestRunMs ?? -Infinity) >= sinceMs;
-}
+  #needsAnotherCheck(): boolean {
+    const { control, registry, clock } = this.#options;
+    if (control.queued().length === 0 && (control.overRequestedTopics?.().length ?? 0) === 0) return false;
+    // Once nothing has happened for this long, only a new event can change the result of a check.
+    const sinceMs = clock.now() - SOON_MS - CHECK_INTERVAL_MS;
+    return this.#lastActivityMs >= sinceMs || (registry.newestRunMs ?? -Infinity) >= sinceMs;
+  }
 
-/** A batch handler can have room for more messages although it cannot start another batch. */
-get #freeSlots(): number {
-const { scheduler, invoker } = this.#options;
-return Math.min(scheduler.freeSlots, invoker.roomInBatches);
-}
+  /** A batch handler can have room for more messages although it cannot start another batch. */
+  get #freeSlots(): number {
+    const { scheduler, invoker } = this.#options;
+    return Math.min(scheduler.freeSlots, invoker.roomInBatches);
+  }
 
   /** The worker is paused or shutting down. */
   async #returnAll(): Promise<void> {

@@ -78,12 +78,12 @@ export class BatchCollector {
   }
 
   /** How many more deliveries fit into batches that could start now. */
-get room(): number {
-const { concurrency, limits } = this.#options;
-return Math.max(0, (concurrency - this.#running) * limits.maxMessages - this.#waiting.length);
-}
+  get room(): number {
+    const { concurrency, limits } = this.#options;
+    return Math.max(0, (concurrency - this.#running) * limits.maxMessages - this.#waiting.length);
+  }
 
-/** Resolves with the delivery's outcome. Rejects if the batch handler throws or does not start. */
+  /** Resolves with the delivery's outcome. Rejects if the batch handler throws or does not start. */
   join(member: BatchMember): Promise<Outcome> {
     const { run } = member;
     if (run.interruption !== undefined) return Promise.reject(run.interruption);

@@ -106,11 +106,11 @@ export class HandlerInvoker {
   }
 
   /** How many more messages fit into batches that could start now. Infinity unless this is a batch handler. */
-get roomInBatches(): number {
-return this.#batches?.room ?? Infinity;
-}
+  get roomInBatches(): number {
+    return this.#batches?.room ?? Infinity;
+  }
 
-/** Starts partial batches without waiting for more messages. */
+  /** Starts partial batches without waiting for more messages. */
   flush(): void {
     this.#batches?.flush();
   }

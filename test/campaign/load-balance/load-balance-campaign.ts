@@ -46,8 +46,8 @@ class LoadProgram {
   readonly #shape;
   readonly #workers: Worker[] = [];
   /** Jobs that have started or have joined a batch. */
-readonly #accepted = new Set<number>();
-readonly #started = new Set<number>();
+  readonly #accepted = new Set<number>();
+  readonly #started = new Set<number>();
   readonly #lastOfKey = new Map<number, number>();
   readonly #violations = new Set<string>();
   #published = 0;
@@ -119,7 +119,7 @@ readonly #started = new Set<number>();
       name: 'meter',
       aroundHandler: async (delivery, next) => {
         const { id, padding } = delivery.payload as Job;
-this.#accepted.add(id);
+        this.#accepted.add(id);
         const count = (change: 1 | -1): void => {
           worker.messages += change;
           worker.bytes += change * padding.length;

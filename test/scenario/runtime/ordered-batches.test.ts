@@ -26,7 +26,7 @@ describe('with one message per key', () => {
   it('a batch starts at once if every partition has a message in it', async () => {
     await world.startBatches(() => success(), { ...BY_PARTITION, batch: { maxWaitMs: seconds(5) } });
     await world.clock.advanceBy(seconds(2));
-await world.publishAll('a1 a2 a3');
+    await world.publishAll('a1 a2 a3');
     await world.clock.advanceBy(10);
     expect(world.batches).toEqual(['a1#1', 'a2#1', 'a3#1']);
   });
@@ -64,7 +64,7 @@ describe.each<HandlerOptions>([BY_PARTITION, BY_KEY])('with maxMessagesPerKey an
     const handle = (all: Orders) =>
       all.map(({ payload, attempt }) => (payload === 'a2' && attempt === 1 ? retry() : success()));
     const [first, ...later] = await run(handle);
-expect([first, later.join(' ')]).toEqual(['a1#1 a2#1 a3#1 a4#1', 'a2#2 a3#1 a4#1']);
+    expect([first, later.join(' ')]).toEqual(['a1#1 a2#1 a3#1 a4#1', 'a2#2 a3#1 a4#1']);
     expect(world.settled).toEqual(['success#1', 'retry#1', 'success#2', 'success#1', 'success#1']);
   });
 
