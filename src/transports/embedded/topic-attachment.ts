@@ -121,15 +121,13 @@ export class TopicAttachment implements LinkOwner {
     this.#leave();
     this.#owner.lost(this);
     this.#setState('lost');
-    if (!this.#owner.isSubscribedTo(this.topic)) return;
     try {
-      this.connect();
+      if (this.#owner.isSubscribedTo(this.topic)) this.connect();
     } catch {
       // Another consumer connected first. The state stays `lost`.
-      this.#reconnect = this.#broker.clock.setTimer(RECONNECT_DELAY_MS, () => this.reconnect());
-      return;
     }
-    this.report();
+    if (this.link !== undefined) this.report();
+    else this.#reconnect = this.#broker.clock.setTimer(RECONNECT_DELAY_MS, () => this.reconnect());
   }
 
   close(): void {

@@ -1,6 +1,6 @@
 // Tracks the topics of a subscription or publisher as partitions are added and pattern matches change.
 import { minutes } from '../../core/base/options.js';
-import { partitionName } from '../../core/message/topic-name.js';
+import { partitionName, partitionOf, withoutPartition } from '../../core/message/topic-name.js';
 import type { TopicPattern } from '../../core/message/topic-pattern.js';
 import type { Timer } from '../../ports/clock.js';
 import type { EmbeddedBroker } from '../../broker/embedded-broker.js';
@@ -18,7 +18,7 @@ export interface TopicSource {
   close(): void;
 }
 
-/** The partition count never shrinks. A consumer of a deleted partition reconnects and recreates it. */
+/** The partition count never shrinks. A consumer recreates a deleted topic, but waits for a deleted partition. */
 export class NamedTopics implements TopicSource {
   readonly #broker: EmbeddedBroker;
   readonly #sinceMs: number;
@@ -44,8 +44,9 @@ export class NamedTopics implements TopicSource {
     );
   }
 
-  wants(): boolean {
-    return true;
+  wants(topic: string): boolean {
+    const parent = withoutPartition(topic);
+    return (this.#counts.get(parent) ?? 0) === 0 || partitionOf(topic) < this.#broker.partitionCount(parent);
   }
 
   follow(changed: () => void): void {

@@ -76,6 +76,18 @@ it('the check for leftover retries does not create the retry topic', async () =>
   expect(world.broker.hasTopic('jobs-s-RETRY')).toBe(false);
 });
 
+it('a worker reports a deleted partitioned topic without recreating it, and resumes when it is back', async () => {
+  world.broker.createPartitionedTopic('jobs', 2);
+  const runtime = await world.start({ handlers: [handlerOf(() => success())] });
+  world.broker.deleteTopic('jobs', { force: true });
+  await world.clock.advanceBy(seconds(6));
+  expect([world.broker.topics(), runtime.health()[0]?.state]).toEqual([[], 'degraded']);
+  world.broker.createPartitionedTopic('jobs', 2);
+  await world.publish('jobs', 1);
+  await world.clock.advanceBy(seconds(2));
+  expect([world.reports.length, runtime.health()[0]?.state]).toEqual([1, 'running']);
+});
+
 const refused = new AggregateError([
   new Error('connect ECONNREFUSED ::1:5432'),
   new Error('connect ECONNREFUSED 127.0.0.1:5432'),
