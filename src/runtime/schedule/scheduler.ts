@@ -65,12 +65,14 @@ export class Scheduler {
   readonly #slice: TimeSlice;
   /** The payload bytes that a batch handler's slots hold. An oversized message counts as one full batch. */
   #batchBytes = 0;
+  readonly #maxBatchBytes: number;
   /** Once set, unfinished settlements are left for redelivery. */
   #isClosed = false;
 
   constructor(options: SchedulerOptions) {
     const { plan, clock, logger, wake } = options;
     this.#options = options;
+    this.#maxBatchBytes = plan.concurrency * (plan.batch?.maxBytes ?? Infinity);
     this.#keyQueues =
       plan.ordering === 'none'
         ? undefined
@@ -106,9 +108,9 @@ export class Scheduler {
 
   /** How many messages can be in progress at once. For a batch handler, this depends on their size. */
   get slotCount(): number {
-    const { plan, outage, slots } = this.#options;
-    if (plan.batch === undefined || this.#batchBytes === 0) return outage.maxInFlight;
-    const fitting = Math.ceil((plan.concurrency * plan.batch.maxBytes * slots.inProgress) / this.#batchBytes);
+    const { outage, slots } = this.#options;
+    if (this.#batchBytes === 0) return outage.maxInFlight;
+    const fitting = Math.ceil((this.#maxBatchBytes * slots.inProgress) / this.#batchBytes);
     return Math.min(outage.maxInFlight, fitting);
   }
 
@@ -132,10 +134,10 @@ export class Scheduler {
 
   /** Whether another message should be received. Pauses or resumes the subscription according to its limits. */
   wantsMessage(): boolean {
-    const { plan, slots, pauses, outage, deliveryPause } = this.#options;
+    const { slots, pauses, outage, deliveryPause } = this.#options;
     const busy = this.limits.mayReadAhead(slots.inSettlementWindow) ? slots.occupied : slots.inProgress;
     if (busy >= outage.maxInFlight || this.#slice.isOver) return false;
-    if (plan.batch !== undefined && this.#batchBytes >= plan.concurrency * plan.batch.maxBytes) return false;
+    if (this.#batchBytes >= this.#maxBatchBytes) return false;
     if (deliveryPause?.canReceive(slots.unfinished + this.#ready.size) === false) return false;
     const isLimitReached = this.limits.mustPause(pauses.has('held-full'));
     const isKeyQueueFull = this.limits.fullKey !== undefined;
@@ -304,6 +306,8 @@ export class Scheduler {
   }
 
   #takeInGroup(batches: OrderedBatches, nowMs: number): DeliveryRecord | undefined {
+    // Ordered messages start from their key queues, so limiting what is received is not enough.
+    if (this.#batchBytes >= this.#maxBatchBytes) return undefined;
     const follower = this.#options.outage.isActive ? undefined : batches.takeFollower(nowMs);
     if (follower !== undefined) return follower;
     const head = this.#takeReady();
