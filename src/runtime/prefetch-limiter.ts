@@ -59,6 +59,8 @@ export class PrefetchLimiter implements PrefetchWorker {
   #timer: Timer | undefined;
   /** The last check found the worker stopped, so later arrivals go back at once. */
   #returnsOnArrival = false;
+  /** Counts arrivals, because some may occur during a check. */
+  #arrivals = 0;
   /** When the first slot became free while the worker was quiescing. */
   #underusedSinceMs: number | undefined;
   #nextQuiesceMs = 0;
@@ -79,6 +81,7 @@ export class PrefetchLimiter implements PrefetchWorker {
   }
 
   messagesQueued(): void {
+    this.#arrivals++;
     if (this.#returnsOnArrival) this.#schedule(0);
     else if (this.#timer === undefined) this.activity();
   }
@@ -142,7 +145,7 @@ export class PrefetchLimiter implements PrefetchWorker {
 
   async #check(): Promise<void> {
     const { gate, pauses, wake } = this.#options;
-    const timer = this.#timer;
+    const [timer, arrivals] = [this.#timer, this.#arrivals];
     const finished = this.#finishedSinceCheck;
     this.#finishedSinceCheck = 0;
     this.#returnsOnArrival = false;
@@ -156,6 +159,7 @@ export class PrefetchLimiter implements PrefetchWorker {
     this.#timer = undefined;
 
     if (gate.mode === 'quiescing') this.#schedule(QUIESCE_CHECK_INTERVAL_MS);
+    else if (arrivals !== this.#arrivals) this.messagesQueued();
     else if (this.#needsAnotherCheck()) this.#schedule(CHECK_INTERVAL_MS);
   }
 
