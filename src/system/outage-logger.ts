@@ -1,5 +1,5 @@
 // Keeps an outage from flooding the log. An outage fails every call in the same few ways, so only the first warning of
-// each cause is written. The repeats become debug lines and are counted in one summary per minute.
+// each error code is written. The repeats become debug lines and are counted in one summary per minute.
 import { evictOldest } from '../core/base/bounded.js';
 import type { ErrorCode } from '../core/base/errors.js';
 import { minutes } from '../core/base/options.js';
@@ -9,7 +9,7 @@ import type { LineLevel, LogFields, Logger } from '../ports/logger.js';
 export const SUMMARY_INTERVAL_MS = minutes(1);
 /** Retries are at most a minute apart, so a cause that stays away for longer has ended. */
 const QUIET_MS = minutes(2);
-const MAX_ENTRIES = 100;
+const MAX_MESSAGES = 100;
 const OUTAGE_CODES: readonly unknown[] = [
   'CONNECTION_LOST',
   'CALL_TIMED_OUT',
@@ -59,13 +59,12 @@ export class OutageLogger implements Logger {
     }
     const isRepeat = this.#causes.has(cause);
     this.#causes.set(cause, nowMs);
-    evictOldest(this.#causes, MAX_ENTRIES);
     if (!isRepeat) return this.#logger.warn(message, fields);
 
     this.#logger.debug(message, fields);
     const line = withoutDetails(message);
     this.#repeats.set(line, (this.#repeats.get(line) ?? 0) + 1);
-    evictOldest(this.#repeats, MAX_ENTRIES);
+    evictOldest(this.#repeats, MAX_MESSAGES);
     if (nowMs < this.#summaryDueMs) return;
     const reason = (fields?.['error'] as Error | undefined)?.message;
     this.#logger.warn('calls are still failing', { failures: Object.fromEntries(this.#repeats), reason });
@@ -86,13 +85,11 @@ export function outageWarningCause(fields: LogFields | undefined): string | unde
   return (fields?.['stallId'] ?? fields?.['transaction']) === undefined ? outageCause(fields?.['error']) : undefined;
 }
 
-/** Identifies the failure behind an error that an outage causes. Also reads the plain object that redaction returns. */
+/** The error's code, if an outage causes such errors. Also reads the plain object that redaction returns. */
 export function outageCause(error: unknown): string | undefined {
   try {
-    const { name, code, message } = (error ?? {}) as Partial<Record<'name' | 'code' | 'message', unknown>>;
-    if (!OUTAGE_CODES.includes(code)) return undefined;
-    // Any other error is the runtime's own timeout, and only its message tells the broker from a store.
-    return name === 'TransportError' ? String(code) : withoutDetails(String(message));
+    const code = (error as { readonly code?: unknown } | undefined)?.code;
+    return OUTAGE_CODES.includes(code) ? String(code) : undefined;
   } catch {
     // An error from user code can have getters that throw.
     return undefined;
