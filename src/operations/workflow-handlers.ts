@@ -2,15 +2,15 @@
 import { PulseworkError } from '../core/base/errors.js';
 import { OptionChecker } from '../core/base/options.js';
 import type { HandlerDefinition } from '../core/handler/handler-definition.js';
-import { WORKFLOW_STORE_METHODS, type WorkflowStore } from '../ports/workflow-store.js';
+import type { WorkflowStore } from '../ports/workflow-store.js';
 import type { Runtime } from '../runtime/runtime.js';
 import type { ClientHost } from '../workflow/client-host.js';
 import type { DeclaredWorkflow } from '../workflow/define/planned-workflow.js';
 import { readDefinitions } from '../workflow/define/workflow-plans.js';
 import { eventHandler } from '../workflow/worker/event-handler.js';
 import { triggerHandlers } from '../workflow/worker/trigger-handlers.js';
-import { WorkflowClient, clientsOf } from '../workflow/workflow-client.js';
 import type { PulseworkConfig } from './config.js';
+import { PassiveWorkflows } from './passive-workflows.js';
 
 export class WorkflowHandlers {
   readonly declared: readonly DeclaredWorkflow[];
@@ -20,7 +20,7 @@ export class WorkflowHandlers {
   /** The consumers of the event topics, and `triggers`. They can run only after `connect`. */
   readonly all: readonly HandlerDefinition[];
   readonly #options: PulseworkConfig['workflows'];
-  #client: Promise<WorkflowClient> | undefined;
+  #client: Promise<PassiveWorkflows> | undefined;
   #host: ClientHost | undefined;
 
   /** @throws ConfigurationError */
@@ -45,31 +45,20 @@ export class WorkflowHandlers {
   }
 
   /** Opens the store until the runtime closes. The handlers store events and wake the workers, as a client does. */
-  connect(runtime: Runtime): Promise<WorkflowClient> {
-    return (this.#client ??= this.#connect(runtime).catch((error: unknown) => {
+  async connect(runtime: Runtime, resolve: PulseworkConfig['resolve']): Promise<PassiveWorkflows> {
+    const options = this.#options;
+    if (options === undefined) throw new PulseworkError('ILLEGAL_STATE', 'the config has no workflows');
+    try {
+      const client = await (this.#client ??= PassiveWorkflows.open({
+        ...options,
+        resolve: options.resolve ?? resolve,
+        runtime,
+      }));
+      this.#host = client.host;
+      return client;
+    } catch (error) {
       this.#client = undefined;
       throw error;
-    }));
+    }
   }
-
-  async #connect(runtime: Runtime): Promise<WorkflowClient> {
-    if (this.#options === undefined) throw new PulseworkError('ILLEGAL_STATE', 'the config has no workflows');
-    const { store, definitions: contracts } = this.#options;
-    const client = await WorkflowClient.connect({
-      runtime,
-      contracts,
-      store: store.name === 'memory' ? unreachableStore() : store,
-    });
-    this.#host = clientsOf(runtime).find((attached) => attached.client === client)?.host;
-    return client;
-  }
-}
-
-/** Stands for a store in the memory of a worker. A client publishes the events that it cannot store. */
-function unreachableStore(): WorkflowStore {
-  const message =
-    'the workflow store is in the memory of the worker; use sqliteWorkflowStore() or postgresWorkflowStore()';
-  const reject = (): Promise<never> => Promise.reject(new PulseworkError('NOT_SUPPORTED', message));
-  const methods = Object.fromEntries(WORKFLOW_STORE_METHODS.map((name) => [name, reject]));
-  return { ...methods, name: 'memory', open: async () => undefined, close: async () => undefined } as WorkflowStore;
 }

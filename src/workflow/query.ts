@@ -2,7 +2,7 @@
 import { toError } from '../core/base/errors.js';
 import { hasEnded } from '../core/records/workflow-journal.js';
 import type { WorkflowKey } from '../ports/workflow-store.js';
-import { Execution } from './replay/execution.js';
+import { Execution, type ExecutionHost } from './replay/execution.js';
 import { plainValue } from './define/plain-value.js';
 import { checkedStored } from './define/planned-workflow.js';
 import { WorkflowError, keyOf } from './define/workflow-errors.js';
@@ -12,7 +12,9 @@ import type { WorkflowMachine } from './workflow-machine.js';
 
 const MAX_ASSUMED_RESULTS = 1_000;
 
-export async function runQuery(machine: WorkflowMachine, key: WorkflowKey, name: string): Promise<unknown> {
+export type QueryHost = ExecutionHost & Pick<WorkflowMachine, 'storeOnce' | 'workflowFor' | 'clock' | 'random'>;
+
+export async function runQuery(machine: QueryHost, key: WorkflowKey, name: string): Promise<unknown> {
   const snapshot = await machine.storeOnce('reading a workflow', (store) => store.read(key));
   const about = { workflow: key };
   if (snapshot === undefined)
@@ -46,11 +48,7 @@ export async function runQuery(machine: WorkflowMachine, key: WorkflowKey, name:
 }
 
 /** Makes a signal visible to its sender before a worker has recorded it. */
-async function applyPendingEvents(
-  execution: Execution,
-  inbox: Inbox,
-  { clock, random }: WorkflowMachine,
-): Promise<void> {
+async function applyPendingEvents(execution: Execution, inbox: Inbox, { clock, random }: QueryHost): Promise<void> {
   if (inbox.has('terminate')) return;
   // The limit stops a workflow that publishes in an endless loop.
   for (let assumed = 0; !execution.isOver && assumed < MAX_ASSUMED_RESULTS;) {

@@ -71,7 +71,7 @@ export interface WorkflowClientOptions {
 }
 
 type StartEvent = Extract<EventMessage, { kind: 'start' }>;
-type Query = (key: WorkflowKey, name: string) => Promise<unknown>;
+export type Query = (key: WorkflowKey, name: string) => Promise<unknown>;
 
 export type ListOptions = Partial<WorkflowFilter>;
 

@@ -10,7 +10,6 @@ import type { RuntimeOptions } from '../../runtime/plan/runtime-options.js';
 import { planStart } from '../../runtime/plan/start-checks.js';
 import { RuntimeRef } from '../../runtime/runtime-ref.js';
 import { Runtime } from '../../runtime/runtime.js';
-import type { WorkflowClient } from '../../workflow/workflow-client.js';
 import type { Workflows } from '../../workflow/workflows.js';
 import { runtimeOptionsOf, type PulseworkConfig } from '../config.js';
 import { connectReferences } from '../references.js';
@@ -49,7 +48,7 @@ export class LocalHandlers {
   /** Starts the handlers on first use, and waits until this one can take a letter. Do not call concurrently. */
   async feedOf({ name }: HandlerPlan): Promise<LetterFeed> {
     const runtime = this.#runtime ?? (await this.#start());
-    if (this.#workflows.has(name) && !this.#isStopping) await this.#workflows.connect(runtime);
+    if (this.#workflows.has(name) && !this.#isStopping) await this.#workflows.connect(runtime, this.#options.resolve);
     const feed = this.#feed(name);
     await feed.emptied();
     return feed;
@@ -82,7 +81,8 @@ export class LocalHandlers {
     await connectReferences(this.#config, {
       runtime: () => reference.get(),
       // The store opens only if a handler uses it.
-      workflows: async () => asWorkflows(await this.#workflows.connect(await reference.get())),
+      workflows: async () =>
+        (await this.#workflows.connect(await reference.get(), this.#options.resolve)) as unknown as Workflows,
       isClosed: () => this.#isStopping && this.#runtime?.state !== 'draining',
       isFallback: true,
     });
@@ -146,14 +146,6 @@ export class LocalHandlers {
       return options.plugins.some(actsOnMessages) ? idle(definition) : [];
     });
   }
-}
-
-/** A redrive must not take workflows from the workers, so its handlers get a client. */
-function asWorkflows(client: WorkflowClient): Workflows {
-  const reject = (): never => {
-    throw new PulseworkError('NOT_SUPPORTED', 'query() and events() need a workflow worker; redrive via "source"');
-  };
-  return Object.assign(client, { query: async () => reject(), events: reject }) as unknown as Workflows;
 }
 
 /** Makes the handler retry in memory, and end every letter in a success or a new dead letter. */

@@ -3,7 +3,17 @@ import 'reflect-metadata';
 import { Global, Module } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
 import { Container, inject } from 'inversify';
-import { RuntimeRef, days, defineHandler, poison, success, topic, type Delivery, type Outcome } from 'pulsework';
+import {
+  RuntimeRef,
+  days,
+  defineHandler,
+  dependencyDown,
+  poison,
+  success,
+  topic,
+  type Delivery,
+  type Outcome,
+} from 'pulsework';
 import { Handler, Subscribe } from 'pulsework/decorators';
 import { EmbeddedBroker, embedded } from 'pulsework/embedded';
 import { inversifyResolver } from 'pulsework/inversify';
@@ -195,6 +205,25 @@ describe('startApplication', () => {
   });
 });
 
+it('/runningz stays 200 during an outage that fails /readyz, and is 503 during a shutdown', async () => {
+  const handler = { name: 'charge', source: orders, subscription: 'billing' };
+  const handlers = [defineHandler({ ...handler, handle: () => dependencyDown('bank') })];
+  const health = healthEndpoint({ port: 0 });
+  const status = async (path: string) => (await fetch(`http://127.0.0.1:${health.address?.port}/${path}`)).status;
+  const drained = deferred();
+  await using kit = await testRuntime({
+    handlers,
+    plugins: [health, { name: 'slow', onDrain: () => drained.promise }],
+  });
+  await kit.publish(orders, 'A-1');
+  await kit.advanceBy(60_000);
+
+  expect([await status('readyz'), await status('runningz')]).toEqual([503, 200]);
+  void kit.runtime.drain();
+  expect(await status('runningz')).toBe(503);
+  drained.resolve();
+});
+
 describe('a redrive', () => {
   it("runs the handler with the CLI process's own runtime and workflow references, between onStart and onStop", async () => {
     const { serviceUrl } = closedAfterTest(await startDevBroker());
@@ -213,6 +242,42 @@ describe('a redrive', () => {
     running.signal();
     expect((await running.done).code).toBe(0);
     expect(worker.shop.log).toEqual(['start', 'shipped A-1', 'stop']);
+  });
+
+  it('answers a query from the store without running the workflow', async () => {
+    const broker = new EmbeddedBroker({ clock: systemClock });
+    const reference = new WorkflowsRef();
+    const cart = defineWorkflow({
+      name: 'cart',
+      version: 1,
+      input: z.string(),
+      async run(flow, item) {
+        flow.query('item', () => item);
+        await flow.signal('checkout');
+      },
+    });
+    // A store of another name stands for one that the command can reach.
+    const workflows = { store: Object.assign(memoryWorkflowStore(), { name: 'shared' }), definitions: [cart] };
+    const answers: unknown[] = [];
+    const handler = { name: 'ask', source: orders, subscription: 'ask' };
+    const failing = defineHandler({ ...handler, handle: () => poison('broken') });
+    const fixed = defineHandler({
+      ...handler,
+      async handle({ payload: id }) {
+        answers.push(await (await reference.get()).query(cart, id, 'item'));
+        return success();
+      },
+    });
+    const worker = await startApplication({ handlers: [failing], workflows }, embedded({ broker }));
+    await worker.workflows?.start(cart, { id: 'A-1', input: 'lamp' });
+    await worker.runtime.publisher(orders).publish('A-1');
+    await expect.poll(() => broker.stats('orders').subscriptions.get('ask')?.backlog).toBe(0);
+    await worker.runtime.drain();
+    const transport = closedAfterTest(embedded({ broker }));
+
+    await new DeadLetters({ handlers: [fixed], workflows, references: [reference], transport }).redrive();
+
+    expect(answers).toEqual(['lamp']);
   });
 
   it('leaves the references and hooks of an application that runs in the same process', async () => {

@@ -1,0 +1,57 @@
+// The workflow API for handlers that run outside a worker, as in a redrive. It takes no lease and runs no step.
+import { PulseworkError } from '../core/base/errors.js';
+import { WORKFLOW_STORE_METHODS, type WorkflowStore } from '../ports/workflow-store.js';
+import { resolverOf } from '../runtime/plan/handler-classes.js';
+import type { Runtime } from '../runtime/runtime.js';
+import { systemGlobalGuard } from '../system/global-guard.js';
+import { connectClientHost, type ClientHost } from '../workflow/client-host.js';
+import { bindWorkflows } from '../workflow/define/workflow-plans.js';
+import { runQuery, type QueryHost } from '../workflow/query.js';
+import { WorkflowClient, type Query } from '../workflow/workflow-client.js';
+import { resolveWorkflowsOptions, type WorkflowsOptions } from '../workflow/workflows-options.js';
+import type { Workflows } from '../workflow/workflows.js';
+
+export class PassiveWorkflows extends WorkflowClient implements Pick<Workflows, keyof Workflows> {
+  /** Opens the store until the runtime closes. The caller closes the resolver. */
+  static async open(options: WorkflowsOptions): Promise<PassiveWorkflows> {
+    const { runtime, store, unbound, redact } = resolveWorkflowsOptions(options);
+    const host = await connectClientHost(runtime, store.name === 'memory' ? unreachableStore() : store, unbound);
+    const { clock, random, names, capabilities } = host;
+    return new PassiveWorkflows(runtime, host, async (key, name) => {
+      // Only a query resolves the workflow's class, so that its dependencies need not be available otherwise.
+      const versions = unbound.filter((workflow) => workflow.name === key.name);
+      const { workflows } = await bindWorkflows(versions, resolverOf(options.resolve));
+      const replaying: QueryHost = {
+        clock,
+        random,
+        names,
+        capabilities,
+        redact,
+        promiseScope: systemGlobalGuard.promiseScope,
+        turn: () => new Promise((resolve) => clock.nextTurn(resolve)),
+        storeOnce: (what, call) => host.storeOnce(what, call),
+        workflowFor: ({ version }) => workflows.find((workflow) => workflow.options.version === version),
+      };
+      return runQuery(replaying, key, name);
+    });
+  }
+
+  readonly host: ClientHost;
+
+  private constructor(runtime: Runtime, host: ClientHost, query: Query) {
+    super(runtime, host, query);
+    this.host = host;
+  }
+
+  readonly query: Workflows['query'] = async (workflow, id, name) => this.handle(workflow, id).query(name);
+  readonly events: Workflows['events'] = (options) => this.host.feed.listen(options ?? {});
+}
+
+/** Stands for a store in the memory of a worker. A client publishes the events that it cannot store. */
+function unreachableStore(): WorkflowStore {
+  const message =
+    'the workflow store is in the memory of the worker; use sqliteWorkflowStore() or postgresWorkflowStore()';
+  const reject = (): Promise<never> => Promise.reject(new PulseworkError('NOT_SUPPORTED', message));
+  const methods = Object.fromEntries(WORKFLOW_STORE_METHODS.map((name) => [name, reject]));
+  return { ...methods, name: 'memory', open: async () => undefined, close: async () => undefined } as WorkflowStore;
+}
