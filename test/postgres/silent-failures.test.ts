@@ -14,7 +14,9 @@ import {
 import { FakeClock } from 'pulsework/testing';
 import { describe, expect, onTestFinished } from 'vitest';
 import { deferred } from '../../src/core/base/waits.js';
-import { KEY, begun, writeOf } from '../../src/testing/conformance/workflow-store/workflow-store-case.js';
+import { lockedBegin } from '../../src/stores/postgres/workflow-groups.js';
+import { workflowKey } from '../../src/stores/postgres/workflow-rows.js';
+import { KEY, begun, entry, writeOf } from '../../src/testing/conformance/workflow-store/workflow-store-case.js';
 import { pgbouncerMissing, startPgBouncer } from '../support/servers/postgres/pgbouncer.js';
 import { test, type PostgresPlace } from '../support/servers/postgres/postgres-test.js';
 import { SilentProxy } from '../support/servers/postgres/silent-proxy.js';
@@ -107,6 +109,27 @@ describe('a worker whose connection goes silent', () => {
     }
   });
 
+  test('loses the row lock of a workflow whose large history it stops reading', async ({ postgres }) => {
+    const { proxy, name, options } = await proxied(postgres);
+    const store = postgresWorkflowStore(options);
+    await store.open();
+    await store.write(KEY, writeOf(await begun(store), { entries: [entry(0)], release: { seen: 0 } }));
+    await postgres.pool.query(`UPDATE ${postgres.schema}.workflow_entry SET entry = repeat('1', 30000000)`);
+    // A new connection prepares the statement again.
+    (await options.pool.connect()).release(true);
+    const sent = deferred();
+    proxy.onRequest = (text) => {
+      if (!text.includes('known_version')) return text;
+      proxy.silence();
+      sent.resolve();
+      return text.replace(`'tcp_user_timeout', '30000'`, `'tcp_user_timeout', '  500'`);
+    };
+    store.acquire(KEY, LEASE).catch(() => undefined);
+    await sent.promise;
+
+    await expect.poll(() => countOf(postgres, 'pg_stat_activity WHERE true', name)).toBe(0);
+  });
+
   test('makes a workflow start that waits for its lock fail with STORE_LOCKED', async ({ postgres }) => {
     const [lost, healthy] = [await proxied(postgres), await proxied(postgres)];
     const [first, second] = [postgresWorkflowStore(lost.options), postgresWorkflowStore(healthy.options)];
@@ -121,6 +144,21 @@ describe('a worker whose connection goes silent', () => {
     await expect.poll(() => countOf(postgres, locks, lost.name)).toBe(1);
 
     await expect(begun(second)).rejects.toMatchObject({ code: 'STORE_LOCKED' });
+  });
+
+  test("does not block the limiter's start, which every limited workflow repeats", async ({
+    postgres: { pool, schema },
+  }) => {
+    const store = postgresWorkflowStore({ pool, schema });
+    await store.open();
+    const limiter = { name: 'pulsework/limiter/job', id: 'all' };
+    const start = () => store.start(limiter, { version: 1, input: null, seed: 's', attributes: {} }, 0);
+    expect(await start()).toBe(true);
+    const holder = await pool.connect();
+    await holder.query(lockedBegin(schema, [workflowKey(limiter)]));
+
+    expect(await start()).toBe(false);
+    holder.release(true);
   });
 
   test('causes a stall while a message waits for its effects transaction', async ({ postgres }) => {
@@ -249,7 +287,10 @@ describe('after a silent failover', () => {
     const store = postgresIdempotencyStore(options);
     proxy.swallowsNew = true;
 
-    expect(await failureOf(store.claim('key', 'one', LEASE), clock, 1_000)).toMatchObject(UNREACHABLE);
+    expect(await failureOf(store.claim('key', 'one', LEASE), clock, 1_000)).toMatchObject({
+      ...UNREACHABLE,
+      message: expect.stringContaining('no response to a connection attempt') as string,
+    });
     expect(pool.totalCount).toBe(0);
     proxy.swallowsNew = false;
     expect(await store.claim('key', 'one', LEASE)).toEqual({ kind: 'claimed' });

@@ -101,8 +101,9 @@ export class AttemptSession {
   async #beat(): Promise<void> {
     if (this.#isClosed) return;
     try {
-      const { connection } = await this.#ensureConnected();
-      await this.#serverTime.sync(() => serverTime(connection));
+      const connection = this.#session?.connection;
+      if (connection?.isOpen === true) await this.#serverTime.sync(() => serverTime(connection));
+      else await this.#ensureConnected();
       this.#beatAfter(HEARTBEAT_MS);
     } catch {
       // The next call of the store reports the failure.

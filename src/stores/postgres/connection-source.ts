@@ -154,7 +154,8 @@ export class ConnectionSource implements ConnectionOwner {
     for (const client of this.#pool._clients?.filter(({ _connecting }) => _connecting === true) ?? []) {
       const sinceMs = connectingSinceMs.get(client) ?? nowMs;
       connectingSinceMs.set(client, sinceMs);
-      if (nowMs - sinceMs >= CONNECT_TIMEOUT_MS) client.connection?.stream?.destroy();
+      if (nowMs - sinceMs >= CONNECT_TIMEOUT_MS)
+        client.connection?.stream?.destroy(new Error('no response to a connection attempt'));
     }
   }
 

@@ -1,5 +1,5 @@
 // Uses members of `pg` that `PostgresPool` does not declare. With another driver, each function does what it can.
-import { connect } from 'node:net';
+import { connect, type Socket } from 'node:net';
 import type { Clock } from '../../ports/clock.js';
 import type { PostgresClient, PostgresPool } from './postgres-client.js';
 
@@ -9,7 +9,9 @@ export interface PgClient extends PostgresClient {
   readonly processID?: number | null;
   readonly secretKey?: number | null;
   readonly binary?: boolean;
-  readonly connection?: { readonly stream?: { readonly remoteAddress?: string | undefined; destroy(): void } };
+  readonly connection?: {
+    readonly stream?: Partial<Pick<Socket, 'remoteAddress' | 'remotePort'>> & { destroy(error?: Error): void };
+  };
   readonly _connecting?: boolean;
 }
 
@@ -42,14 +44,14 @@ export function closeSocket(client: PgClient): void {
 export function cancelStatement(client: PgClient, clock: Clock, done: () => void): void {
   const { host = '', port = 0, processID, secretKey } = client;
   // After a failover, the host name may lead to another server.
-  const address = client.connection?.stream?.remoteAddress;
+  const { remoteAddress: address, remotePort = port } = client.connection?.stream ?? {};
   const isUnixSocket = host.startsWith('/');
   if (typeof processID !== 'number' || typeof secretKey !== 'number' || (address === undefined && !isUnixSocket))
     return done();
   const request = Buffer.alloc(16);
   for (const [at, value] of [16, CANCEL_REQUEST_CODE, processID, secretKey].entries())
     request.writeInt32BE(value, 4 * at);
-  const socket = isUnixSocket ? connect(`${host}/.s.PGSQL.${port}`) : connect(port, address);
+  const socket = isUnixSocket ? connect(`${host}/.s.PGSQL.${port}`) : connect(remotePort, address);
   const end = (): void => {
     timer.cancel();
     socket.destroy();

@@ -47,6 +47,12 @@ export function limitSession(idleMs: number): string {
     FROM pg_catalog.pg_settings JOIN (VALUES ${rows.join(', ')}) AS wanted (name, value) USING (name))`;
 }
 
+/**
+ * An SQL expression for a single statement that locks rows and may return a large result. The server commits only after
+ * sending the result, which blocks if the worker is lost.
+ */
+export const LIMIT_SENDING: string = `set_config('tcp_user_timeout', '${HEARTBEAT_TIMEOUT_MS}', true)`;
+
 /** One message, so that the transaction is never open without its limits. */
 function beginSql(mode: string, idleMs: number): string {
   const settings = [`idle_in_transaction_session_timeout = ${idleMs}`, ...TCP_SETTINGS];

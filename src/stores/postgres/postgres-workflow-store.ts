@@ -53,6 +53,8 @@ import { leaseLost } from '../../core/records/lease-lost.js';
 
 /** A concurrent insert of the same key won. */
 const UNIQUE_VIOLATION = '23505';
+/** Begins the names of schedules and limiters. */
+const CONTROLLER_PREFIX = 'pulsework/';
 
 export class PostgresWorkflowStore implements WorkflowStore {
   readonly name: string;
@@ -101,6 +103,8 @@ export class PostgresWorkflowStore implements WorkflowStore {
   }
 
   async start(key: WorkflowKey, workflow: NewWorkflow, nowMs: number): Promise<boolean> {
+    // Every workflow with limits starts its limiter again. Taking that one lock each time would serialize all workers.
+    if (key.name.startsWith(CONTROLLER_PREFIX) && (await this.#isUnfinished(key))) return false;
     return (await this.#grouped('start', startCall(newState(key, workflow, nowMs), nowMs))).length > 0;
   }
 
@@ -237,6 +241,10 @@ export class PostgresWorkflowStore implements WorkflowStore {
       rows.map((row) => [row['key'], { ended: row['ended_ms'] !== null, inboxSeq: Number(row['last_event']) }]),
     );
     return texts.map((text) => byKey.get(text));
+  }
+
+  async #isUnfinished(key: WorkflowKey): Promise<boolean> {
+    return (await this.#grouped('inbox', keyCall(key, { seen: Number.MAX_SAFE_INTEGER }))).length > 0;
   }
 
   async #isAppended(call: WorkflowCall): Promise<boolean> {

@@ -4,6 +4,7 @@
 // A statement that waits for a row lock sees the latest version of that row, but its original snapshot of all other
 // rows. All contended state therefore lives in the workflow row: epoch, version, lease expiry and the last event number.
 import { CONSUMED_IDS_KEPT } from '../../ports/workflow-state.js';
+import { LIMIT_SENDING } from './postgres-connection.js';
 import { quotedName } from './postgres-format.js';
 import type { WorkflowCall, WritePart } from './workflow-calls.js';
 import { RECORD_COLUMNS, inboxText, journalText } from './workflow-rows.js';
@@ -119,7 +120,7 @@ export class WorkflowGroupStatements {
       UPDATE ${this.#workflows} w SET epoch = ${NEXT_EPOCH}, owner = g.owner, until_ms = g.until_ms, wake_ms = g.until_ms
       FROM given g WHERE w.number = g.number AND ${IS_UNFINISHED} AND w.until_ms <= g.now_ms
         AND (g.versions IS NULL OR w.version = ANY (g.versions))
-      RETURNING w.key, w.number, w.epoch, w.write_version, ${RECORD_COLUMNS}, ${inboxText(this.#events, 'w.number')},
+      RETURNING ${LIMIT_SENDING}, w.key, w.number, w.epoch, w.write_version, ${RECORD_COLUMNS}, ${inboxText(this.#events, 'w.number')},
         g.visible = ARRAY[w.write_version, w.last_event] AS is_current,
         CASE WHEN w.write_version = g.known_version AND w.seed = g.known_seed THEN NULL
           ELSE ${journalText(this.#entries, 'w.number')} END AS journal`;

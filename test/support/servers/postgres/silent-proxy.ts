@@ -6,7 +6,15 @@ interface Link {
   readonly client: Socket;
   readonly server: Socket | undefined;
   isSilent: boolean;
+  /** Whether the session is idle outside a transaction. */
+  isIdle: boolean;
+  isDemoted: boolean;
+  /** The client's requests while the proxy runs a statement of its own. */
+  held: Buffer[] | undefined;
 }
+
+const READY_AND_IDLE = 'Z\0\0\0\x05I';
+const SET_READ_ONLY = 'SET default_transaction_read_only = on\0';
 
 export class SilentProxy {
   /** New connections are accepted and never answered. */
@@ -37,7 +45,13 @@ export class SilentProxy {
     for (const link of this.#links) {
       link.isSilent = true;
       if (endsSessions) link.server?.destroy();
+      else link.server?.pause();
     }
+  }
+
+  /** Makes the open sessions read-only after their current transaction, as on a primary that became a standby. */
+  demote(): void {
+    for (const link of this.#links) link.isDemoted = true;
   }
 
   async close(): Promise<void> {
@@ -48,14 +62,31 @@ export class SilentProxy {
   #accept(client: Socket): void {
     const { hostname: host, port } = this.#target;
     const server = this.swallowsNew ? undefined : connect({ host, port: Number(port || 5432), noDelay: true });
-    const link: Link = { client, server, isSilent: this.swallowsNew };
+    const link: Link = { client, server, isSilent: this.swallowsNew, isIdle: false, isDemoted: false, held: undefined };
     this.#links.add(link);
     client.on('data', (bytes: Buffer) => {
       if (link.isSilent) return;
       const replaced = this.onRequest?.(bytes.toString('latin1'));
-      server?.write(replaced === undefined ? bytes : Buffer.from(replaced, 'latin1'));
+      const request = replaced === undefined ? bytes : Buffer.from(replaced, 'latin1');
+      if (link.isDemoted && link.isIdle) {
+        Object.assign(link, { isDemoted: false, held: [] });
+        server?.write(`Q\0\0\0${String.fromCharCode(4 + SET_READ_ONLY.length)}${SET_READ_ONLY}`);
+      }
+      link.isIdle = false;
+      if (link.held === undefined) server?.write(request);
+      else link.held.push(request);
     });
-    server?.on('data', (bytes: Buffer) => link.isSilent || client.write(bytes));
+    server?.on('data', (bytes: Buffer) => {
+      if (link.isSilent) return;
+      const isReady = bytes.subarray(-READY_AND_IDLE.length).toString('latin1') === READY_AND_IDLE;
+      if (link.held === undefined) {
+        link.isIdle ||= isReady;
+        client.write(bytes);
+      } else if (isReady) {
+        server.write(Buffer.concat(link.held));
+        link.held = undefined;
+      }
+    });
     const end = (): void => {
       if (link.isSilent) return;
       this.#links.delete(link);
