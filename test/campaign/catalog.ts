@@ -1,6 +1,7 @@
 // All campaigns, in the order in which `--help` lists them.
 import { batchedRetriesCampaign } from './batched-retries/batched-retries-campaign.js';
 import { dashboardCampaign } from './dashboard/dashboard-campaign.js';
+import { databaseFaultsCampaign } from './database-faults/database-faults-campaign.js';
 import { deadLettersCampaign } from './dead-letters/dead-letters-campaign.js';
 import { deploymentsCampaign } from './deployments/deployments-campaign.js';
 import { brokerScaleCampaign } from './broker-scale/broker-scale-campaign.js';
@@ -48,6 +49,7 @@ export const CAMPAIGNS: readonly Campaign[] = [
   durableKillsCampaign,
   orderingKillsCampaign,
   outboxKillsCampaign,
+  databaseFaultsCampaign,
   queryPlansCampaign,
   exactlyOnceCampaign,
   wireCutsCampaign,

@@ -1,13 +1,14 @@
 // Builds the worker program, runs three copies of it and collects their health samples.
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
-import { closeSync, openSync, readFileSync } from 'node:fs';
-import { join, resolve } from 'node:path';
+import { closeSync, openSync } from 'node:fs';
+import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
-import { build, type Plugin } from 'esbuild';
+import { build } from 'esbuild';
 import { ROOT } from '../../architecture/source-files.js';
 import { bundledProgram } from '../../support/process/bundled-program.js';
+import { otherPackage } from '../other-package.js';
 import type { HealthSample } from './evidence.js';
 import { NAMESPACES } from './workload.js';
 
@@ -22,17 +23,6 @@ export async function buildWorker(packageFolder?: string): Promise<readonly stri
   // Source maps would make the many errors during an outage expensive.
   if (packageFolder === undefined)
     return (await bundledProgram(SOURCE)).filter((arg) => arg !== '--enable-source-maps');
-  const manifest = JSON.parse(readFileSync(join(packageFolder, 'package.json'), 'utf8')) as {
-    readonly exports: Readonly<Record<string, { readonly default: string }>>;
-  };
-  const otherPackage: Plugin = {
-    name: 'other-package',
-    setup: (bundler) =>
-      bundler.onResolve({ filter: /^pulsework(\/|$)/ }, ({ path }) => ({
-        path: resolve(packageFolder, manifest.exports[path.replace('pulsework', '.')]!.default),
-        external: true,
-      })),
-  };
   const outfile = join(ROOT, 'node_modules', '.cache', 'pulsework-programs', `cluster-worker-${process.pid}.mjs`);
   await build({
     entryPoints: [SOURCE],
@@ -41,7 +31,7 @@ export async function buildWorker(packageFolder?: string): Promise<readonly stri
     platform: 'node',
     format: 'esm',
     packages: 'external',
-    plugins: [otherPackage],
+    plugins: [otherPackage(packageFolder)],
   });
   return [outfile];
 }
