@@ -63,6 +63,17 @@ async function failureOf(call: Promise<unknown>, clock: FakeClock, stepMs: numbe
   return result;
 }
 
+/** Advances virtual time by `ms`, and waits until the check of a transaction that is then due has closed its connection. */
+async function advanceToCheck(proxy: SilentProxy, clock: FakeClock, ms: number): Promise<void> {
+  const checked = deferred();
+  proxy.onRequest = (text) => {
+    if (text.startsWith('X')) checked.resolve();
+    return text;
+  };
+  await clock.advanceBy(ms);
+  await checked.promise;
+}
+
 describe('a worker whose connection goes silent', () => {
   const OPERATIONS: Readonly<Record<string, (options: PostgresStoreOptions) => Promise<unknown>>> = {
     'migrating the schema': (options) => postgresEffects(options).open(),
@@ -212,15 +223,14 @@ describe('a live worker', () => {
     await attempts.close();
   });
 
-  test('keeps its effects transaction while a statement of the handler runs for minutes', async ({ postgres }) => {
+  test('keeps its effects transaction while a statement of the handler runs for a minute', async ({ postgres }) => {
     const { proxy, clock, options } = await proxied(postgres, { max: 1 });
     const transaction = await begin(postgresEffects(options));
     const holder = await postgres.pool.connect();
     await holder.query('SELECT pg_advisory_lock(hashtext($1))', [postgres.schema]);
     const statement = transaction.tx.query('SELECT pg_advisory_xact_lock(hashtext($1))', [postgres.schema]);
-    let checks = 0;
-    proxy.onRequest = (text) => void (checks += Number(text.includes('txid_status')));
-    await expect.poll(() => clock.advanceBy(5_000).then(() => checks), { interval: 20 }).toBeGreaterThan(10);
+    await clock.advanceBy(5_000);
+    for (let checks = 0; checks < 6; checks++) await advanceToCheck(proxy, clock, 10_000);
 
     holder.release(true);
     await statement;
@@ -260,12 +270,15 @@ describe('after a silent failover', () => {
   test.for(['is idle', 'runs a statement'])(
     'an effects transaction fails if its handler %s',
     async (state, { postgres }) => {
-      const { proxy, pool, clock, options } = await proxied(postgres, { max: 1 });
+      const { proxy, pool, clock, name, options } = await proxied(postgres, { max: 1 });
       const transaction = await begin(postgresEffects(options));
       proxy.silence({ endsSessions: true });
-      if (state === 'is idle') await clock.advanceBy(5_000);
+      await expect.poll(() => countOf(postgres, 'pg_stat_activity WHERE true', name)).toBe(0);
+      const statement = state === 'is idle' ? undefined : transaction.tx.query('SELECT 1').catch(() => 'failed');
+      await advanceToCheck(proxy, clock, 15_000);
+      await clock.advanceBy(5_000);
 
-      expect(await failureOf(transaction.tx.query('SELECT 1'), clock, 1_000)).toBeInstanceOf(Error);
+      expect(await statement).toBe(state === 'is idle' ? undefined : 'failed');
       await expect(transaction.commit(DONE)).rejects.toMatchObject(UNREACHABLE);
       expect(pool.totalCount).toBe(0);
     },

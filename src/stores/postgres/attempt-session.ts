@@ -82,11 +82,11 @@ export class AttemptSession {
     this.#database.connections.hold(connection);
     try {
       await connection.query(SETTINGS);
+      await this.#serverTime.sync(() => serverTime(connection));
       const processNumber = await this.#statements.newProcess(connection);
       if (this.#session !== undefined)
         await this.#statements.moveRunning(connection, this.#session.processNumber, processNumber);
       this.#session = { connection, processNumber };
-      await this.#serverTime.sync(() => serverTime(connection));
     } catch (error) {
       connection.close();
       throw this.#database.failed('connecting', error);

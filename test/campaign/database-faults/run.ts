@@ -45,8 +45,8 @@ export async function runFaults(settings: RunSettings, totals: Totals): Promise<
   const progressOf = (expected: readonly Worker[]): (() => string[]) => {
     const [first, sinceMs] = [shop.placed, trueTime()];
     return () => [
-      ...expected.flatMap(({ name, newest, hasExited }) => [
-        ...(hasExited ? [`${name} exited`] : []),
+      ...expected.flatMap(({ name, newest, exitStatus }) => [
+        ...(exitStatus === null ? [] : [`${name} exited with ${exitStatus}`]),
         ...(newest.handler < first ? [`${name} handled no new message`] : []),
         ...(newest.step < first ? [`${name} ran no new step`] : []),
       ]),

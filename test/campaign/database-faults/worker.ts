@@ -63,8 +63,9 @@ export class Worker {
     });
   }
 
-  get hasExited(): boolean {
-    return this.#child.exitCode !== null || this.#child.signalCode !== null;
+  /** The exit code or signal, or null while the process exists. */
+  get exitStatus(): number | string | null {
+    return this.#child.signalCode ?? this.#child.exitCode;
   }
 
   hasLogged(text: string): boolean {
@@ -79,9 +80,8 @@ export class Worker {
     this.#child.kill(name);
   }
 
-  /** @returns the exit code or signal */
   async stop(signal: NodeJS.Signals): Promise<number | string | null> {
     if (this.#child.kill(signal)) await once(this.#child, 'exit');
-    return this.#child.signalCode ?? this.#child.exitCode;
+    return this.exitStatus;
   }
 }
