@@ -14,17 +14,17 @@ import { FAULT_KINDS, planFaults } from './faults.js';
 import { runFaults, type Totals } from './run.js';
 import { buildWorker } from './worker.js';
 
-const FAULTS_PER_RUN = 10;
+const FAULTS_PER_RUN = 25;
 const LOG_FOLDER = join(tmpdir(), 'pulsework-database-faults');
 const PROGRAM_FOLDER = join(ROOT, 'node_modules', '.cache', 'pulsework-programs', `database-faults-${process.pid}`);
 
 class DatabaseFaultsCampaign implements Campaign {
   readonly name = 'database-faults';
   readonly says =
-    'three workers survive ten silent PostgreSQL faults per run: nothing lost or wrong, progress within 60 s';
-  readonly defaultRuns = 12;
-  readonly atOnce = 4;
-  readonly runLimitMs = 1_800_000;
+    'three workers survive 25 silent PostgreSQL faults per run: nothing lost or wrong, progress within 60 s';
+  readonly defaultRuns = 5;
+  readonly atOnce = 5;
+  readonly runLimitMs = 3_600_000;
   readonly choices = { fault: ['all', ...FAULT_KINDS] };
   readonly #totals: Totals = { orders: 0, ticks: 0, recoveries: [] };
   #program: readonly string[] = [];
@@ -38,7 +38,7 @@ class DatabaseFaultsCampaign implements Campaign {
     if (missing !== undefined) return missing;
     this.#program = await buildWorker(PROGRAM_FOLDER, process.env['PULSEWORK_PACKAGE']);
     // The idle sessions of black-holed connections stay open.
-    this.#postgres = await PostgresServer.start({ max_connections: '800' });
+    this.#postgres = await PostgresServer.start({ max_connections: '1000' });
     if (needsBroker) this.#urls = this.#pulsar = await startPulsar();
     mkdirSync(LOG_FOLDER, { recursive: true });
     return undefined;

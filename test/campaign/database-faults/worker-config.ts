@@ -32,9 +32,8 @@ function newPool(options: pg.PoolConfig = {}): pg.Pool {
   return new pg.Pool({ connectionString, ...options }).on('error', () => undefined);
 }
 
-function report(kind: WorkReport['kind'], n: number): number {
+function report(kind: WorkReport['kind'], n: number): void {
   writeSync(3, `${JSON.stringify({ kind, n })}\n`);
-  return trueTime();
 }
 
 const stores = { pool: newPool(), schema };
@@ -68,12 +67,21 @@ const fulfil = defineWorkflow({
     signalOn(payments, { signal: 'paid', id: ({ payload }) => `order-${payload.n}` }),
   ],
   async run(flow, { n }) {
-    const reservedMs = await flow.step('reserve', () => report('step', n));
+    const reservedMs = await flow.step('reserve', trueTime);
     await flow.sleep('pack', PACKING_MS);
-    const shippedMs = await flow.step('ship', () => report('step', n));
+    const shippedMs = await flow.step('ship', trueTime);
     const isPaid = (await flow.signal('paid', { payload: Order, timeoutMs: minutes(4) })) !== undefined;
     await flow.publish(shipments, { n, isPaid, reservedMs, shippedMs });
   },
+});
+
+/** Runs on the worker that receives the order. The steps of `fulfil` gather on the worker that runs its limiter. */
+const confirm = defineWorkflow({
+  name: 'confirm',
+  version: 1,
+  input: Order,
+  triggers: [startOn(orders, { id: ({ payload }) => `order-${payload.n}` })],
+  run: (flow, { n }) => flow.step('confirm', () => report('step', n)),
 });
 
 const tick = defineWorkflow({
@@ -97,6 +105,6 @@ export default defineConfig({
   handlers: [charge],
   outbox,
   attemptStore: postgresAttemptStore(stores),
-  workflows: { store: postgresWorkflowStore(stores), definitions: [fulfil, tick] },
+  workflows: { store: postgresWorkflowStore(stores), definitions: [fulfil, confirm, tick] },
   health: false,
 });
