@@ -41,8 +41,11 @@ it('every option in the source has sample values', () => {
     );
 
   expect(missing).toEqual([]);
-  // The number of partitions is a property of the broker's topic.
-  expect([...Object.keys(LEVELS), ...ALWAYS_SET].filter((path) => !declared.has(path))).toEqual(['topic.partitions']);
+  // These two describe the application, and are not options.
+  expect([...Object.keys(LEVELS), ...ALWAYS_SET].filter((path) => !declared.has(path))).toEqual([
+    'topic.partitions',
+    'step.remote',
+  ]);
 });
 
 describe.each([

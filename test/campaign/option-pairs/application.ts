@@ -9,7 +9,7 @@ import { RuntimeRef, defer, defineHandler, hours, poison, retryAfter, success, t
 import { Handler, Subscribe } from 'pulsework/decorators';
 import { inversifyResolver } from 'pulsework/inversify';
 import type { PulseworkConfig } from 'pulsework/operations';
-import { Workflow, WorkflowsRef, defineWorkflow, startOn } from 'pulsework/workflow';
+import { Workflow, WorkflowsRef, defineWorkflow, startOn, stepResult } from 'pulsework/workflow';
 import type * as Workflows from 'pulsework/workflow';
 import { UNSET, type Row } from './covering-array.js';
 import { BankDown, BankError, Note, optionsAt, pluginsOf, textOfDelivery } from './samples.js';
@@ -57,7 +57,12 @@ export function deployedName(row: Row, name: string): string {
 export function topicsOf(row: Row) {
   const { partitions, ...options } = optionsAt(row, 'topic');
   const declare = (name: string) => topic<Text>(name, options);
-  return { orders: declare('orders'), receipts: declare('receipts'), ledger: declare('ledger') };
+  return {
+    orders: declare('orders'),
+    receipts: declare('receipts'),
+    ledger: declare('ledger'),
+    packing: declare('packing'),
+  };
 }
 
 /** The trailing space disappears only if the topic publishes the validator's result. */
@@ -77,6 +82,7 @@ export function buildConfig({ style, row }: Application, surroundings: Surroundi
   const { workflows, onStart, onStop, ...options } = optionsAt(row, 'runtime');
   const handlers = [billing({ style, row }, services, surroundings, database)];
   if (row['handler.onDeadLetter'] === 'block-key') handlers.push(operator(services[0]));
+  if (has(row, 'step.remote')) handlers.push(packer(row));
   return {
     ...options,
     handlers,
@@ -197,6 +203,15 @@ function billing({ style, row }: Application, services: Services, surroundings: 
   return declareInjection(Billing);
 }
 
+function packer(row: Row) {
+  return defineHandler({
+    name: 'pack',
+    source: topicsOf(row).packing,
+    subscription: 'packer',
+    handle: (request) => stepResult(request, `${request.payload.text} remotely`),
+  });
+}
+
 /** Releases a blocked key, as an operator would after an alert. */
 function operator(runtime: RuntimeRef) {
   return defineHandler({
@@ -216,7 +231,8 @@ function operator(runtime: RuntimeRef) {
 
 /** Retries a step, waits for a signal unless a trigger started it, and fails if its order is "flaky". */
 function shipping({ style, row }: Application, services: Services) {
-  const { orders, receipts } = topicsOf(row);
+  const { orders, receipts, packing } = topicsOf(row);
+  const { remote, ...policy } = optionsAt(row, 'step');
   const { triggers, publishes, ...declared } = optionsAt(row, 'workflow');
   const id = ({ payload }: Order) => (payload.text === 'ok' ? 'triggered' : undefined);
   const options = {
@@ -238,9 +254,17 @@ function shipping({ style, row }: Application, services: Services) {
         if (has(row, 'step.redelivery.backoff')) throw new Error('printer secret-2');
         return retryAfter(10);
       },
-      { ...optionsAt(row, 'step'), compensate: has(row, 'step.compensate') ? undo : undefined },
+      { ...policy, compensate: has(row, 'step.compensate') ? undo : undefined },
     );
-    const packed = flow.id === 'triggered' ? 'unpacked' : await flow.signal('packed');
+    let packed: unknown = flow.id === 'triggered' ? 'unpacked' : await flow.signal('packed');
+    if (remote !== undefined) {
+      const { redelivery, timeoutMs } = policy as Workflows.StepPolicy;
+      packed = await flow.step(
+        'pack',
+        { ...remote, topic: packing, input: { text: String(packed) } },
+        { redelivery, timeoutMs },
+      );
+    }
     await flow.publish(receipts, note(`shipped ${flow.id}: ${text} ${String(packed)}, attempt ${attempt}`));
     if (text === 'flaky') throw flow.failure('lost');
     return 'shipped';

@@ -18,13 +18,14 @@ function expectedMessages(row: Row, id: string): string[] {
       ...when('runtime.currentDelivery', 'current'),
     );
   const input = has(row, 'workflow.triggers.input') ? 'mapped' : 'ok';
+  const how = has(row, 'step.remote') ? ' remotely' : '';
   const messages = [
     `injected ${id}`,
     `charged ${id}: ${facts.join(', ')}`,
     ...when('runtime.outbox', `booked ${id}`),
-    ...when('runtime.workflows', `shipped ${id}: ${id} in a box, attempt 2`),
+    ...when('runtime.workflows', `shipped ${id}: ${id} in a box${how}, attempt 2`),
     ...(id === 'flaky' ? when('step.compensate', 'undone flaky') : []),
-    ...(id === 'ok' ? when('workflow.triggers', `shipped triggered: ${input} unpacked, attempt 2`) : []),
+    ...(id === 'ok' ? when('workflow.triggers', `shipped triggered: ${input} unpacked${how}, attempt 2`) : []),
   ];
   return has(row, 'topic.payload') && has(row, 'topic.encode') ? messages : messages.map((text) => `${text} `);
 }

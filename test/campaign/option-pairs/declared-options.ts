@@ -25,6 +25,7 @@ const INTERFACES: Readonly<Record<string, readonly string[]>> = {
   'workflow.limits': ['WorkflowLimit', 'WorkflowLimits'],
   'workflow.triggers': ['TriggerOptions', 'StartOnOptions'],
   step: ['StepPolicy', 'StepOptions'],
+  'step.remote': ['RemoteStep'],
   'step.redelivery': ['RedeliveryPolicyOptions'],
 };
 

@@ -193,6 +193,9 @@ export const SAMPLES: Readonly<Record<string, readonly unknown[]>> = {
   'step.heartbeatTimeoutMs': [minutes(5)],
   'step.compensate': BUILT,
   'step.onCancel': ['rerun'],
+  'step.remote': [OBJECT],
+  'step.remote.result': set(() => z.string()),
+  'step.remote.message': [{ key: 'depot' }],
 };
 
 /** Required options, and those that follow from others. `application.ts` sets them wherever they apply. */
@@ -202,7 +205,7 @@ export const ALWAYS_SET: readonly string[] = [
   ...['handler.effects.store', 'handler.effects.ttlMs', 'class.subscription'],
   ...['transport', 'handlers', 'connection', 'references'].map((name) => `runtime.${name}`),
   ...['runtime', 'store', 'definitions'].map((name) => `runtime.workflows.${name}`),
-  ...['workflow.version', 'workflow.input', 'workflow.triggers.id'],
+  ...['workflow.version', 'workflow.input', 'workflow.triggers.id', 'step.remote.topic', 'step.remote.input'],
 ];
 
 export function textOfDelivery({ payload }: { readonly payload: unknown }): string {
