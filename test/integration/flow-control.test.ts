@@ -1,4 +1,5 @@
 // Returning unstarted messages, deleted partitions and leftover retries on a real broker.
+import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, vi } from 'vitest';
 import { deferred } from '../../src/core/base/waits.js';
 import {
@@ -67,6 +68,23 @@ test('a worker that turns slow returns its unstarted producer batches at once', 
   expect(new Set([...first.runs.slice(500), ...second.runs]).size).toBe(40);
   expect(second.runs.filter((run) => !run.endsWith('#1'))).toEqual([]);
   first.release();
+});
+
+test('a worker that turns slow returns unbatched messages once its runs have ended', async ({ pulsar }) => {
+  const name = pulsar.newTopic();
+  const [first, second] = [recorder(), recorder()];
+  const handleSlowly = async (delivery: Delivery<string>): Promise<Outcome> => {
+    if (delivery.payload.startsWith('slow')) await sleep(3_000);
+    return first.handle(delivery);
+  };
+  await startWorker(pulsar, name, handleSlowly, { concurrency: 1 });
+  await publish(pulsar, name, 'quick', 500, 100);
+  await vi.waitFor(() => expect(first.runs).toHaveLength(500), PATIENCE);
+  await publish(pulsar, name, 'slow', 40);
+  await startWorker(pulsar, name, second.handle);
+  await vi.waitFor(() => expect(first.runs.length + second.runs.length).toBe(540), PATIENCE);
+  expect(new Set([...first.runs, ...second.runs].filter((run) => run.endsWith('#1'))).size).toBe(540);
+  expect(second.runs.length).toBeGreaterThan(30);
 });
 
 test('a paused worker returns its prefetched messages without using an attempt', async ({ pulsar }) => {

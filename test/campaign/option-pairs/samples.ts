@@ -115,6 +115,7 @@ export const SAMPLES: Readonly<Record<string, readonly unknown[]>> = {
   'handler.batch.maxMessages': [2],
   'handler.batch.maxWaitMs': [0],
   'handler.batch.maxBytes': [1],
+  'handler.batch.maxMessagesPerKey': [2],
   'class.name': ['Payments'],
   'class.scope': ['singleton', 'message'],
 
