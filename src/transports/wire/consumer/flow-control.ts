@@ -8,6 +8,7 @@ import type { ReceivedMessage } from '../../../core/message/message.js';
 import type { Clock } from '../../../ports/clock.js';
 import type { PrefetchControl } from '../../../ports/prefetch-control.js';
 import { AdaptivePrefetch } from './adaptive-prefetch.js';
+import { StandaloneSurplus } from './standalone-surplus.js';
 import type { ConsumerSpec } from './subscribe-command.js';
 import type { TopicConsumer } from './topic-consumer.js';
 import type { TopicConsumers } from './topic-consumers.js';
@@ -22,6 +23,9 @@ export class FlowControl implements PrefetchControl {
   readonly #queue: ReceiveQueue;
   readonly #adaptive: AdaptivePrefetch | undefined;
   readonly #rationing: PermitRationing<TopicConsumer>;
+  /** Acts as the worker until a runtime attaches. */
+  readonly #standalone: StandaloneSurplus | undefined;
+  #takenCount = 0;
   #paused = false;
 
   constructor(spec: ConsumerSpec, consumers: TopicConsumers, queue: ReceiveQueue, clock: Clock) {
@@ -34,6 +38,17 @@ export class FlowControl implements PrefetchControl {
       isStarved: () => queue.hasWaiter && !this.#paused,
       topicCount: () => consumers.size,
       grant: (consumer, limit) => consumer.grantUpTo(Math.min(limit, this.#prefetchPerTopic)),
+    });
+    if (spec.type !== 'shared' || spec.prefetch === 0) return;
+    this.#rationing.worker = this.#standalone = new StandaloneSurplus({
+      prefetch: spec.prefetch,
+      isAdaptive: this.#adaptive !== undefined,
+      consumers,
+      queue,
+      clock,
+      isPaused: () => this.#paused,
+      takenCount: () => this.#takenCount,
+      replace: ({ topic }, isAllowed) => this.replaceConsumer(topic, isAllowed),
     });
   }
 
@@ -71,14 +86,17 @@ export class FlowControl implements PrefetchControl {
 
   /** Call after the application has taken a message of `consumer`. */
   taken(consumer: TopicConsumer): void {
+    this.#takenCount++;
     if (!this.#paused) this.#grantOrWithhold(consumer, this.#adaptive?.taken(consumer, this.#consumers.size));
   }
 
   close(): void {
     this.#rationing.close();
+    this.#standalone?.close();
   }
 
   attach(worker: PrefetchWorker): void {
+    this.#standalone?.close();
     this.#rationing.worker = worker;
   }
 

@@ -140,6 +140,19 @@ export class TopicConsumer implements ConsumerListener {
     return this.#attachment.open();
   }
 
+  /** This topic's messages in the receive queue. */
+  get queued(): number {
+    return this.#permits.queued;
+  }
+
+  /** How many messages the broker has sent this consumer without an acknowledgement. Undefined if it cannot be asked. */
+  async unacknowledgedAtBroker(): Promise<number | undefined> {
+    if (!this.canSettle) return undefined;
+    const request = this.#connection?.request('CONSUMER_STATS', { consumerId: this.#id }, this.topic);
+    const stats = await request?.catch(() => undefined);
+    return stats?.name === 'CONSUMER_STATS_RESPONSE' ? stats.body.unackedMessages : undefined;
+  }
+
   get unusedPermits(): number {
     return this.#permits.atBroker;
   }

@@ -79,6 +79,27 @@ it('a consumer is not replaced if the broker rejects its replacement', async () 
   expect(await receiveTexts(subscription, 3)).toEqual(['a', 'b', 'c']);
 });
 
+it.each([
+  [3, 2],
+  [4, 1],
+])(
+  'a paused standalone consumer with 3 queued and %i unacknowledged messages registers %i times',
+  async (unackedMessages, times) => {
+    const script: Script = {
+      CONSUMER_STATS: ({ requestId }, peer) => peer.send('CONSUMER_STATS_RESPONSE', { requestId, unackedMessages }),
+    };
+    const { subscription, server, deliver, after, consumerIds } = await start(ADAPTIVE, script);
+    subscription.pause();
+    deliver(0, batchSection(['a', 'b', 'c']));
+    await after(0);
+    await after(1_000);
+    await server.command('CONSUMER_STATS');
+    await after(0);
+    await after(0);
+    expect(consumerIds()).toHaveLength(times);
+  },
+);
+
 it('a default prefetch starts small, and grows once the messages are known to be small', async () => {
   const { subscription, deliver, granted, after } = await start({ prefetch: 1_600, adaptivePrefetch: true });
   await after(0);
