@@ -59,6 +59,6 @@ export function hasVersion(
 }
 
 /** Whether a cached workflow is current. The seed detects a reused id. */
-export function isStill(known: KnownWorkflow | undefined, { seed, writeVersion }: KnownWorkflow): boolean {
+export function isCacheCurrent(known: KnownWorkflow | undefined, { seed, writeVersion }: KnownWorkflow): boolean {
   return known?.seed === seed && known.writeVersion === writeVersion;
 }

@@ -4,7 +4,7 @@ import { hours } from '../core/base/options.js';
 import type { MessageProperties } from '../core/message/properties.js';
 import type { WorkflowKey } from '../ports/workflow-store.js';
 import type { Runtime } from '../runtime/runtime.js';
-import { WorkflowError, keyOf } from './define/workflow-errors.js';
+import { WorkflowError, describeKey } from './define/workflow-errors.js';
 import { eventBytes, exceededLimit } from './events/event-limits.js';
 import { eventTopic, type EventMessage } from './events/event-message.js';
 import { keyText } from './events/workflow-ids.js';
@@ -48,7 +48,7 @@ export class EventSender {
   async send(key: WorkflowKey, event: EventMessage): Promise<Ignored> {
     const problem = exceededLimit(event);
     if (problem !== undefined)
-      throw new WorkflowError('WORKFLOW_VALUE_INVALID', `workflow ${keyOf(key)}: ${problem}`, { workflow: key });
+      throw new WorkflowError('WORKFLOW_VALUE_INVALID', `workflow ${describeKey(key)}: ${problem}`, { workflow: key });
     const text = keyText(key);
     const deliver = (): Promise<Ignored> => this.#deliver(key, text, event);
     const sending = this.#sending.get(text)?.then(deliver, deliver) ?? deliver();

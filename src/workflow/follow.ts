@@ -8,7 +8,7 @@ import { JournalProgress } from './worker/progress.js';
 import type { ClientHost } from './client-host.js';
 
 /** Stops when the workflow ends, `signal` aborts or the runtime closes. `continueAsNew` may discard unread entries. */
-export async function* followed(
+export async function* followProgress(
   machine: ClientHost,
   key: WorkflowKey,
   signal: AbortSignal | undefined,

@@ -5,7 +5,7 @@ import type { WorkflowKey } from '../ports/workflow-store.js';
 import { Execution, type ExecutionHost } from './replay/execution.js';
 import { plainValue } from './define/plain-value.js';
 import { checkedStored } from './define/planned-workflow.js';
-import { WorkflowError, keyOf } from './define/workflow-errors.js';
+import { WorkflowError, describeKey } from './define/workflow-errors.js';
 import { Inbox } from './worker/inbox.js';
 import { readyEntry } from './worker/new-commands.js';
 import type { WorkflowMachine } from './workflow-machine.js';
@@ -18,7 +18,7 @@ export async function runQuery(machine: QueryHost, key: WorkflowKey, name: strin
   const snapshot = await machine.storeOnce('reading a workflow', (store) => store.read(key));
   const about = { workflow: key };
   if (snapshot === undefined)
-    throw new WorkflowError('WORKFLOW_NOT_FOUND', `workflow ${keyOf(key)} was not found`, about);
+    throw new WorkflowError('WORKFLOW_NOT_FOUND', `workflow ${describeKey(key)} was not found`, about);
   const workflow = machine.workflowFor(snapshot.record);
   if (workflow === undefined) {
     const message = `no definition of workflow ${JSON.stringify(key.name)} version ${snapshot.record.version} is registered on this worker`;
@@ -31,19 +31,19 @@ export async function runQuery(machine: QueryHost, key: WorkflowKey, name: strin
   const answer = execution.queries.get(name);
   if (answer === undefined) {
     const known = [...execution.queries.keys()].join(', ') || 'none';
-    const message = `workflow ${keyOf(key)} has no query ${JSON.stringify(name)}; registered queries: ${known}`;
+    const message = `workflow ${describeKey(key)} has no query ${JSON.stringify(name)}; registered queries: ${known}`;
     throw new WorkflowError('WORKFLOW_NOT_FOUND', message, about);
   }
   let value: unknown;
   try {
     value = plainValue(await answer(), 'it');
   } catch (error) {
-    const message = `query ${JSON.stringify(name)} of workflow ${keyOf(key)} cannot be answered: ${toError(error).message}`;
+    const message = `query ${JSON.stringify(name)} of workflow ${describeKey(key)} cannot be answered: ${toError(error).message}`;
     throw new WorkflowError('WORKFLOW_VALUE_INVALID', message, { ...about, cause: error });
   }
   const checked = await checkedStored(workflow.options.queries?.[name], value);
   if ('value' in checked) return checked.value;
-  const message = `query ${JSON.stringify(name)} of workflow ${keyOf(key)} does not match its schema: ${checked.problem}`;
+  const message = `query ${JSON.stringify(name)} of workflow ${describeKey(key)} does not match its schema: ${checked.problem}`;
   throw new WorkflowError('WORKFLOW_VALUE_INVALID', message, about);
 }
 

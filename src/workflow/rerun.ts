@@ -5,7 +5,7 @@ import { hasEnded, originOf } from '../core/records/workflow-journal.js';
 import type { RestoredWorkflow, WorkflowKey, WorkflowSnapshot } from '../ports/workflow-store.js';
 import type { ClientHost } from './client-host.js';
 import { checkedStored } from './define/planned-workflow.js';
-import { invalid, notFound, storeLacks, wrongState } from './define/workflow-errors.js';
+import { invalid, notFound, unsupportedByStore, wrongState } from './define/workflow-errors.js';
 import { forkedWorkflow, retriedWorkflow, type NextRun } from './replay/run-origin.js';
 import { awaitChildren } from './unfinished-children.js';
 
@@ -92,10 +92,10 @@ async function nextRun(
 
 async function restore(host: ClientHost, workflow: RestoredWorkflow): Promise<boolean> {
   const isStored = await host.storeOnce('starting a workflow', async (store) => store.restore?.(workflow));
-  if (isStored === undefined) throw storeLacks(host.storeName, 'retry and fork', 'restore');
+  if (isStored === undefined) throw unsupportedByStore(host.storeName, 'retry and fork', 'restore');
   if (!isStored) return false;
   const { name, id, run, version, runStartedMs } = workflow.record;
-  host.feed.tell({ workflow: name, id, run, atMs: runStartedMs, kind: 'started', version });
+  host.feed.emit({ workflow: name, id, run, atMs: runStartedMs, kind: 'started', version });
   host.dispatch({ name, id }, false);
   return true;
 }

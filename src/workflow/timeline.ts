@@ -21,8 +21,8 @@ const SOON_MS = 100;
 
 interface Line {
   readonly atMs: number;
-  readonly what: string;
-  readonly how: string;
+  readonly subject: string;
+  readonly detail: string;
 }
 
 /**
@@ -34,8 +34,8 @@ interface Line {
 export function workflowTimeline({ record, journal }: WorkflowHistory): string {
   const began = {
     atMs: record.runStartedMs,
-    what: record.run > 1 ? `run ${record.run} started` : 'started',
-    how: startedByText(record),
+    subject: record.run > 1 ? `run ${record.run} started` : 'started',
+    detail: startedByText(record),
   };
   const lines = [
     began,
@@ -53,11 +53,11 @@ function timelineItems(record: WorkflowRecord, journal: WorkflowHistory['journal
   const progress = new JournalProgress();
   const reusedCommands = new Set(journal.flatMap((entry) => ('keptMs' in entry ? entry.at : [])));
   return journal.flatMap((entry): readonly TimelineItem[] => {
-    const line = ([what, how]: readonly [string, string]): TimelineItem => ({
+    const line = ([subject, detail]: readonly [string, string]): TimelineItem => ({
       kind: 'line',
       atMs: entry.atMs,
-      what,
-      how,
+      subject,
+      detail,
     });
     const note = noteOf(entry);
     if (note !== undefined) return noteTexts(note, record).map(line);
@@ -70,7 +70,7 @@ function timelineItems(record: WorkflowRecord, journal: WorkflowHistory['journal
   });
 }
 
-function noteTexts(note: JournalNote, { id }: WorkflowRecord): readonly (readonly [what: string, how: string])[] {
+function noteTexts(note: JournalNote, { id }: WorkflowRecord): readonly (readonly [subject: string, detail: string])[] {
   switch (note.kind) {
     case 'origin':
       return [note.id === id ? ['retried', `after run ${note.run}`] : ['forked', `from ${JSON.stringify(note.id)}`]];
@@ -101,7 +101,7 @@ function startedByText({ run, attributes }: WorkflowRecord): string {
 function admission({ record, journal: [first] }: Pick<WorkflowHistory, 'record' | 'journal'>): readonly Line[] {
   if (first?.kind !== 'command' || first.admitted !== true) return [];
   const waited = durationText(Math.max(0, first.atMs - record.runStartedMs));
-  return [{ atMs: first.atMs, what: 'admitted', how: `after waiting ${waited} for its limits` }];
+  return [{ atMs: first.atMs, subject: 'admitted', detail: `after waiting ${waited} for its limits` }];
 }
 
 function title({ name, id, version, status, createdMs, runStartedMs, endedMs }: WorkflowRecord): string {
@@ -122,7 +122,7 @@ function linesOf(items: readonly TimelineItem[]): readonly Line[] {
     if (progress.kind === 'asked' && next !== undefined && isImmediate(progress, next)) return [];
     if (progress.kind === 'attempt-started' && next?.kind === 'attempt-started') {
       const { atMs, attempt } = progress;
-      return { atMs, what: subjectText(progress), how: `attempt ${attempt} started and was interrupted` };
+      return { atMs, subject: subjectText(progress), detail: `attempt ${attempt} started and was interrupted` };
     }
     if (progress.kind === 'attempt-started' && isSameCommand(progress, items[i + 1])) return [];
     const before = items[i - 1];
@@ -156,7 +156,7 @@ function isSameCommand(progress: WorkflowProgress, other: TimelineItem | undefin
 }
 
 function lineOf(progress: WorkflowProgress, atMs: number): Line | [] {
-  if ('command' in progress) return { atMs, what: subjectText(progress), how: detailText(progress) };
+  if ('command' in progress) return { atMs, subject: subjectText(progress), detail: detailText(progress) };
   switch (progress.kind) {
     case 'started':
     case 'activated':
@@ -165,11 +165,11 @@ function lineOf(progress: WorkflowProgress, atMs: number): Line | [] {
     case 'blocked':
       return [];
     case 'cancelled':
-      return { atMs, what: 'cancelled', how: 'pending operations were rejected' };
+      return { atMs, subject: 'cancelled', detail: 'pending operations were rejected' };
     case 'resumed':
-      return { atMs, what: 'resumed', how: 'by an operator' };
+      return { atMs, subject: 'resumed', detail: 'by an operator' };
     case 'ended':
-      return { atMs, what: progress.status, how: progress.error === undefined ? '' : errorText(progress.error) };
+      return { atMs, subject: progress.status, detail: progress.error === undefined ? '' : errorText(progress.error) };
   }
 }
 
@@ -242,7 +242,7 @@ function completedText(progress: Extract<WorkflowProgress, { kind: 'completed' }
 /** Describes the current state of an unfinished workflow. */
 function currentStateLines({ status, waits, error, runStartedMs }: WorkflowRecord): readonly Line[] {
   if (hasEnded(status)) return [];
-  const now = (what: string, how: string): Line => ({ atMs: Number.NaN, what, how });
+  const now = (subject: string, detail: string): Line => ({ atMs: Number.NaN, subject, detail });
   if (error !== undefined) return [now(status, errorText(error))];
   return waits.map((wait) =>
     now(
@@ -273,6 +273,8 @@ function columns(lines: readonly Line[], startMs: number): readonly string[] {
     time: Number.isNaN(atMs) ? 'now' : durationText(Math.max(0, atMs - startMs)),
   }));
   const timeWidth = Math.max(...shown.map(({ time }) => time.length));
-  const whatWidth = Math.max(...shown.map(({ what }) => what.length));
-  return shown.map(({ time, what, how }) => `  ${time.padEnd(timeWidth)}  ${what.padEnd(whatWidth)}  ${how}`.trimEnd());
+  const subjectWidth = Math.max(...shown.map(({ subject }) => subject.length));
+  return shown.map(({ time, subject, detail }) =>
+    `  ${time.padEnd(timeWidth)}  ${subject.padEnd(subjectWidth)}  ${detail}`.trimEnd(),
+  );
 }

@@ -4,7 +4,7 @@ import { sleep } from '../core/base/waits.js';
 import { hasEnded } from '../core/records/workflow-journal.js';
 import type { WorkflowKey, WorkflowRecord, WorkflowSnapshot } from '../ports/workflow-store.js';
 import type { ClientHost } from './client-host.js';
-import { keyOf, wrongState } from './define/workflow-errors.js';
+import { describeKey, wrongState } from './define/workflow-errors.js';
 import { keyText } from './events/workflow-ids.js';
 
 const MAX_WAIT_MS = 10_000;
@@ -30,7 +30,10 @@ export async function awaitChildren(host: ClientHost, workflow: WorkflowSnapshot
       const { status } = child.record;
       if (!hasEnded(status)) {
         const remedy = 'wait for the child to end, or cancel or terminate it';
-        throw wrongState(workflow.record, `cannot be retried while its child ${keyOf(key)} is ${status}; ${remedy}`);
+        throw wrongState(
+          workflow.record,
+          `cannot be retried while its child ${describeKey(key)} is ${status}; ${remedy}`,
+        );
       }
       parents.push(child);
     }

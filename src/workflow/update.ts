@@ -8,7 +8,7 @@ import type { UpdateSchemas } from './define/definition.js';
 import { plainValue } from './define/plain-value.js';
 import { checkedStored, checkedValue } from './define/planned-workflow.js';
 import { recordedCause } from './define/recorded-error.js';
-import { WorkflowError, invalid, keyOf, notFound, wrongState } from './define/workflow-errors.js';
+import { WorkflowError, invalid, describeKey, notFound, wrongState } from './define/workflow-errors.js';
 import type { EventSender } from './event-sender.js';
 import { decodeEvent, itemsOfKind } from './events/inbox-item.js';
 import { answersIn, updateSignal } from './events/update-events.js';
@@ -53,13 +53,13 @@ export async function update(host: ClientHost, sender: EventSender, call: Update
   }
   const { error, rejected } = answer;
   if (error !== undefined) {
-    const message = `workflow ${keyOf(key)}: ${what} ${rejected ? 'was rejected' : 'failed'}: ${error.message}`;
+    const message = `workflow ${describeKey(key)}: ${what} ${rejected ? 'was rejected' : 'failed'}: ${error.message}`;
     const about = { workflow: key, step: name, cause: recordedCause(error) };
     throw new WorkflowError(rejected ? 'WORKFLOW_VALUE_INVALID' : 'WORKFLOW_STEP_FAILED', message, about);
   }
   const result = await checkedStored(schemas.result, answer.value);
   if ('value' in result) return result.value;
-  const message = `workflow ${keyOf(key)}: ${what} ran, but its result does not match the schema: ${result.problem}`;
+  const message = `workflow ${describeKey(key)}: ${what} ran, but its result does not match the schema: ${result.problem}`;
   throw new WorkflowError('WORKFLOW_STEP_FAILED', message, { workflow: key, step: name });
 }
 
@@ -90,7 +90,7 @@ function answerIn(
 /** Reads the store after local progress, and otherwise at growing intervals. Keeps waiting while the store is down. */
 async function awaitAnswer(host: ClientHost, call: UpdateCall, updateId: string): Promise<UpdateAnswer> {
   const { timeoutMs = DEFAULT_TIMEOUT_MS } = call.options;
-  const what = `update ${JSON.stringify(call.name)} of workflow ${keyOf(call.key)}`;
+  const what = `update ${JSON.stringify(call.name)} of workflow ${describeKey(call.key)}`;
   const remedy = `it may still run; repeat the call with updateId ${JSON.stringify(updateId)} to get its answer`;
   const startedMs = host.clock.elapsedMs();
   for (;;) {

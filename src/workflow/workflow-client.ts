@@ -25,7 +25,7 @@ import {
 } from './define/definition.js';
 import { isStringMap, type EventMessage } from './events/event-message.js';
 import { EventSender } from './event-sender.js';
-import { followed } from './follow.js';
+import { followProgress } from './follow.js';
 import { plainValue } from './define/plain-value.js';
 import { checkedValue } from './define/planned-workflow.js';
 import { uuidOf } from './replay/seeded-values.js';
@@ -44,7 +44,7 @@ import { readContracts } from './define/workflow-plans.js';
 import { fork, readWorkflow, retry, type ForkOptions, type RetryWorkflowOptions } from './rerun.js';
 import { Schedules } from './schedules/schedules.js';
 import { update, type UpdateOptions } from './update.js';
-import { invalid, keyOf, notRegistered, storeLacks, wrongState } from './define/workflow-errors.js';
+import { invalid, describeKey, notRegistered, unsupportedByStore, wrongState } from './define/workflow-errors.js';
 
 export interface StartOptions<In = unknown> {
   /** A business id, such as an order id. Only one workflow can exist for each name and id. */
@@ -189,7 +189,7 @@ export class WorkflowClient {
       describe: () => this.describe(key.name, id),
       history: () => this.history(key.name, id),
       timeline: async () => workflowTimeline(await this.history(key.name, id)),
-      events: (options = {}) => followed(this.#host, key, checkedEventsOptions(options).signal),
+      events: (options = {}) => followProgress(this.#host, key, checkedEventsOptions(options).signal),
     };
   }
 
@@ -276,7 +276,7 @@ export class WorkflowClient {
     if (!hasEnded(record.status))
       throw wrongState(key, `is ${record.status}; cancel or terminate it before you delete it`);
     const isDeleted = await this.#host.storeOnce('deleting a workflow', async (store) => store.delete?.(key));
-    if (isDeleted === undefined) throw storeLacks(this.#host.storeName, 'deletion', 'delete');
+    if (isDeleted === undefined) throw unsupportedByStore(this.#host.storeName, 'deletion', 'delete');
     this.#host.telemetry.contextOf({}, { workflow: key.name, id, kind: 'delete' });
     return isDeleted;
   }
@@ -331,7 +331,7 @@ export class WorkflowClient {
       check.problem('"attributes" must be an object with string values');
     check.throwIfAny();
     if (filter.order === 'newest' && this.#host.capabilities.listsNewestFirst !== true)
-      throw storeLacks(this.#host.storeName, 'newest-first listing', 'capabilities.listsNewestFirst');
+      throw unsupportedByStore(this.#host.storeName, 'newest-first listing', 'capabilities.listsNewestFirst');
     return this.#page({ ...filter, limit: filter.limit ?? DEFAULT_LIMIT });
   }
 
@@ -367,7 +367,7 @@ export class WorkflowClient {
     const newest = this.#host.versions(key.name)[0];
     const checked = await checkedValue(newest?.options.input, options.input);
     if ('problem' in checked) throw invalid(key, `its input does not match the schema: ${checked.problem}`);
-    const input = plainValue(options.input, `the input of workflow ${keyOf(key)}`);
+    const input = plainValue(options.input, `the input of workflow ${describeKey(key)}`);
     const { attributes } = options;
     return { v: 1, id: key.id, kind: 'start', version: newest?.options.version, input, attributes };
   }

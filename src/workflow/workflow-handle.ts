@@ -16,7 +16,7 @@ import type { ForkOptions, RetryWorkflowOptions } from './rerun.js';
 import type { UpdateOptions } from './update.js';
 import { checkedStored } from './define/planned-workflow.js';
 import type { ClientHost } from './client-host.js';
-import { WorkflowError, keyOf } from './define/workflow-errors.js';
+import { WorkflowError, describeKey } from './define/workflow-errors.js';
 import { recordedCause } from './define/recorded-error.js';
 
 /** A workflow's history as plain data, for inspection or for `replayHistory` from `pulsework/testing`. */
@@ -132,7 +132,7 @@ export async function resultOf(host: ClientHost, key: WorkflowKey, options: Resu
       if (clock.elapsedMs() >= untilMs)
         throw new PulseworkError(
           'CALL_TIMED_OUT',
-          `workflow ${keyOf(key)} did not end within ${options.timeoutMs} ms${cause === undefined ? timeoutReason(record) : ''}`,
+          `workflow ${describeKey(key)} did not end within ${options.timeoutMs} ms${cause === undefined ? timeoutReason(record) : ''}`,
           { cause },
         );
       const waitedMs = clock.elapsedMs() - startedMs;
@@ -150,7 +150,7 @@ export async function resultOf(host: ClientHost, key: WorkflowKey, options: Resu
   }
   throw new PulseworkError(
     'ALREADY_CLOSED',
-    `stopped waiting for workflow ${keyOf(key)}: the runtime is closed; the workflow can continue on another worker`,
+    `stopped waiting for workflow ${describeKey(key)}: the runtime is closed; the workflow can continue on another worker`,
   );
 }
 
@@ -167,7 +167,7 @@ function readIntervalMs({ changes, scanIntervalMs }: ClientHost, waitedMs: numbe
 }
 
 function purged(workflow: WorkflowKey): WorkflowError {
-  const message = `workflow ${keyOf(workflow)} was purged: it ended more than \`retentionMs\` ago, or was deleted`;
+  const message = `workflow ${describeKey(workflow)} was purged: it ended more than \`retentionMs\` ago, or was deleted`;
   return new WorkflowError('WORKFLOW_NOT_FOUND', message, { workflow });
 }
 
@@ -177,7 +177,7 @@ async function ended(host: ClientHost, record: WorkflowRecord, status: WorkflowS
     const declared = host.versions(name).find(({ options }) => options.version === record.version);
     const checked = await checkedStored(declared?.options.result, result);
     if ('value' in checked) return checked.value;
-    const message = `workflow ${keyOf(record)}: its result no longer matches the schema: ${checked.problem}`;
+    const message = `workflow ${describeKey(record)}: its result no longer matches the schema: ${checked.problem}`;
     throw new WorkflowError('WORKFLOW_VALUE_INVALID', message, { workflow: { name, id } });
   }
   const codes: Readonly<Partial<Record<WorkflowStatus, ErrorCode>>> = {
@@ -186,7 +186,7 @@ async function ended(host: ClientHost, record: WorkflowRecord, status: WorkflowS
   };
   const code = codes[status] ?? 'WORKFLOW_FAILED';
   const about = { workflow: { name, id }, cause: recordedCause(error) };
-  throw new WorkflowError(code, `workflow ${keyOf(record)} ${statusText(status)}: ${error.message}`, about);
+  throw new WorkflowError(code, `workflow ${describeKey(record)} ${statusText(status)}: ${error.message}`, about);
 }
 
 function statusText(status: WorkflowStatus): string {

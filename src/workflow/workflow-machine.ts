@@ -46,7 +46,7 @@ export class WorkflowMachine implements ActivationParts, IntakeParts, RuntimeExt
   readonly owner: string;
   readonly leaseMs: number;
   readonly heartbeatMs: number;
-  readonly kept: ExecutionCache;
+  readonly executions: ExecutionCache;
   readonly feed: ProgressFeed;
   readonly telemetry: WorkflowTelemetry;
   readonly outgoing: OutgoingRowsOptions;
@@ -81,7 +81,7 @@ export class WorkflowMachine implements ActivationParts, IntakeParts, RuntimeExt
     this.clock = clock;
     this.logger = logger;
     this.leaseMs = leaseMs;
-    this.kept = new ExecutionCache(options.keptFrom);
+    this.executions = new ExecutionCache(options.minCachedEntries);
     this.telemetry = new WorkflowTelemetry(context.telemetry);
     this.feed = new ProgressFeed(this.telemetry);
     const { audience } = context.publishers;
@@ -132,7 +132,7 @@ export class WorkflowMachine implements ActivationParts, IntakeParts, RuntimeExt
     const onScan = (): void => {
       void stranded.check();
       this.#relay.wake();
-      this.#counts.look();
+      this.#counts.refreshIfDue();
     };
     return new Activations({
       parts: this,
@@ -250,7 +250,7 @@ export class WorkflowMachine implements ActivationParts, IntakeParts, RuntimeExt
     return randomSeed(this.random);
   }
 
-  workFor(workflow: WorkflowKey, command: Command): ((context: RunningStep) => unknown) | undefined {
+  stubFor(workflow: WorkflowKey, command: Command): ((context: RunningStep) => unknown) | undefined {
     return this.#options.stubs(workflow, command);
   }
 

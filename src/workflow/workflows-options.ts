@@ -82,7 +82,7 @@ export const GLOBAL_GUARD: unique symbol = Symbol('pulsework.global-guard');
 /** Test hook that stubs steps. */
 export const STEP_STUBS: unique symbol = Symbol('pulsework.step-stubs');
 /** Test hook that sets the minimum journal length for caching a waiting workflow. */
-export const KEPT_FROM: unique symbol = Symbol('pulsework.kept-from');
+export const MIN_CACHED_ENTRIES: unique symbol = Symbol('pulsework.min-cached-entries');
 /** Test hook that replaces the runtime's `random`. A constant would give all events the same id. */
 export const RANDOM: unique symbol = Symbol('pulsework.random');
 
@@ -91,7 +91,7 @@ export interface ResolvedWorkflowsOptions extends WithDefaults<WorkflowsOptions,
   /** Overrides the system guard. */
   readonly globalGuard: GlobalGuard | undefined;
   /** Overrides the execution cache's minimum journal length. */
-  readonly keptFrom: number | undefined;
+  readonly minCachedEntries: number | undefined;
   readonly unbound: readonly UnboundWorkflow[];
   readonly stubs: StepStubs;
 }
@@ -102,7 +102,7 @@ export function resolveWorkflowsOptions(
     readonly [RANDOM]?: (() => number) | undefined;
     readonly [STEP_STUBS]?: StepStubs | undefined;
     readonly [GLOBAL_GUARD]?: GlobalGuard | undefined;
-    readonly [KEPT_FROM]?: number | undefined;
+    readonly [MIN_CACHED_ENTRIES]?: number | undefined;
   },
 ): ResolvedWorkflowsOptions {
   const check = new OptionChecker('workflows');
@@ -115,7 +115,7 @@ export function resolveWorkflowsOptions(
     ...withDefaults(WORKFLOWS_OPTIONS, options as WorkflowsOptions),
     unbound,
     random: options[RANDOM],
-    keptFrom: options[KEPT_FROM],
+    minCachedEntries: options[MIN_CACHED_ENTRIES],
     globalGuard: options[GLOBAL_GUARD],
     stubs: options[STEP_STUBS] ?? (() => undefined),
   };

@@ -15,7 +15,7 @@ import { stateText } from '../../operations/workflows/descriptions.js';
 import type { WorkflowRecord } from '../../ports/workflow-store.js';
 import { decodeTextFile } from '../../system/text-file.js';
 import { referencedName } from '../../workflow/define/definition.js';
-import { keyOf, notRegistered } from '../../workflow/define/workflow-errors.js';
+import { describeKey, notRegistered } from '../../workflow/define/workflow-errors.js';
 import { workflowTimeline } from '../../workflow/timeline.js';
 import type { WorkflowClient } from '../../workflow/workflow-client.js';
 import { durationMs, nameValue, pointInTime, positiveInteger } from '../arguments.js';
@@ -91,7 +91,7 @@ function addSendCommands(group: Command, cli: Cli): void {
     const existing = await client.describe(name, id);
     if (existing !== undefined) {
       const remedy = `use another id${canRetry(existing.status) ? ', or "pulsework workflows retry"' : ''}`;
-      throw new CliError(`workflow ${keyOf(existing)} already exists and is ${existing.status}; ${remedy}`);
+      throw new CliError(`workflow ${describeKey(existing)} already exists and is ${existing.status}; ${remedy}`);
     }
     await finish(cli, await client.start(name, { id, input, attributes: flags.attribute }), 'started', flags);
   });
@@ -119,7 +119,7 @@ function addRepairCommands(group: Command, cli: Cli): void {
     .option('--terminate', 'end it at once, without compensations')
     .action(async (name: string, id: string, { terminate }: Flags) => {
       const handle = await unfinished((await workflowClient(cli)).handle(name, id));
-      await cli.confirm(`${terminate ? 'Terminate' : 'Cancel'} workflow ${keyOf(handle)}?`);
+      await cli.confirm(`${terminate ? 'Terminate' : 'Cancel'} workflow ${describeKey(handle)}?`);
       await (terminate ? handle.terminate() : handle.cancel());
       await finish(cli, handle, terminate ? 'termination requested' : 'cancellation requested');
     });
@@ -143,7 +143,7 @@ function addRepairCommands(group: Command, cli: Cli): void {
     })
     .action(async (name: string, id: string) => {
       const handle = (await workflowReader(cli)).handle(name, id);
-      await cli.confirm(`Delete the ${(await recordOf(handle)).status} workflow ${keyOf(handle)}?`);
+      await cli.confirm(`Delete the ${(await recordOf(handle)).status} workflow ${describeKey(handle)}?`);
       await handle.delete();
       await finish(cli, handle, 'deleted');
     });
@@ -200,7 +200,7 @@ async function retry(cli: Cli, name: string, id: string, flags: Flags): Promise<
 
 async function finish(cli: Cli, handle: Handle, action: string, { wait, timeout }: Flags = {}): Promise<void> {
   const about = { name: handle.name, id: handle.id, action };
-  const message = `Workflow ${keyOf(handle)}: ${action}.`;
+  const message = `Workflow ${describeKey(handle)}: ${action}.`;
   if (!wait) {
     cli.report(about, () => cli.out.line(message));
     return;

@@ -25,7 +25,7 @@ import type {
   WriteAnswer,
 } from '../../ports/workflow-store.js';
 import type { WorkflowCount } from '../../ports/workflow-progress.js';
-import { endsLease, hasVersion, isRejected, isStill, mayRestore } from '../../ports/workflow-state.js';
+import { endsLease, hasVersion, isRejected, isCacheCurrent, mayRestore } from '../../ports/workflow-state.js';
 import {
   changeWorkflow,
   clearInbox,
@@ -35,20 +35,20 @@ import {
   newWorkflow,
   recordOf,
   wakeOf,
-  type KeptSignals,
-  type KeptWorkflow,
+  type BufferedSignals,
+  type StoredWorkflow,
   type Wake,
-} from './kept-workflow.js';
+} from './stored-workflow.js';
 import { OutgoingQueue } from './outgoing-queue.js';
 import { SortedList } from './sorted-list.js';
 import { leaseLost } from '../../core/records/lease-lost.js';
 
 /** Creates a workflow store for tests. Its workflows are lost when the process exits. */
 export function memoryWorkflowStore(): WorkflowStore {
-  return new InMemory();
+  return new MemoryWorkflowStore();
 }
 
-class InMemory implements WorkflowStore {
+class MemoryWorkflowStore implements WorkflowStore {
   readonly name = 'memory';
   readonly capabilities: WorkflowStore['capabilities'] = {
     updatesAttributes: true,
@@ -57,9 +57,9 @@ class InMemory implements WorkflowStore {
   };
   readonly changes: WorkflowChanges = { watch: (key, _intervalMs, listener) => this.#watch(keyText(key), listener) };
   readonly #listeners: Map<string, Set<(news: WorkflowNews) => void>> = new Map();
-  readonly #workflows = new Map<string, KeptWorkflow>();
+  readonly #workflows = new Map<string, StoredWorkflow>();
   /** Signals for workflows that have not started. */
-  readonly #signals = new Map<string, KeptSignals>();
+  readonly #signals = new Map<string, BufferedSignals>();
   readonly #wakes = new SortedList<Wake>(compareWakes);
   readonly #outgoing = new OutgoingQueue();
   #opened = 0;
@@ -81,11 +81,12 @@ class InMemory implements WorkflowStore {
     this.#requireOpen();
     const text = keyText(key);
     if (this.#workflows.has(text)) return false;
-    const kept = newWorkflow(key, structuredClone(workflow), nowMs);
-    for (const { event, untilMs } of this.#signals.get(text)?.events ?? []) if (untilMs > nowMs) this.#put(kept, event);
+    const stored = newWorkflow(key, structuredClone(workflow), nowMs);
+    for (const { event, untilMs } of this.#signals.get(text)?.events ?? [])
+      if (untilMs > nowMs) this.#put(stored, event);
     this.#signals.delete(text);
-    this.#workflows.set(text, kept);
-    this.#setWakeTime(kept, nowMs);
+    this.#workflows.set(text, stored);
+    this.#setWakeTime(stored, nowMs);
     return true;
   }
 
@@ -95,30 +96,30 @@ class InMemory implements WorkflowStore {
     { nowMs, keepMs }: { readonly nowMs: number; readonly keepMs: number },
   ): Promise<'added' | 'known' | 'ended' | 'unknown'> {
     this.#requireOpen();
-    const kept = this.#workflows.get(keyText(key));
+    const stored = this.#workflows.get(keyText(key));
     const arrived = { ...structuredClone(event), seq: ++this.#lastSeq, atMs: nowMs };
-    if (kept === undefined) return event.kind === 'signal' ? this.#keep(key, arrived, nowMs + keepMs) : 'unknown';
-    if (kept.eventIds.has(event.eventId)) return 'known';
-    if (hasEnded(kept.state.status)) return 'ended';
-    this.#put(kept, arrived);
-    this.#setWakeTime(kept, Math.max(nowMs, kept.leaseUntilMs));
+    if (stored === undefined) return event.kind === 'signal' ? this.#buffer(key, arrived, nowMs + keepMs) : 'unknown';
+    if (stored.eventIds.has(event.eventId)) return 'known';
+    if (hasEnded(stored.state.status)) return 'ended';
+    this.#put(stored, arrived);
+    this.#setWakeTime(stored, Math.max(nowMs, stored.leaseUntilMs));
     this.#notify(key, { ended: false, inboxSeq: arrived.seq });
     return 'added';
   }
 
   async acquire(key: WorkflowKey, lease: AcquireRequest): Promise<AcquiredWorkflow | undefined> {
     this.#requireOpen();
-    const kept = this.#workflows.get(keyText(key));
-    if (kept === undefined || hasEnded(kept.state.status) || kept.leaseUntilMs > lease.nowMs) return undefined;
-    if (!hasVersion(kept.state, lease.versions)) return undefined;
-    kept.epoch = ++this.#lastEpoch;
-    kept.owner = lease.owner;
-    kept.leaseUntilMs = lease.nowMs + lease.leaseMs;
+    const stored = this.#workflows.get(keyText(key));
+    if (stored === undefined || hasEnded(stored.state.status) || stored.leaseUntilMs > lease.nowMs) return undefined;
+    if (!hasVersion(stored.state, lease.versions)) return undefined;
+    stored.epoch = ++this.#lastEpoch;
+    stored.owner = lease.owner;
+    stored.leaseUntilMs = lease.nowMs + lease.leaseMs;
     // The holder sets the next wake time. If it crashes, the workflow becomes due when the lease expires.
-    this.#setWakeTime(kept, kept.leaseUntilMs);
-    const { epoch, writeVersion } = kept;
-    const isKnown = isStill(lease.known, { ...kept.state, writeVersion });
-    return { ...snapshotOf(kept, isKnown ? [] : kept.journal), epoch, writeVersion };
+    this.#setWakeTime(stored, stored.leaseUntilMs);
+    const { epoch, writeVersion } = stored;
+    const isKnown = isCacheCurrent(lease.known, { ...stored.state, writeVersion });
+    return { ...snapshotOf(stored, isKnown ? [] : stored.journal), epoch, writeVersion };
   }
 
   async renew(
@@ -127,11 +128,11 @@ class InMemory implements WorkflowStore {
     { nowMs, leaseMs }: Omit<LeaseRequest, 'owner'>,
   ): Promise<{ readonly inboxSeq: number } | undefined> {
     this.#requireOpen();
-    const kept = this.#workflows.get(keyText(key));
-    if (kept === undefined || kept.epoch !== epoch || kept.owner === undefined) return undefined;
-    kept.leaseUntilMs = nowMs + leaseMs;
-    this.#setWakeTime(kept, kept.leaseUntilMs);
-    return { inboxSeq: newestSeq(kept) };
+    const stored = this.#workflows.get(keyText(key));
+    if (stored === undefined || stored.epoch !== epoch || stored.owner === undefined) return undefined;
+    stored.leaseUntilMs = nowMs + leaseMs;
+    this.#setWakeTime(stored, stored.leaseUntilMs);
+    return { inboxSeq: newestSeq(stored) };
   }
 
   async inbox(key: WorkflowKey, afterSeq: number): Promise<readonly InboxEvent[]> {
@@ -142,31 +143,31 @@ class InMemory implements WorkflowStore {
 
   async write(key: WorkflowKey, write: WorkflowWrite): Promise<WriteAnswer> {
     this.#requireOpen();
-    const kept = this.#workflows.get(keyText(key));
-    if (kept === undefined || kept.epoch !== write.epoch) throw leaseLost(key);
+    const stored = this.#workflows.get(keyText(key));
+    if (stored === undefined || stored.epoch !== write.epoch) throw leaseLost(key);
     // Writes within an epoch are sequential, so a match can only be a retry of the last write.
-    if (kept.writeVersion === write.expectedVersion + 1 && kept.lastWrite?.epoch === write.epoch)
-      return kept.lastWrite.answer;
-    if (kept.writeVersion !== write.expectedVersion || hasEnded(kept.state.status)) throw leaseLost(key);
-    if (isRejected(write, () => newestSeq(kept))) return { writeVersion: kept.writeVersion, released: false };
-    changeWorkflow(kept, structuredClone(write));
+    if (stored.writeVersion === write.expectedVersion + 1 && stored.lastWrite?.epoch === write.epoch)
+      return stored.lastWrite.answer;
+    if (stored.writeVersion !== write.expectedVersion || hasEnded(stored.state.status)) throw leaseLost(key);
+    if (isRejected(write, () => newestSeq(stored))) return { writeVersion: stored.writeVersion, released: false };
+    changeWorkflow(stored, structuredClone(write));
     this.#outgoing.add(key, structuredClone(write.outgoing));
     const answer = {
-      writeVersion: ++kept.writeVersion,
-      released: this.#released(kept, write),
-      ...(write.keepsInbox === true && { inboxSeq: newestSeq(kept) }),
+      writeVersion: ++stored.writeVersion,
+      released: this.#released(stored, write),
+      ...(write.keepsInbox === true && { inboxSeq: newestSeq(stored) }),
     };
-    kept.lastWrite = { epoch: write.epoch, answer };
-    if (hasEnded(kept.state.status)) this.#notify(key, { ended: true, inboxSeq: 0 });
+    stored.lastWrite = { epoch: write.epoch, answer };
+    if (hasEnded(stored.state.status)) this.#notify(key, { ended: true, inboxSeq: 0 });
     return answer;
   }
 
   async due({ names, versions, beforeMs, limit }: DueQuestion): Promise<readonly DueWorkflow[]> {
     this.#requireOpen();
     const found: DueWorkflow[] = [];
-    for (const { wakeMs, kept } of this.#wakes.from(() => true)) {
+    for (const { wakeMs, stored } of this.#wakes.from(() => true)) {
       if (found.length === limit || wakeMs > beforeMs) break;
-      if (names.includes(kept.key.name) && hasVersion(kept.state, versions)) found.push({ ...kept.key, wakeMs });
+      if (names.includes(stored.key.name) && hasVersion(stored.state, versions)) found.push({ ...stored.key, wakeMs });
     }
     return found;
   }
@@ -183,14 +184,14 @@ class InMemory implements WorkflowStore {
 
   async get(key: WorkflowKey): Promise<WorkflowRecord | undefined> {
     this.#requireOpen();
-    const kept = this.#workflows.get(keyText(key));
-    return kept && structuredClone(recordOf(kept));
+    const stored = this.#workflows.get(keyText(key));
+    return stored && structuredClone(recordOf(stored));
   }
 
   async read(key: WorkflowKey): Promise<WorkflowSnapshot | undefined> {
     this.#requireOpen();
-    const kept = this.#workflows.get(keyText(key));
-    return kept && snapshotOf(kept);
+    const stored = this.#workflows.get(keyText(key));
+    return stored && snapshotOf(stored);
   }
 
   async list(filter: WorkflowFilter): Promise<readonly WorkflowRecord[]> {
@@ -226,9 +227,9 @@ class InMemory implements WorkflowStore {
       this.#workflows.delete(text);
       purged += 1;
     }
-    for (const [text, kept] of this.#signals) {
-      kept.events = kept.events.filter(({ untilMs }) => untilMs > times.nowMs);
-      if (kept.events.length === 0) this.#signals.delete(text);
+    for (const [text, stored] of this.#signals) {
+      stored.events = stored.events.filter(({ untilMs }) => untilMs > times.nowMs);
+      if (stored.events.length === 0) this.#signals.delete(text);
     }
     return purged;
   }
@@ -238,22 +239,22 @@ class InMemory implements WorkflowStore {
     const { record, journal, inbox = [], replacesSeed } = structuredClone(workflow);
     const existing = this.#workflows.get(keyText(record));
     if (!mayRestore(existing?.state, replacesSeed)) return false;
-    const kept = existing ?? newWorkflow(record, record, record.createdMs);
-    kept.state = record;
-    kept.journal = [...journal];
-    clearInbox(kept);
-    for (const event of inbox) this.#put(kept, { ...event, seq: ++this.#lastSeq, atMs: record.runStartedMs });
-    kept.writeVersion += 1;
-    kept.lastWrite = undefined;
-    this.#workflows.set(keyText(record), kept);
-    this.#setWakeTime(kept, record.runStartedMs);
+    const stored = existing ?? newWorkflow(record, record, record.createdMs);
+    stored.state = record;
+    stored.journal = [...journal];
+    clearInbox(stored);
+    for (const event of inbox) this.#put(stored, { ...event, seq: ++this.#lastSeq, atMs: record.runStartedMs });
+    stored.writeVersion += 1;
+    stored.lastWrite = undefined;
+    this.#workflows.set(keyText(record), stored);
+    this.#setWakeTime(stored, record.runStartedMs);
     return true;
   }
 
   async delete(key: WorkflowKey): Promise<boolean> {
     this.#requireOpen();
-    const kept = this.#workflows.get(keyText(key));
-    return kept !== undefined && hasEnded(kept.state.status) && this.#workflows.delete(keyText(key));
+    const stored = this.#workflows.get(keyText(key));
+    return stored !== undefined && hasEnded(stored.state.status) && this.#workflows.delete(keyText(key));
   }
 
   #watch(text: string, listener: (news: WorkflowNews) => void): () => void {
@@ -268,34 +269,34 @@ class InMemory implements WorkflowStore {
     for (const listener of this.#listeners.get(keyText(key)) ?? []) listener(news);
   }
 
-  #keep(key: WorkflowKey, event: InboxEvent, untilMs: number): 'added' | 'known' {
+  #buffer(key: WorkflowKey, event: InboxEvent, untilMs: number): 'added' | 'known' {
     const text = keyText(key);
-    const kept = this.#signals.get(text) ?? { events: [] };
-    if (kept.events.some((other) => other.event.eventId === event.eventId && other.untilMs > event.atMs))
+    const stored = this.#signals.get(text) ?? { events: [] };
+    if (stored.events.some((other) => other.event.eventId === event.eventId && other.untilMs > event.atMs))
       return 'known';
-    kept.events.push({ event, untilMs });
-    this.#signals.set(text, kept);
+    stored.events.push({ event, untilMs });
+    this.#signals.set(text, stored);
     return 'added';
   }
 
-  #put(kept: KeptWorkflow, event: InboxEvent): void {
-    kept.inbox.push(event);
-    kept.eventIds.add(event.eventId);
+  #put(stored: StoredWorkflow, event: InboxEvent): void {
+    stored.inbox.push(event);
+    stored.eventIds.add(event.eventId);
   }
 
-  #released(kept: KeptWorkflow, { release }: WorkflowWrite): boolean {
-    const hasEventBehind = (seen: number): boolean => kept.inbox.some(({ seq }) => seq > seen);
-    if (!endsLease(kept.state, release, hasEventBehind)) return false;
-    this.#setWakeTime(kept, hasEnded(kept.state.status) ? Infinity : (release?.wakeMs ?? Infinity));
-    kept.owner = undefined;
-    kept.leaseUntilMs = -Infinity;
+  #released(stored: StoredWorkflow, { release }: WorkflowWrite): boolean {
+    const hasEventBehind = (seen: number): boolean => stored.inbox.some(({ seq }) => seq > seen);
+    if (!endsLease(stored.state, release, hasEventBehind)) return false;
+    this.#setWakeTime(stored, hasEnded(stored.state.status) ? Infinity : (release?.wakeMs ?? Infinity));
+    stored.owner = undefined;
+    stored.leaseUntilMs = -Infinity;
     return true;
   }
 
-  #setWakeTime(kept: KeptWorkflow, wakeMs: number): void {
-    this.#wakes.delete(wakeOf(kept));
-    kept.wakeMs = wakeMs;
-    if (wakeMs !== Infinity) this.#wakes.add(wakeOf(kept));
+  #setWakeTime(stored: StoredWorkflow, wakeMs: number): void {
+    this.#wakes.delete(wakeOf(stored));
+    stored.wakeMs = wakeMs;
+    if (wakeMs !== Infinity) this.#wakes.add(wakeOf(stored));
   }
 
   #requireOpen(): void {
@@ -306,18 +307,18 @@ class InMemory implements WorkflowStore {
   }
 }
 
-function newestSeq({ inbox }: KeptWorkflow): number {
+function newestSeq({ inbox }: StoredWorkflow): number {
   return inbox.at(-1)?.seq ?? 0;
 }
 
-function snapshotOf(kept: KeptWorkflow, journal: readonly JournalEntry[] = kept.journal): WorkflowSnapshot {
-  return structuredClone({ record: recordOf(kept), journal, inbox: kept.inbox });
+function snapshotOf(stored: StoredWorkflow, journal: readonly JournalEntry[] = stored.journal): WorkflowSnapshot {
+  return structuredClone({ record: recordOf(stored), journal, inbox: stored.inbox });
 }
 
 function compareByCreation(a: WorkflowRecord, b: WorkflowRecord): number {
-  return a.createdMs - b.createdMs || compareTexts(a.name, b.name) || compareTexts(a.id, b.id);
+  return a.createdMs - b.createdMs || compareStrings(a.name, b.name) || compareStrings(a.id, b.id);
 }
 
-function compareTexts(a: string, b: string): number {
+function compareStrings(a: string, b: string): number {
   return a < b ? -1 : a > b ? 1 : 0;
 }

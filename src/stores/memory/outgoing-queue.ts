@@ -1,6 +1,6 @@
 // Outgoing workflow messages in write order, with their leases.
 import type { OutgoingRequest, OutgoingRow, TakenOutgoing, WorkflowKey } from '../../ports/workflow-store.js';
-import { keyText } from './kept-workflow.js';
+import { keyText } from './stored-workflow.js';
 
 interface Waiting extends TakenOutgoing {
   takenBy: string | undefined;

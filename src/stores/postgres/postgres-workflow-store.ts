@@ -30,7 +30,7 @@ import type {
   WorkflowWrite,
   WriteAnswer,
 } from '../../ports/workflow-store.js';
-import { isStill, newState } from '../../ports/workflow-state.js';
+import { isCacheCurrent, newState } from '../../ports/workflow-state.js';
 import { STORE_DATABASE, type StoreDatabase } from '../../ports/store-database.js';
 import { serverTime } from './database-facts.js';
 import type { PostgresQuerier, PostgresRow } from './postgres-client.js';
@@ -136,7 +136,7 @@ export class PostgresWorkflowStore implements WorkflowStore {
     const record = recordOf(row);
     if (row['is_current'] === true) return { ...snapshotOf(record, row), epoch, writeVersion };
     // A separate read is safe, because only the lease holder changes the journal.
-    const isKnown = isStill(lease.known, { ...record, writeVersion });
+    const isKnown = isCacheCurrent(lease.known, { ...record, writeVersion });
     const [found = {}] = await this.#query(doing, this.#statements.contents(row['number'], !isKnown));
     return { ...snapshotOf(record, found), epoch, writeVersion };
   }

@@ -9,7 +9,7 @@ export function stubbedOptions<Options extends Omit<WorkflowsOptions, 'runtime'>
   stubs: Readonly<Record<string, (context: RunningStep) => unknown>> = {},
   ledger: StepLedger,
 ): Options {
-  const workFor: StepStubs = ({ name, id }, command) => {
+  const stubFor: StepStubs = ({ name, id }, command) => {
     const step = stepText(command);
     const own = Object.hasOwn(stubs, step) ? stubs[step] : undefined;
     // Steps that a handler executes are still sent to that handler.
@@ -21,7 +21,7 @@ export function stubbedOptions<Options extends Omit<WorkflowsOptions, 'runtime'>
       return work(context);
     };
   };
-  return { ...options, [STEP_STUBS]: workFor };
+  return { ...options, [STEP_STUBS]: stubFor };
 }
 
 function stepText({ kind, name }: Command): string {

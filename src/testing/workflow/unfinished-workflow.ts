@@ -3,7 +3,7 @@ import type { WorkflowWait } from '../../core/records/workflow-journal.js';
 import type { LogFields, Logger } from '../../ports/logger.js';
 import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
 import { commandText } from '../../workflow/replay/command.js';
-import { keyOf } from '../../workflow/define/workflow-errors.js';
+import { describeKey } from '../../workflow/define/workflow-errors.js';
 import { isError } from '../../core/base/errors.js';
 
 /** Keeps the last warning. Logs are silent in tests, but often hold the only explanation of a stall. */
@@ -41,7 +41,7 @@ export function describeUnfinished(
 ): string {
   const warned = warning === undefined ? '' : `; the last warning was: ${warning}`;
   if (record === undefined)
-    return `there is no workflow ${keyOf(key)}: it was not started, or its start was rejected${warned}`;
+    return `there is no workflow ${describeKey(key)}: it was not started, or its start was rejected${warned}`;
   const { status, error, waits } = record;
   const state = `the workflow is ${status} and cannot finish`;
   if (error !== undefined) return `${state}: ${error.message}`;

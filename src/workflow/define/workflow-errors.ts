@@ -27,7 +27,7 @@ export class WorkflowError extends PulseworkError {
 }
 
 /** `"fulfil-order" "A-1"`, for messages. */
-export function keyOf({ name, id }: WorkflowKey): string {
+export function describeKey({ name, id }: WorkflowKey): string {
   return `${JSON.stringify(name)} ${JSON.stringify(id)}`;
 }
 
@@ -55,11 +55,11 @@ export function methodProblem(error: Error): WorkflowError {
 }
 
 export function invalid(workflow: WorkflowKey, rule: string): WorkflowError {
-  return new WorkflowError('WORKFLOW_VALUE_INVALID', `workflow ${keyOf(workflow)}: ${rule}`, { workflow });
+  return new WorkflowError('WORKFLOW_VALUE_INVALID', `workflow ${describeKey(workflow)}: ${rule}`, { workflow });
 }
 
 export function notFound(workflow: WorkflowKey): WorkflowError {
-  return new WorkflowError('WORKFLOW_NOT_FOUND', `workflow ${keyOf(workflow)} was not found`, { workflow });
+  return new WorkflowError('WORKFLOW_NOT_FOUND', `workflow ${describeKey(workflow)} was not found`, { workflow });
 }
 
 export function notRegistered(name: string, registered: readonly string[]): WorkflowError {
@@ -69,10 +69,10 @@ export function notRegistered(name: string, registered: readonly string[]): Work
 
 /** @param state continues the sentence "workflow NAME ID" */
 export function wrongState(workflow: WorkflowKey, state: string): WorkflowError {
-  return new WorkflowError('ILLEGAL_STATE', `workflow ${keyOf(workflow)} ${state}`, { workflow });
+  return new WorkflowError('ILLEGAL_STATE', `workflow ${describeKey(workflow)} ${state}`, { workflow });
 }
 
-export function storeLacks(store: string, feature: string, member: string): PulseworkError {
+export function unsupportedByStore(store: string, feature: string, member: string): PulseworkError {
   const message = `the workflow store "${store}" does not support ${feature}; implement WorkflowStore.${member}`;
   return new PulseworkError('NOT_SUPPORTED', message);
 }

@@ -90,7 +90,7 @@ export class Command {
   /** Consecutive failures that do not count towards the retry limit. */
   uncountedFailures = 0;
   /** Consecutive attempts without a recorded result, excluding the current one. */
-  lost = 0;
+  interruptions = 0;
   /** An attempt started, but its result is not recorded. */
   inDoubt = false;
   /** The last attempt was sent to a handler. */
@@ -157,7 +157,7 @@ export class Command {
   }
 }
 
-const WORDS: Readonly<Partial<Record<CommandKind, string>>> = {
+const KIND_LABELS: Readonly<Partial<Record<CommandKind, string>>> = {
   compensate: 'compensation of',
   patched: 'patch',
   publish: 'publish to',
@@ -165,5 +165,5 @@ const WORDS: Readonly<Partial<Record<CommandKind, string>>> = {
 
 /** Formats a command for messages, for example `step "charge"`. */
 export function commandText({ kind, name }: { readonly kind: CommandKind; readonly name: string }): string {
-  return `${WORDS[kind] ?? kind} ${JSON.stringify(name)}`;
+  return `${KIND_LABELS[kind] ?? kind} ${JSON.stringify(name)}`;
 }

@@ -404,7 +404,7 @@ export class Execution {
     if (command === undefined) {
       if (entry.kind !== 'command') return;
       this.#skipRemovedPatches();
-      if (this.commands[entry.at] === undefined) this.problem ??= this.#missing(entry);
+      if (this.commands[entry.at] === undefined) this.problem ??= this.#missingCommandError(entry);
       return;
     }
     if ('late' in entry) command.late = entry.late;
@@ -414,7 +414,7 @@ export class Execution {
         return;
       case 'attempt':
         if (command.kind === 'child') Object.assign(command, { attempts: entry.attempt, resentMs: entry.atMs });
-        else begin(command, entry, this.record.seed);
+        else applyAttempt(command, entry, this.record.seed);
         return;
       case 'attempt-failed':
         return this.#attemptFailed(command, entry);
@@ -485,7 +485,7 @@ export class Execution {
     }
     if (this.isOver || this.open.length > 0) return;
     this.problem = diverged(
-      `the workflow method is awaiting a non-flow promise, or one that can never settle${this.#last()}; wrap other asynchronous work in flow.step()`,
+      `the workflow method is awaiting a non-flow promise, or one that can never settle${this.#afterLastCommand()}; wrap other asynchronous work in flow.step()`,
     );
   }
 
@@ -571,14 +571,14 @@ export class Execution {
         Object.assign(command, { stuck: false, stuckError: undefined, failures: 0, nextMs: -Infinity });
   }
 
-  #missing(entry: CommandEntry): Error {
+  #missingCommandError(entry: CommandEntry): Error {
     const was = commandText({ kind: entry.command, name: entry.name });
     const now =
       this.ending === undefined ? 'the workflow code waits for something else' : 'the workflow code has ended';
     return diverged(`the history has ${was}, but ${now} (command ${entry.at})`);
   }
 
-  #last(): string {
+  #afterLastCommand(): string {
     const last = this.commands.at(-1);
     return last === undefined ? '' : ` after ${commandText(last)}`;
   }
@@ -589,13 +589,14 @@ function rejectAsCancelled(command: Command): void {
 }
 
 /** Applies an attempt entry. Only remote attempts get `dueMs`; `StepRun` times out local ones. */
-function begin(command: Command, entry: Extract<JournalEntry, { kind: 'attempt' }>, seed: string): void {
+function applyAttempt(command: Command, entry: Extract<JournalEntry, { kind: 'attempt' }>, seed: string): void {
   const { attempt: attempts, atMs: startedMs, sent = false } = entry;
   const limitMs = sent ? command.step?.timeoutMs : undefined;
   const dueMs = limitMs === undefined ? undefined : startedMs + limitMs;
-  const lost = command.inDoubt ? command.lost + 1 : 0;
-  const nextMs = lost === 0 ? -Infinity : startedMs + crashBackoffMs(lost, jitterOf(command, attempts, seed));
-  Object.assign(command, { attempts, startedMs, inDoubt: true, lost, sent, dueMs, nextMs });
+  const interruptions = command.inDoubt ? command.interruptions + 1 : 0;
+  const nextMs =
+    interruptions === 0 ? -Infinity : startedMs + crashBackoffMs(interruptions, jitterOf(command, attempts, seed));
+  Object.assign(command, { attempts, startedMs, inDoubt: true, interruptions, sent, dueMs, nextMs });
 }
 
 /** Jitter in [0, 1). Stable across replays, but different for each workflow, step and attempt. */

@@ -13,7 +13,7 @@ import {
 } from '../../core/records/workflow-journal.js';
 import type { RestoredWorkflow, WorkflowEvent, WorkflowRecord, WorkflowSnapshot } from '../../ports/workflow-store.js';
 import { stepFailed } from '../define/recorded-error.js';
-import { WorkflowError, keyOf } from '../define/workflow-errors.js';
+import { WorkflowError, describeKey } from '../define/workflow-errors.js';
 import { decodeEvent, itemsOfKind } from '../events/inbox-item.js';
 import { answersIn, updateSignal } from '../events/update-events.js';
 import { JournalFormat } from './journal-format.js';
@@ -253,7 +253,7 @@ function pointOfCommand({ record, journal }: Source, from: string | number): Res
   const first = commands.find(({ name, at }) => from === name || from === at);
   if (first === undefined) {
     const known = [...new Set(commands.map(({ name }) => name))].slice(0, 50).join(', ') || 'none';
-    const message = `workflow ${keyOf(record)} has no step ${JSON.stringify(from)}; recorded steps: ${known}`;
+    const message = `workflow ${describeKey(record)} has no step ${JSON.stringify(from)}; recorded steps: ${known}`;
     throw new WorkflowError('WORKFLOW_NOT_FOUND', message, { workflow: { name: record.name, id: record.id } });
   }
   return { index: Math.min(journal.indexOf(first), cancelIndex(journal)), fromAt: first.at, failures: new Set() };

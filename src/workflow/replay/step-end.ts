@@ -127,11 +127,11 @@ export function attemptFailed(
 
 /**
  * Returns the delay from the start of this attempt to the next one, in case this attempt is also interrupted.
- * @param lost the number of earlier interrupted attempts
+ * @param interruptions the number of earlier interrupted attempts
  * @param spread jitter from 0 to 1, which separates steps that were interrupted together
  */
-export function crashBackoffMs(lost: number, spread: number): number {
-  return Math.ceil((Math.min(MAX_CRASH_BACKOFF_MS, seconds(1) * 2 ** lost) * (1 + spread)) / 2);
+export function crashBackoffMs(interruptions: number, spread: number): number {
+  return Math.ceil((Math.min(MAX_CRASH_BACKOFF_MS, seconds(1) * 2 ** interruptions) * (1 + spread)) / 2);
 }
 
 /** Schedules a retry that does not count as an attempt, because the step was not at fault. */

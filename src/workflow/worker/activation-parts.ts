@@ -33,7 +33,7 @@ export interface ActivationParts extends ExecutionHost {
   readonly changes: WorkflowChanges | undefined;
   readonly leaseMs: number;
   readonly heartbeatMs: number;
-  readonly kept: ExecutionCache;
+  readonly executions: ExecutionCache;
   readonly feed: ProgressFeed;
   readonly telemetry: WorkflowTelemetry;
   readonly outgoing: OutgoingRowsOptions;
@@ -42,7 +42,7 @@ export interface ActivationParts extends ExecutionHost {
   newest(name: string): PlannedWorkflow | undefined;
   newSeed(): string;
   /** Returns the test stub for a step, if any. */
-  workFor(workflow: WorkflowKey, command: Command): ((context: RunningStep) => unknown) | undefined;
+  stubFor(workflow: WorkflowKey, command: Command): ((context: RunningStep) => unknown) | undefined;
   /** Called when a child workflow is started. */
   onChild(name: string): void;
   sendMarker(key: WorkflowKey, sentMs: number): void;

@@ -28,7 +28,7 @@ export class ActivationReporter {
     const { name: workflow, id, run, version, context = {} } = record;
     const causes = inbox.map((event) => event.context).filter((cause) => cause !== undefined);
     this.#observer = this.#parts.telemetry.startActivation({ workflow, id, run, version, context, causes });
-    if (this.#parts.feed.hasListeners) this.#parts.feed.tell({ ...this.#identity(record), kind: 'activated' });
+    if (this.#parts.feed.hasListeners) this.#parts.feed.emit({ ...this.#identity(record), kind: 'activated' });
   }
 
   /** @param command the entry's command, before the entry is applied */
@@ -44,14 +44,14 @@ export class ActivationReporter {
     persisted: readonly WorkflowProgress[],
   ): void {
     if (released) this.#end = { status: change.status, ...('error' in change && { error: change.error }) };
-    for (const progress of persisted) this.#parts.feed.tell(progress);
+    for (const progress of persisted) this.#parts.feed.emit(progress);
     if (!released || !this.#parts.feed.hasListeners || this.#record === undefined) return;
     const about = this.#identity(this.#record);
-    if (change.status === 'continued') this.#parts.feed.tell({ ...about, kind: 'continued' });
+    if (change.status === 'continued') this.#parts.feed.emit({ ...about, kind: 'continued' });
     else if (change.status === 'blocked' && change.error !== undefined)
-      this.#parts.feed.tell({ ...about, kind: 'blocked', error: change.error });
+      this.#parts.feed.emit({ ...about, kind: 'blocked', error: change.error });
     else if ('waits' in change)
-      this.#parts.feed.tell({
+      this.#parts.feed.emit({
         ...about,
         kind: 'waiting',
         waits: change.waits,

@@ -3,7 +3,7 @@
 import { toError } from '../../core/base/errors.js';
 import { minutes } from '../../core/base/options.js';
 import { journalError, noteEntry, type JournalEntry, type WorkflowWait } from '../../core/records/workflow-journal.js';
-import { isStill } from '../../ports/workflow-state.js';
+import { isCacheCurrent } from '../../ports/workflow-state.js';
 import type {
   AcquiredWorkflow,
   WorkflowChange,
@@ -12,7 +12,7 @@ import type {
   WriteAnswer,
 } from '../../ports/workflow-store.js';
 import type { PlannedWorkflow } from '../define/planned-workflow.js';
-import { WorkflowError, keyOf, workflowCancelled } from '../define/workflow-errors.js';
+import { WorkflowError, describeKey, workflowCancelled } from '../define/workflow-errors.js';
 import { decodeEvent, itemsOfKind, type InboxItem } from '../events/inbox-item.js';
 import { answersEvent } from '../events/update-events.js';
 import { idempotencyKeyOf } from '../events/workflow-ids.js';
@@ -114,21 +114,21 @@ export class Activation {
    * @throws store errors, including WORKFLOW_LEASE_LOST; a later activation resumes the work
    */
   async run(terminates: boolean): Promise<number | undefined> {
-    const cached = this.#parts.kept.take(this.key);
+    const cached = this.#parts.executions.take(this.key);
     const acquired = await this.#lease.acquire(cached?.known, terminates);
     if (acquired === undefined) return undefined;
     this.#wasAcquired = true;
     this.#reporter.begin(acquired);
     try {
       const { writeVersion, record } = acquired;
-      const isCurrent = isStill(cached?.known, { ...record, writeVersion });
+      const isCurrent = isCacheCurrent(cached?.known, { ...record, writeVersion });
       let phase = this.#begin(acquired, isCurrent ? cached?.execution : undefined);
       while (phase.kind !== 'released')
         phase = await (this.#inbox.has('terminate') ? this.#terminate() : this.#runPhase(phase));
       return phase.wakeMs;
     } finally {
       this.#lease.end();
-      const message = `workflow ${keyOf(this.key)}: this worker no longer holds its lease`;
+      const message = `workflow ${describeKey(this.key)}: this worker no longer holds its lease`;
       if (this.#running.size > 0) this.#abortSteps(new WorkflowError('WORKFLOW_LEASE_LOST', message));
       this.#reporter.close();
     }
@@ -290,7 +290,7 @@ export class Activation {
     const environment = this.#environment;
     const child = execution.runnable.find((command) => childStartMs(command, execution) <= environment.nowMs);
     if (child !== undefined) return this.#startChild(child).then(() => true);
-    if (this.#barrier.holds(execution.runnable, environment.nowMs)) return false;
+    if (this.#barrier.delaysTimer(execution.runnable, environment.nowMs)) return false;
     const due = dueEntry(execution, environment);
     if (due === undefined) return false;
     const awaited = new Set(execution.open.filter(({ kind }) => kind === 'signal').map(({ name }) => name));
@@ -349,7 +349,7 @@ export class Activation {
 
   #markersBefore(entry: JournalEntry): readonly JournalEntry[] {
     const markers = this.#execution.markersBefore(entry);
-    return this.#admission?.marked(markers) ?? markers;
+    return this.#admission?.markAdmitted(markers) ?? markers;
   }
 
   async #startSteps(which: (command: Command) => boolean): Promise<void> {
@@ -365,7 +365,7 @@ export class Activation {
       if (execution.problem !== undefined || this.#unapplied.length > 0) break;
       if (step === undefined || state !== 'open' || !isDue(command)) continue;
       starting.push(command);
-      if (step.remote === undefined || this.#parts.workFor(execution.record, command) !== undefined) {
+      if (step.remote === undefined || this.#parts.stubFor(execution.record, command) !== undefined) {
         await this.#record({ kind: 'attempt', at, attempt: attempts + 1, atMs: nowMs });
         continue;
       }
@@ -389,7 +389,7 @@ export class Activation {
     const own = command.step?.run ?? (() => undefined);
     const key = idempotencyKeyOf(this.#execution, command.at);
     run.start(
-      this.#reporter.observed(command, this.#parts.workFor(record, command) ?? own),
+      this.#reporter.observed(command, this.#parts.stubFor(record, command) ?? own),
       key,
       this.#heartbeats,
       () => {
@@ -426,7 +426,7 @@ export class Activation {
       const stuck = this.#execution.open.find((command) => command.stuck);
       const change = { status: stuck ? 'stuck' : 'running', waits: this.#waits(), error: stuck?.stuckError } as const;
       const { released, writeVersion } = await this.#write(change, { release: { seen: this.#inbox.seen, wakeMs } });
-      if (released && !this.#draining) this.#parts.kept.keep(this.key, this.#execution, writeVersion);
+      if (released && !this.#draining) this.#parts.executions.put(this.key, this.#execution, writeVersion);
       if (released) return { kind: 'released', wakeMs };
     }
     await this.#fetch();

@@ -69,7 +69,7 @@ export class Admission {
   }
 
   /** Records the admission in the journal's first entry, for the timeline. */
-  marked(markers: readonly JournalEntry[]): readonly JournalEntry[] {
+  markAdmitted(markers: readonly JournalEntry[]): readonly JournalEntry[] {
     return this.#record.run > 1 ? markers : markers.map((marker) => ({ ...marker, admitted: true }));
   }
 

@@ -13,7 +13,7 @@ import { messageIdOf } from '../events/workflow-ids.js';
 import { retriedWorkflow } from '../replay/run-origin.js';
 import { decodeEvent } from '../events/inbox-item.js';
 import { checkedStored, type DeclaredWorkflow } from '../define/planned-workflow.js';
-import { WorkflowError, keyOf, wrongState } from '../define/workflow-errors.js';
+import { WorkflowError, describeKey, wrongState } from '../define/workflow-errors.js';
 
 /** How long a signal is kept if it arrives before its workflow starts. */
 const EARLY_SIGNAL_MS = hours(24);
@@ -57,7 +57,7 @@ export async function storeEvent(
   try {
     const problem = exceededLimit(event) ?? (await validationProblem(key, event, parts));
     if (problem !== undefined) {
-      const error = new PulseworkError('WORKFLOW_VALUE_INVALID', `workflow ${keyOf(key)}: ${problem}`);
+      const error = new PulseworkError('WORKFLOW_VALUE_INVALID', `workflow ${describeKey(key)}: ${problem}`);
       const failure = failedResult(event, error);
       if (failure !== undefined) return await appendEvent(key, failure, context, parts);
       return rejectEvent(key, event, error, parts);
@@ -115,7 +115,7 @@ function rejectEvent(key: WorkflowKey, event: EventMessage, error: Error, { logg
   logger.error('child workflow could not be started', {
     workflow: key.name,
     id: key.id,
-    parent: keyOf(event.parent),
+    parent: describeKey(event.parent),
     error,
   });
   const eventId = `workflow/${key.name}/${key.id}/refused/${name}/${id}/${run}/${at}`;
@@ -135,11 +135,11 @@ async function handleExisting(key: WorkflowKey, event: StartEvent, parts: Intake
   if (isStaleChild(existing, parent, event) && (await restartChild(key, event, parts))) return STORED;
   if (!hasEnded(existing.status) && isChildOfEarlierRun(existing, parent, event)) {
     // The child's end makes the parent send the start again.
-    const about = { workflow: key.name, id: key.id, parent: keyOf(parent) };
+    const about = { workflow: key.name, id: key.id, parent: describeKey(parent) };
     parts.logger.warn('child workflow starts again once its run from before the retry has ended', about);
     return STORED;
   }
-  const rule = `workflow ${keyOf(key)} already exists and was not started by this parent; use a different child id`;
+  const rule = `workflow ${describeKey(key)} already exists and was not started by this parent; use a different child id`;
   return rejectEvent(key, event, new WorkflowError('WORKFLOW_FAILED', rule, { workflow: key }), parts);
 }
 
@@ -228,7 +228,7 @@ async function createWorkflow(
   const isNew = await parts.store('starting a workflow', (store) => store.start(key, workflow, atMs));
   if (!isNew || !parts.feed.hasListeners) return isNew;
   const progress = { workflow: key.name, id: key.id, run: 1, atMs, kind: 'started', version } as const;
-  parts.feed.tell(progress);
+  parts.feed.emit(progress);
   return true;
 }
 

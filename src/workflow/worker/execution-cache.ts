@@ -25,7 +25,7 @@ export class ExecutionCache {
   }
 
   /** @param writeVersion the version of the write that released the lease */
-  keep(key: WorkflowKey, execution: Execution, writeVersion: number): void {
+  put(key: WorkflowKey, execution: Execution, writeVersion: number): void {
     if (execution.entries < this.#minEntries || execution.bytes > MAX_BYTES) return;
     this.take(key);
     this.#entries.set(keyText(key), { execution, known: { seed: execution.record.seed, writeVersion } });

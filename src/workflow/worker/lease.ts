@@ -13,7 +13,7 @@ import type {
   WriteAnswer,
 } from '../../ports/workflow-store.js';
 import type { ActivationParts } from './activation-parts.js';
-import { WorkflowError, keyOf } from '../define/workflow-errors.js';
+import { WorkflowError, describeKey } from '../define/workflow-errors.js';
 
 /** Delay before retrying a write with an unknown result. */
 const RETRY_MS = seconds(1);
@@ -173,6 +173,6 @@ export class Lease {
   }
 
   #error(): WorkflowError {
-    return new WorkflowError('WORKFLOW_LEASE_LOST', `this worker lost its lease on workflow ${keyOf(this.#key)}`);
+    return new WorkflowError('WORKFLOW_LEASE_LOST', `this worker lost its lease on workflow ${describeKey(this.#key)}`);
   }
 }

@@ -21,12 +21,12 @@ export const DEFAULT_PROGRESS_BUFFER = 1_000;
 export type ProgressEvent = WorkflowProgress | { readonly kind: 'missed'; readonly count: number };
 
 export class ProgressFeed {
-  readonly #observer: Pick<WorkflowTelemetry, 'hasListeners' | 'tell'>;
+  readonly #observer: Pick<WorkflowTelemetry, 'hasListeners' | 'emit'>;
   readonly #listeners = new Set<Listener>();
   #isOpen = true;
 
   /** @param observer notified before the listeners */
-  constructor(observer: Pick<WorkflowTelemetry, 'hasListeners' | 'tell'>) {
+  constructor(observer: Pick<WorkflowTelemetry, 'hasListeners' | 'emit'>) {
     this.#observer = observer;
   }
 
@@ -40,8 +40,8 @@ export class ProgressFeed {
     return this.#listeners.size > 0 || this.#observer.hasListeners;
   }
 
-  tell(progress: WorkflowProgress): void {
-    this.#observer.tell(progress);
+  emit(progress: WorkflowProgress): void {
+    this.#observer.emit(progress);
     for (const listener of this.#listeners) listener.push(progress);
   }
 

@@ -18,10 +18,13 @@ import { recordedCause } from '../define/recorded-error.js';
 const RESEND_MS = hours(1);
 
 /** Returns when a step starts its next attempt or repeats an unanswered request. */
-export function nextAttemptMs({ isSent, nextMs, dueMs, startedMs = 0, lost }: Command, execution: Execution): number {
+export function nextAttemptMs(
+  { isSent, nextMs, dueMs, startedMs = 0, interruptions }: Command,
+  execution: Execution,
+): number {
   if (!isSent) return nextMs;
   const repeats = dueMs === undefined && execution.has('repeatsRequests');
-  return repeats ? startedMs + RESEND_MS * 2 ** lost : Infinity;
+  return repeats ? startedMs + RESEND_MS * 2 ** interruptions : Infinity;
 }
 
 /** Builds the next attempt. Fails permanently if the message cannot be built or can never be sent. */

@@ -27,7 +27,7 @@ export class TimeoutBarrier {
   }
 
   /** Whether the earliest expired timer has to wait. Sends a marker if one is needed. */
-  holds(open: readonly Command[], nowMs: number): boolean {
+  delaysTimer(open: readonly Command[], nowMs: number): boolean {
     const dueMs = open.reduce((earliest, command) => Math.min(earliest, command.dueMs ?? Infinity), Infinity);
     if (dueMs > nowMs || dueMs <= this.#readUpToMs || !open.some(({ kind, isSent }) => kind === 'signal' || isSent)) {
       this.#resendMs = -Infinity;

@@ -72,10 +72,10 @@ async function handle(
 function eventOf(trigger: WorkflowTrigger, message: Delivery): EventMessage | undefined {
   const id = trigger.id(message);
   if (id === undefined) return undefined;
-  requireText('id', id);
+  requireString('id', id);
   if (trigger.kind === 'signal') {
     const eventId = (trigger.eventId ?? identityOf)(message);
-    requireText('eventId', eventId);
+    requireString('eventId', eventId);
     const payload = plainValue((trigger.payload ?? payloadOf)(message), `signal ${JSON.stringify(trigger.signal)}`);
     return { v: 1, id, kind: 'signal', name: trigger.signal, eventId, payload };
   }
@@ -95,7 +95,7 @@ function identityOf({ topic, properties, originId, publishTimeMs }: Delivery): s
   return `${topic}/${properties['pulsework-message-id'] ?? `${originId}/${publishTimeMs}`}`;
 }
 
-function requireText(name: string, value: unknown): void {
+function requireString(name: string, value: unknown): void {
   if (typeof value !== 'string' || value === '')
     throw new TypeError(
       `the "${name}" function of a trigger must return a non-empty string, got ${describeValue(value)}`,

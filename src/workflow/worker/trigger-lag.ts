@@ -13,7 +13,7 @@ const LATE_MS = seconds(1);
 const RETRY_MS = minutes(2);
 
 /** Holds back the timeouts after `publishedMs`. It expires, because the messages may move to another worker. */
-interface Hold {
+interface PendingMessage {
   readonly publishedMs: number;
   readonly untilMs: number;
 }
@@ -21,9 +21,9 @@ interface Hold {
 export class TriggerLag {
   readonly #clock: Clock;
   /** The latest late message of each partition. */
-  readonly #late: Map<string, Hold> = new Map();
+  readonly #late: Map<string, PendingMessage> = new Map();
   /** The messages that wait for a retry. */
-  readonly #retrying: Map<string, Hold> = new Map();
+  readonly #retrying: Map<string, PendingMessage> = new Map();
   readonly #timers: Set<Timer> = new Set();
   #startingUntilMs = Infinity;
 

@@ -22,7 +22,7 @@ export class WorkflowCounts {
   }
 
   /** Called with each scan. */
-  look(): void {
+  refreshIfDue(): void {
     const { clock, telemetry } = this.#parts;
     const nowMs = clock.now();
     if (!telemetry.wantsCounts || nowMs < this.#nextMs) return;

@@ -47,7 +47,7 @@ export class WorkflowTelemetry {
     return observer && this.#catchErrors(observer);
   }
 
-  tell(progress: WorkflowProgress): void {
+  emit(progress: WorkflowProgress): void {
     const hooks = this.#host.workflowHooks;
     if (this.hasListeners) this.#host.contain('onWorkflow', () => hooks.onWorkflow?.(progress));
   }

@@ -12,7 +12,7 @@ import { EVENT_SUBSCRIPTION, eventTopicName, type EventMessage } from '../../../
 import type { Command } from '../../../src/workflow/replay/command.js';
 import type { RunningStep } from '../../../src/workflow/define/definition.js';
 import {
-  KEPT_FROM,
+  MIN_CACHED_ENTRIES,
   STEP_STUBS,
   type StepStubs,
   type WorkflowsOptions,
@@ -104,8 +104,8 @@ export class Office implements WorkerPlace {
     const runtime = await Runtime.start({ transport, handlers: [], logger: LOGGER, random });
     const given = this.#story.definitions(this.#ledger, this.#mistake);
     const stubs: StepStubs = (key, command) => (context) => this.#attempt(key, command, context, clock);
-    const keptFrom = this.#program.setting.keeps ? 1 : Infinity;
-    const forTests = { [STEP_STUBS]: stubs, [KEPT_FROM]: keptFrom };
+    const minCachedEntries = this.#program.setting.keeps ? 1 : Infinity;
+    const forTests = { [STEP_STUBS]: stubs, [MIN_CACHED_ENTRIES]: minCachedEntries };
     const own = { runtime, store, scanIntervalMs: SCAN_MS, retentionMs: days(365), ...forTests };
     const options: WorkflowsOptions = { ...own, ...given };
     await Workflows.start(options);

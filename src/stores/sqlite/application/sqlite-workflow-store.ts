@@ -7,7 +7,7 @@ import {
   endsLease,
   hasVersion,
   isRejected,
-  isStill,
+  isCacheCurrent,
   mayRestore,
   newState,
 } from '../../../ports/workflow-state.js';
@@ -111,7 +111,7 @@ export class SqliteWorkflowStore implements WorkflowStore {
       const held = { ...row, epoch: row.epoch + 1, wakeMs: nowMs + leaseMs };
       statements.hold(row.number, held.epoch, owner, held.wakeMs);
       const { epoch, writeVersion } = held;
-      const isKnown = isStill(known, { ...row.state, writeVersion });
+      const isKnown = isCacheCurrent(known, { ...row.state, writeVersion });
       return { ...snapshotOf(statements, held, !isKnown), epoch, writeVersion };
     });
   }

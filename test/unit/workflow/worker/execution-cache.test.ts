@@ -16,7 +16,7 @@ const execution = (bytes: number, entries = 100) => ({ entries, bytes, record: {
 it('the execution cache returns a long execution once, with its write version', () => {
   const kept = new ExecutionCache();
   const long = execution(MB);
-  kept.keep(key('1'), long, 7);
+  kept.put(key('1'), long, 7);
 
   expect(kept.take(key('2'))).toBeUndefined();
   expect(kept.take(key('1'))).toEqual({ execution: long, known: { seed: 's', writeVersion: 7 } });
@@ -25,8 +25,8 @@ it('the execution cache returns a long execution once, with its write version', 
 
 it('the execution cache skips short executions and those above its size limit', () => {
   const kept = new ExecutionCache();
-  kept.keep(key('short'), execution(MB, 99), 1);
-  kept.keep(key('huge'), execution(33 * MB), 1);
+  kept.put(key('short'), execution(MB, 99), 1);
+  kept.put(key('huge'), execution(33 * MB), 1);
 
   expect(kept.take(key('short'))).toBeUndefined();
   expect(kept.take(key('huge'))).toBeUndefined();
@@ -34,8 +34,8 @@ it('the execution cache skips short executions and those above its size limit', 
 
 it('the execution cache evicts the oldest executions beyond 32 MiB', () => {
   const kept = new ExecutionCache();
-  for (const id of ['1', '2', '3']) kept.keep(key(id), execution(15 * MB), 1);
-  kept.keep(key('2'), execution(15 * MB), 2);
+  for (const id of ['1', '2', '3']) kept.put(key(id), execution(15 * MB), 1);
+  kept.put(key('2'), execution(15 * MB), 2);
 
   expect(kept.take(key('1'))).toBeUndefined();
   expect(kept.take(key('2'))?.known.writeVersion).toBe(2);

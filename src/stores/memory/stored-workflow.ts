@@ -11,7 +11,7 @@ import type {
   WriteAnswer,
 } from '../../ports/workflow-store.js';
 
-export interface KeptWorkflow {
+export interface StoredWorkflow {
   readonly key: WorkflowKey;
   /** Excludes the wake time; see `wakeMs`. */
   state: WorkflowState;
@@ -29,7 +29,7 @@ export interface KeptWorkflow {
 }
 
 /** Signals for a workflow that has not started. */
-export interface KeptSignals {
+export interface BufferedSignals {
   events: { readonly event: InboxEvent; readonly untilMs: number }[];
 }
 
@@ -37,7 +37,7 @@ export interface KeptSignals {
 export interface Wake {
   readonly wakeMs: number;
   readonly text: string;
-  readonly kept: KeptWorkflow;
+  readonly stored: StoredWorkflow;
 }
 
 /** The length prefix prevents collisions between keys. */
@@ -45,15 +45,15 @@ export function keyText({ name, id }: WorkflowKey): string {
   return `${name.length}:${name}${id}`;
 }
 
-export function wakeOf(kept: KeptWorkflow): Wake {
-  return { wakeMs: kept.wakeMs, text: keyText(kept.key), kept };
+export function wakeOf(stored: StoredWorkflow): Wake {
+  return { wakeMs: stored.wakeMs, text: keyText(stored.key), stored };
 }
 
 export function compareWakes(a: Wake, b: Wake): number {
   return a.wakeMs - b.wakeMs || (a.text < b.text ? -1 : a.text > b.text ? 1 : 0);
 }
 
-export function newWorkflow(key: WorkflowKey, workflow: NewWorkflow, nowMs: number): KeptWorkflow {
+export function newWorkflow(key: WorkflowKey, workflow: NewWorkflow, nowMs: number): StoredWorkflow {
   const { name, id } = key;
   return {
     key: { name, id },
@@ -72,32 +72,32 @@ export function newWorkflow(key: WorkflowKey, workflow: NewWorkflow, nowMs: numb
 
 /** Applies an accepted write. The caller handles the lease and outgoing messages. */
 export function changeWorkflow(
-  kept: KeptWorkflow,
+  stored: StoredWorkflow,
   { change, entries, consumed, nowMs, attributes, keepsInbox }: WorkflowWrite,
 ): void {
-  kept.state = changedState(kept.state, change, nowMs);
-  if (attributes !== undefined) kept.state = { ...kept.state, attributes };
-  kept.journal.push(...entries);
-  kept.inbox = kept.inbox.filter(({ seq }) => !consumed.includes(seq));
+  stored.state = changedState(stored.state, change, nowMs);
+  if (attributes !== undefined) stored.state = { ...stored.state, attributes };
+  stored.journal.push(...entries);
+  stored.inbox = stored.inbox.filter(({ seq }) => !consumed.includes(seq));
   if (change.status === 'continued') {
-    kept.journal = [];
-    forgetConsumed(kept);
+    stored.journal = [];
+    forgetConsumed(stored);
   }
-  if (hasEnded(kept.state.status) && keepsInbox !== true) clearInbox(kept);
+  if (hasEnded(stored.state.status) && keepsInbox !== true) clearInbox(stored);
 }
 
-export function clearInbox(kept: KeptWorkflow): void {
-  kept.inbox = [];
-  kept.eventIds.clear();
+export function clearInbox(stored: StoredWorkflow): void {
+  stored.inbox = [];
+  stored.eventIds.clear();
 }
 
-function forgetConsumed({ eventIds, inbox }: KeptWorkflow): void {
+function forgetConsumed({ eventIds, inbox }: StoredWorkflow): void {
   const unread = new Set(inbox.map(({ eventId }) => eventId));
   const consumed = [...eventIds].filter((id) => !unread.has(id));
   for (const id of consumed.slice(0, -CONSUMED_IDS_KEPT)) eventIds.delete(id);
 }
 
-export function recordOf({ state, wakeMs }: KeptWorkflow): WorkflowRecord {
+export function recordOf({ state, wakeMs }: StoredWorkflow): WorkflowRecord {
   return wakeMs === Infinity ? state : { ...state, wakeMs };
 }
 
@@ -106,14 +106,14 @@ export function matches(record: WorkflowRecord, filter: WorkflowFilter): boolean
   if (name !== undefined && record.name !== name) return false;
   if (status !== undefined && record.status !== status) return false;
   if (record.createdMs < createdFromMs || record.createdMs >= createdBeforeMs) return false;
-  if (after !== undefined && !(filter.order === 'newest' ? isBehind(after, record) : isBehind(record, after)))
+  if (after !== undefined && !(filter.order === 'newest' ? sortsAfter(after, record) : sortsAfter(record, after)))
     return false;
   return Object.entries(attributes).every(([key, value]) => record.attributes[key] === value);
 }
 
-type Place = Pick<WorkflowRecord, 'createdMs' | 'name' | 'id'>;
+type ListPosition = Pick<WorkflowRecord, 'createdMs' | 'name' | 'id'>;
 
-function isBehind(record: Place, after: Place): boolean {
+function sortsAfter(record: ListPosition, after: ListPosition): boolean {
   if (record.createdMs !== after.createdMs) return record.createdMs > after.createdMs;
   if (record.name !== after.name) return record.name > after.name;
   return record.id > after.id;
