@@ -26,7 +26,7 @@ inVirtualTime('a retry runs the step whose error was thrown, although a later er
   expect(await handle.describe()).toMatchObject({ status: 'completed', result: 2 });
 });
 
-inVirtualTime('a retry runs the updates that were confirmed after the failed step', async (fleet) => {
+inVirtualTime('a retry keeps the updates that were confirmed after the failed step', async (fleet) => {
   const main = defineWorkflow({
     name: 'main',
     version: 1,
@@ -46,6 +46,28 @@ inVirtualTime('a retry runs the updates that were confirmed after the failed ste
   await fleet.advanceBy(seconds(2));
 
   expect(await handle.describe()).toMatchObject({ status: 'completed', result: 5 });
+});
+
+inVirtualTime('a retry skips an update whose handler only the failure had registered', async (fleet) => {
+  const main = defineWorkflow({
+    name: 'main',
+    version: 1,
+    input: z.null(),
+    updates: { abandon: { input: z.null(), result: z.boolean() } },
+    run: (flow) =>
+      call(flow).catch(async (error: unknown) => {
+        let isAbandoned = false;
+        flow.onUpdate('abandon', () => (isAbandoned = true));
+        await flow.condition('abandoned', () => isAbandoned);
+        throw error;
+      }),
+  });
+  const handle = await (await fleet.worker([main], NO_SCANS)).start(main, START);
+  await Promise.all([handle.update('abandon', null), fleet.advanceBy(seconds(1))]);
+  await handle.retry();
+  await fleet.advanceBy(100);
+
+  expect(await handle.describe()).toMatchObject({ status: 'completed', result: 2 });
 });
 
 for (const heldMs of [seconds(1), seconds(12)])

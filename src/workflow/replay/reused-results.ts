@@ -51,14 +51,15 @@ export class ReusedResults {
   }
 
   /** Returns the next entry to record, or undefined while a step runs again. */
-  nextEntry(atMs: number, block: (problem: string) => void): JournalEntry | undefined {
+  nextEntry(atMs: number, block: (problem: string) => void, hasHandler: (update: string) => boolean): JournalEntry | undefined {
     const next = this.#pending.at(-1);
     if (next === undefined) return undefined;
-    if (!('place' in next)) return noteEntry(next, atMs);
+    const isCertain = this.#isOnPath && this.origin.results.length - this.#pending.length < this.origin.certain;
+    // Only the path that followed the failure may have registered the handler of a later update.
+    if (!('place' in next)) return noteEntry(isCertain || hasHandler(next.name) ? next : { kind: 'new-path' }, atMs);
     const command = this.current;
     if (command?.state === 'open') return next.entry && { ...next.entry, at: command.at, atMs };
-    const delivered = this.origin.results.length - this.#pending.length;
-    if (!this.#isOnPath || delivered >= this.origin.certain) return noteEntry({ kind: 'new-path' }, atMs);
+    if (!isCertain) return noteEntry({ kind: 'new-path' }, atMs);
     const was = commandText({ kind: next.command, name: next.name });
     block(
       `the earlier run has a result for ${was}, but the code did not request it; guard the change with flow.patched()`,

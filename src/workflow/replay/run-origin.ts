@@ -15,7 +15,7 @@ import type { RestoredWorkflow, WorkflowEvent, WorkflowRecord, WorkflowSnapshot 
 import { stepFailed } from '../define/recorded-error.js';
 import { WorkflowError, describeKey } from '../define/workflow-errors.js';
 import { decodeEvent, itemsOfKind } from '../events/inbox-item.js';
-import { answersIn, updateSignal } from '../events/update-events.js';
+import { answersIn } from '../events/update-events.js';
 import { JournalFormat } from './journal-format.js';
 
 type Source = Pick<WorkflowSnapshot, 'record' | 'journal' | 'inbox'>;
@@ -29,6 +29,8 @@ interface ResumePoint {
   readonly fromAt: number;
   /** Earlier failures that are retried too. */
   readonly failures: ReadonlySet<JournalEntry>;
+  /** The ids of the updates that are reused even after `index`, because their callers were told of their effect. */
+  readonly updates?: ReadonlySet<string>;
 }
 
 export interface NextRun {
@@ -48,20 +50,9 @@ export function flowRun({ run, retries = 0, runOffset = 0 }: WorkflowRecord, for
 export function retriedWorkflow(source: Source, next: NextRun): RestoredWorkflow {
   const { run, retries = 0, runOffset, createdMs, parent, parentSeed, context, seed } = source.record;
   const own = { run: run + 1, retries: retries + 1, runOffset, createdMs, parent, parentSeed, context };
-  const origin = plannedOrigin(source, next.from);
-  const journal = [noteEntry(origin, next.nowMs)];
-  const inbox = next.from === undefined ? [...repeatedUpdates(source, origin), ...unreadSignals(source)] : [];
+  const journal = [noteEntry(plannedOrigin(source, next.from), next.nowMs)];
+  const inbox = next.from === undefined ? unreadSignals(source) : [];
   return { record: { ...newRecord(source, next), ...own, ...next.changes }, journal, inbox, replacesSeed: seed };
-}
-
-/** Updates that were confirmed after the failed step run again, because the retry would otherwise lose their effect. */
-function repeatedUpdates({ journal }: Source, { results }: RunOrigin): readonly WorkflowEvent[] {
-  const confirmed = new Set(journal.flatMap(answersIn).flatMap(({ id, error }) => (error === undefined ? id : [])));
-  for (const result of results) if ('id' in result) confirmed.delete(result.id);
-  return journal.map(noteOf).flatMap((note) => {
-    if (note?.kind !== 'update' || !confirmed.has(note.id)) return [];
-    return { kind: 'signal', eventId: note.id, name: updateSignal(note.name), payload: note.value };
-  });
 }
 
 /** The inbox of an ended workflow holds the events that arrived during its last write. */
@@ -173,8 +164,8 @@ class ReusePlan {
       else if (isSettlement(entry)) this.#settlement(entry, isBeforePoint && !point.failures.has(entry));
       else if (entry.kind === 'cancelled') this.#isCauseReused = false;
       else if (note?.kind === 'update') {
-        this.#isCauseReused = isBeforePoint;
-        if (isBeforePoint) this.#add({ keptMs: entry.atMs, ...note });
+        this.#isCauseReused = isBeforePoint || point.updates?.has(note.id) === true;
+        if (this.#isCauseReused) this.#add({ keptMs: entry.atMs, ...note });
       }
       this.#isCertain &&= this.#isCauseReused && isBeforePoint;
       if (this.#isCertain) this.certain = this.results.length;
@@ -261,7 +252,8 @@ function pointOfCommand({ record, journal }: Source, from: string | number): Res
 
 /** Cuts at the failure behind the workflow's error, or else at the last result that the method received. */
 function pointOfFailure({ record, journal }: Source): ResumePoint {
-  const point = { index: cancelIndex(journal), fromAt: Infinity, failures: new Set<JournalEntry>() };
+  const updates = new Set(journal.flatMap(answersIn).flatMap(({ id, error }) => (error === undefined ? id : [])));
+  const point = { index: cancelIndex(journal), fromAt: Infinity, failures: new Set<JournalEntry>(), updates };
   const commands = journal.filter(isCommand);
   const settlements = journal.filter(isSettlement).filter(({ at }) => commands[at]?.command !== 'compensate');
   const causes = journal.find((entry) => entry.kind === 'ended')?.causes ?? causesByMessage(record.error, journal);

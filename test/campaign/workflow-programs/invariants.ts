@@ -82,8 +82,16 @@ const INVARIANTS: Readonly<Record<string, Invariant>> = {
   'a fork does not undo the steps of its completed original': ({ first, forked }) =>
     first.ledger.attempts.filter(({ key }) => forked?.ledger.undone.includes(key)),
 
+  'a retry runs the step whose error was thrown': ({ first, retried }) => {
+    const { failedStep, attempts } = first.ledger;
+    const isRepeated = retried?.ledger.attempts.slice(attempts.length).some(({ name }) => name === failedStep);
+    return when(failedStep !== undefined && isRepeated === false && retried?.ledger.failedStep === failedStep && retried.status === 'failed', failedStep);
+  },
+
   'a retry completes once the outage is over': ({ saga, retried }) => {
-    const mayFail = hasStatement(saga.body, ['throw', 'deadline', 'bug', 'bug in loser']);
+    // A retry reuses a failure that a parallel branch was still handling, and that branch then throws it.
+    const reusesFailure = saga.body.some((each) => each.kind === 'all' && hasStatement([each], ['rethrow']));
+    const mayFail = reusesFailure || hasStatement(saga.body, ['throw', 'deadline', 'bug', 'bug in loser']);
     return when(retried !== undefined && retried.status !== 'completed' && !mayFail, retried?.status);
   },
 };

@@ -29,6 +29,8 @@ export class Ledger {
   /** The idempotency key of each compensated step. */
   readonly undone: string[] = [];
   hasBug = false;
+  /** The step whose error the function threw last. */
+  failedStep: string | undefined;
   /** When the last run's function returned, by the workflow's clock. */
   returnedMs: number | undefined;
   /** `some` affects the steps with the outcome `outage`. */
@@ -87,6 +89,7 @@ class SagaRun {
       if (flow.id === 'A') this.#ledger.returnedMs = flow.now();
     } catch (error) {
       this.#code.hasThrown = true;
+      this.#ledger.failedStep = (error as { readonly step?: string }).step;
       throw error;
     }
   }
