@@ -51,7 +51,11 @@ export class ReusedResults {
   }
 
   /** Returns the next entry to record, or undefined while a step runs again. */
-  nextEntry(atMs: number, block: (problem: string) => void, hasHandler: (update: string) => boolean): JournalEntry | undefined {
+  nextEntry(
+    atMs: number,
+    block: (problem: string) => void,
+    hasHandler: (update: string) => boolean,
+  ): JournalEntry | undefined {
     const next = this.#pending.at(-1);
     if (next === undefined) return undefined;
     const isCertain = this.#isOnPath && this.origin.results.length - this.#pending.length < this.origin.certain;

@@ -30,7 +30,7 @@ interface ResumePoint {
   /** Earlier failures that are retried too. */
   readonly failures: ReadonlySet<JournalEntry>;
   /** The ids of the updates that are reused even after `index`, because their callers were told of their effect. */
-  readonly updates?: ReadonlySet<string>;
+  readonly updates: ReadonlySet<string>;
 }
 
 export interface NextRun {
@@ -163,10 +163,7 @@ class ReusePlan {
       if (isCommand(entry) && entry.at < point.fromAt) this.#command(entry);
       else if (isSettlement(entry)) this.#settlement(entry, isBeforePoint && !point.failures.has(entry));
       else if (entry.kind === 'cancelled') this.#isCauseReused = false;
-      else if (note?.kind === 'update') {
-        this.#isCauseReused = isBeforePoint || point.updates?.has(note.id) === true;
-        if (this.#isCauseReused) this.#add({ keptMs: entry.atMs, ...note });
-      }
+      else if (note?.kind === 'update') this.#update(note, entry.atMs, isBeforePoint || point.updates.has(note.id));
       this.#isCertain &&= this.#isCauseReused && isBeforePoint;
       if (this.#isCertain) this.certain = this.results.length;
     }
@@ -182,6 +179,11 @@ class ReusePlan {
   #add(result: ReusedResult | UpdateRequest): void {
     this.#issues = [];
     this.results.push({ ...result, issues: this.#issues });
+  }
+
+  #update(update: UpdateRequest, atMs: number, isReused: boolean): void {
+    this.#isCauseReused = isReused;
+    if (isReused) this.#add({ keptMs: atMs, ...update });
   }
 
   #command({ at, command, name, child, place = this.#firstPlace + at }: CommandEntry): void {
@@ -247,7 +249,12 @@ function pointOfCommand({ record, journal }: Source, from: string | number): Res
     const message = `workflow ${describeKey(record)} has no step ${JSON.stringify(from)}; recorded steps: ${known}`;
     throw new WorkflowError('WORKFLOW_NOT_FOUND', message, { workflow: { name: record.name, id: record.id } });
   }
-  return { index: Math.min(journal.indexOf(first), cancelIndex(journal)), fromAt: first.at, failures: new Set() };
+  return {
+    index: Math.min(journal.indexOf(first), cancelIndex(journal)),
+    fromAt: first.at,
+    failures: new Set(),
+    updates: new Set(),
+  };
 }
 
 /** Cuts at the failure behind the workflow's error, or else at the last result that the method received. */

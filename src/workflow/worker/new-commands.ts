@@ -72,7 +72,11 @@ function newNotes({ attributes, updates, ending }: Execution, nowMs: number): re
 /** Returns an entry that needs no event or timer: a reused result, or the end of a `flow.condition`. */
 export function readyEntry(execution: Execution, atMs: number): JournalEntry | undefined {
   if (execution.reused?.isActive === true)
-    return execution.reused.nextEntry(atMs, (problem) => execution.block(problem), (update) => execution.updates.handlers.has(update));
+    return execution.reused.nextEntry(
+      atMs,
+      (problem) => execution.block(problem),
+      (update) => execution.updates.handlers.has(update),
+    );
   try {
     const met = execution.open.find(({ work }) => work.command === 'signal' && work.condition?.());
     return met && { kind: 'completed', at: met.at, atMs, value: true };

@@ -85,7 +85,13 @@ const INVARIANTS: Readonly<Record<string, Invariant>> = {
   'a retry runs the step whose error was thrown': ({ first, retried }) => {
     const { failedStep, attempts } = first.ledger;
     const isRepeated = retried?.ledger.attempts.slice(attempts.length).some(({ name }) => name === failedStep);
-    return when(failedStep !== undefined && isRepeated === false && retried?.ledger.failedStep === failedStep && retried.status === 'failed', failedStep);
+    return when(
+      failedStep !== undefined &&
+        isRepeated === false &&
+        retried?.ledger.failedStep === failedStep &&
+        retried.status === 'failed',
+      failedStep,
+    );
   },
 
   'a retry completes once the outage is over': ({ saga, retried }) => {
