@@ -26,7 +26,7 @@ export async function isNotFound(
 }
 
 /**
- * Call before registering again. A broker would create the bare partition of a deleted topic, which no producer writes to.
+ * Call before registering again. A broker would create the bare partition of a deleted topic, which other clients do not use.
  * @throws TransportError TOPIC_NOT_FOUND if `topic` is a partition that its topic no longer has.
  */
 export async function checkPartitionExists({ lookup }: Pick<WireContext, 'lookup'>, topic: string): Promise<void> {

@@ -1,5 +1,6 @@
 // The producer of one topic or partition. After each reconnect it resends unconfirmed entries unchanged and in order.
 // Transactional entries are never resent.
+import { checkPartitionExists, isNotFound } from '../cluster/missing-topic.js';
 import { TransportError, toError, type ErrorCode } from '../../../core/base/errors.js';
 import type { MessageId } from '../../../core/message/message-id.js';
 import { partitionOf } from '../../../core/message/topic-name.js';
@@ -278,6 +279,9 @@ export class TopicProducer implements ProducerListener {
 
   async #attach(): Promise<void> {
     const connection = await this.#location.connect();
+    const isReconnectToPartition = this.#registered && partitionOf(this.topic) >= 0;
+    if (isReconnectToPartition && (await isNotFound(connection, this.topic)))
+      await checkPartitionExists(this.#context, this.topic);
     if (this.#fatalError !== undefined) throw this.#fatalError;
     connection.producers.set(this.#id, this);
     try {
