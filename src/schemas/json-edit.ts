@@ -3,7 +3,7 @@ import type { AvroRecord, AvroType } from '../core/message/avro-schema.js';
 import { textCodec } from '../core/message/codec.js';
 import { UnknownFieldError, definedEntries, inField, isUnchanged, matchItems } from './edits.js';
 import { WRITING, containerType, fittingScalar, memberType } from './json-values.js';
-import { decodeJson, stringifyLossless, withoutNumberTexts } from './lossless-json-codec.js';
+import { NumberText, decodeJson, stringifyLossless, withoutNumberTexts } from './lossless-json-codec.js';
 import { convert, fieldValue, isFields, type Fields } from './record-values.js';
 
 interface Definition {
@@ -29,7 +29,9 @@ function apply(
   edited: unknown,
   { type: declared, addsDefaults }: Definition,
 ): unknown {
-  if (stored !== undefined && (isUnchanged(shown, edited) || isUnchanged(stored, edited))) return stored;
+  if (stored !== undefined && isUnchanged(shown, edited)) return stored;
+  // An Instant that was copied from the stored JSON may have lost the fraction that marks it as seconds.
+  if (stored instanceof NumberText && isUnchanged(stored, edited)) return stored;
   const type = declared && containerType(edited, declared);
   if (isFields(edited) && (type !== undefined || isFields(stored)))
     return applyToObject(stored, shown, edited, { type, addsDefaults });

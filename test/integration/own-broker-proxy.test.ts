@@ -47,6 +47,18 @@ test("a worker behind the proxy uses the broker's message size limit", async ({ 
   });
 });
 
+test('a pattern without topics and a dry run also use the limit of the broker', async ({ secured }) => {
+  const access = secured.access();
+  const { client } = closedAfterTest(wire(wireOptionsFor(access)));
+  const env = { PULSAR_URL: access.serviceUrl, PULSAR_TOKEN: access.token };
+
+  await client.subscribe({ pattern: 'persistent://public/default/none-.*', subscription: 's' });
+  const dryRun = await runCli(['publish', 'orders', '--dry-run'], { env, stdin: JSON.stringify('x'.repeat(6 * MIB)) });
+
+  expect(client.maxMessageBytes).toBe(8 * MIB);
+  expect(dryRun.code, dryRun.stderr).toBe(0);
+});
+
 test('tail and the dashboard open their readers in a namespace with subscriptionAuthMode=Prefix', async ({
   secured,
 }) => {

@@ -8,6 +8,7 @@ import type { TransportObserver } from '../../ports/transport.js';
 import { ClusterInspector } from './cluster/cluster-inspector.js';
 import { findEquivalentSchema } from './cluster/equivalent-schema.js';
 import { isTopicMissing, topicExists } from './cluster/missing-topic.js';
+import { DEFAULT_MAX_MESSAGE_BYTES } from './network/connection.js';
 import { retryTransient } from './network/retry-transient.js';
 import {
   resolvePublisherOptions,
@@ -60,7 +61,7 @@ export class WireClient {
 
   /** The broker's message size limit in bytes, or Pulsar's default before the first connection. */
   get maxMessageBytes(): number {
-    return this.#context.pool.maxMessageBytes;
+    return this.#context.pool.maxMessageBytes ?? DEFAULT_MAX_MESSAGE_BYTES;
   }
 
   /** Whether `experimentalOrderedNegativeAck` is set. A subscription's state shows whether the broker supports it. */
@@ -166,7 +167,12 @@ export class WireClient {
     const full = this.#resolveTopic(topic);
     const { options, pool, migrations } = this.#context;
     const [number, cluster] = migrations.locateSchema(full, version);
-    return retryTransient(() => pool.askService((host) => fetchSchema(host, full, number), { cluster }), options);
+    const schema = await retryTransient(
+      () => pool.askService((host) => fetchSchema(host, full, number), { cluster }),
+      options,
+    );
+    await this.#learnSizeLimit(full);
+    return schema;
   }
 
   /**
@@ -247,6 +253,8 @@ export class WireClient {
     for (const topic of pattern === undefined ? spec.topics : [`${pattern.namespace}/lookup`])
       this.#resolveTopic(topic);
     await this.#connect();
+    // A pattern may match no topic yet.
+    if (pattern !== undefined) await this.#learnSizeLimit(fullTopicName(`${pattern.namespace}/lookup`));
     const source =
       pattern === undefined
         ? new NamedTopics(this.#context, spec.topics, resolved)
@@ -300,6 +308,12 @@ export class WireClient {
   async #connect(): Promise<void> {
     const { options, pool } = this.#context;
     await retryTransient(() => pool.toService(), options);
+  }
+
+  /** A proxy reports the limit only on a connection to a broker. After a failure, the next producer or consumer learns it. */
+  async #learnSizeLimit(topic: string): Promise<void> {
+    const { pool, lookup } = this.#context;
+    if (pool.maxMessageBytes === undefined) await lookup.connectionFor(topic).catch(() => undefined);
   }
 
   /** Tracks a new resource, or closes it if `close()` was called while it was opening. */

@@ -4,7 +4,7 @@ import { connect as connectPlain, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import { TransportError, isClosed, toError } from '../../../core/base/errors.js';
 import { socketError, tlsHandshakeError } from './connect-errors.js';
-import { Connection, DEFAULT_MAX_MESSAGE_BYTES } from './connection.js';
+import { Connection } from './connection.js';
 import { HostRotation, type ReachOptions } from './host-rotation.js';
 import { HttpDiscovery } from './http-discovery.js';
 import { isPermanent } from './retry-transient.js';
@@ -32,7 +32,7 @@ export class ConnectionPool {
   readonly discovery: HttpDiscovery | undefined;
   /** The connection to the broker that each HTTP host named, until it closes. */
   readonly #discovered = new Map<HostPort, Promise<Connection>>();
-  #maxMessageBytes = DEFAULT_MAX_MESSAGE_BYTES;
+  #maxMessageBytes: number | undefined;
 
   constructor(options: ResolvedWireOptions) {
     this.#options = options;
@@ -42,8 +42,8 @@ export class ConnectionPool {
     setMaxListeners(0, this.closed);
   }
 
-  /** The message size limit that a broker reported last. */
-  get maxMessageBytes(): number {
+  /** The message size limit that a broker reported last, if any. */
+  get maxMessageBytes(): number | undefined {
     return this.#maxMessageBytes;
   }
 
