@@ -65,11 +65,11 @@ const CASES = conformanceCases.filter(
 describe.concurrent('through Pulsar Proxy', () => {
   for (const one of CASES) {
     if (one.needs?.includes('producer-batches') === true)
-      test(one.title, ({ pulsar, java, tlsProxy, skip }) =>
+      test(one.description, ({ pulsar, java, tlsProxy, skip }) =>
         runOnRealBroker(one, wireHarness(pulsar, java, tlsProxy.connection), skip),
       );
     else
-      test(one.title, ({ pulsar, tlsProxy, skip }) =>
+      test(one.description, ({ pulsar, tlsProxy, skip }) =>
         runOnRealBroker(one, wireHarness(pulsar, undefined, tlsProxy.connection), skip),
       );
   }

@@ -13,8 +13,16 @@ import { runKills, type KillTotals } from '../kill/kill-run.js';
 import { runOutage } from '../outage/outage-run.js';
 
 const KILLS = 5;
-const CASES_AT_ONCE = 8;
+const CASES_AT_ONCE = 12;
 const OUTAGE_MS = seconds(10);
+
+/** The cases in which Pulsar 3.3 behaves differently from Pulsar 4. See docs/reference/interop.md. */
+const DIFFERS_ON_3_3 = [
+  /^key-shared: .*(draining|hash ring|without a key are spread|whose key moves)/,
+  /^(key-)?shared: acknowledged messages of a batch are not redelivered if/,
+  /^subscribing to a missing partition/,
+  /^waiting publishers get exclusive access in arrival order/,
+];
 
 class DeploymentsCampaign implements Campaign {
   readonly name = 'deployments';
@@ -45,7 +53,10 @@ class DeploymentsCampaign implements Campaign {
     const wire = access && wireOptionsFor(access);
     const java = await startJavaPeer();
     try {
-      const violations = await this.#conformance(wireHarness(new SharedPulsar(broker), java, wire));
+      const violations = await this.#conformance(
+        wireHarness(new SharedPulsar(broker), java, wire),
+        options.version === '3.3.5' ? DIFFERS_ON_3_3 : [],
+      );
       await java.closeOpened();
       violations.push(...(await runKills(seed, KILLS, broker, this.#totals, access)));
       const nothing = (): void => undefined;
@@ -67,10 +78,13 @@ class DeploymentsCampaign implements Campaign {
     }
   }
 
-  async #conformance(harness: ConformanceHarness): Promise<string[]> {
+  async #conformance(harness: ConformanceHarness, skipped: readonly RegExp[]): Promise<string[]> {
     const { capabilities } = await harness.newTransport();
     const waiting = conformanceCases.filter(
-      (one) => (one.realTime ?? 'gate') === 'gate' && missingFor(one, capabilities, harness) === undefined,
+      (one) =>
+        (one.realTime ?? 'gate') === 'gate' &&
+        missingFor(one, capabilities, harness) === undefined &&
+        !skipped.some((pattern) => pattern.test(one.description)),
     );
     const violations: string[] = [];
     const runWaiting = async (): Promise<void> => {

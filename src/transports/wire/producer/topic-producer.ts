@@ -342,6 +342,8 @@ export class TopicProducer implements ProducerListener {
       epoch: this.#epoch,
       producerAccessMode: ACCESS_MODE_NUMBERS[accessMode],
       topicEpoch: this.#topicEpoch,
+      // Any producer may later join a transaction. Without this flag, Pulsar 3 delivers uncommitted and aborted messages.
+      txnEnabled: true,
       initialSubscriptionName: initialSubscription,
     };
     this.#epoch += 1;
