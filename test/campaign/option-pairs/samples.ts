@@ -115,7 +115,7 @@ export const SAMPLES: Readonly<Record<string, readonly unknown[]>> = {
   'handler.batch.maxMessages': [2],
   'handler.batch.maxWaitMs': [0],
   'handler.batch.maxBytes': [1],
-  'handler.batch.maxMessagesPerKey': [2],
+  'handler.batch.maxMessagesPerKey': [1, 2],
   'class.name': ['Payments'],
   'class.scope': ['singleton', 'message'],
 
@@ -249,11 +249,12 @@ export const NESTING: readonly Rule[] = Object.keys(SAMPLES).flatMap((path) => {
 
 const ordered = { 'handler.ordering': ['key', 'partition'] };
 const singleConsumer = { 'handler.type': ['failover', 'exclusive'] };
+const severalPerKey = { 'handler.batch.maxMessagesPerKey': ['2'] };
 const orderedNack = { 'handler.orderedNegativeAck': ['best-effort', 'required'] };
 
 /**
  * Startup must reject these combinations with a message that names each option, and must accept all others. Release
- * 76e3c06c rejects each of them too. A further conflict between its options would break compatibility.
+ * 76e3c06c rejects them too, or lacks an option. A further conflict between its options would break compatibility.
  */
 export const CONFLICTS: readonly Rule[] = [
   { 'handler.ordering': ['key'], 'handler.type': [UNSET, 'shared'] },
@@ -280,5 +281,8 @@ export const CONFLICTS: readonly Rule[] = [
     ...isUnset('handler.fairness.ratePerSecond'),
   },
   { ...isSet('handler.fairness.maxConcurrent'), 'handler.ordering': ['key'], ...isUnset('handler.fairness.by') },
+  { ...severalPerKey, 'handler.ordering': [UNSET, 'none'] },
+  { ...severalPerKey, ...isSet('handler.idempotent') },
+  { ...severalPerKey, ...isSet('handler.fairness') },
   { ...isSet('topic.producer.chunking'), ...isSet('topic.producer.batching') },
 ];
