@@ -1,7 +1,7 @@
 // Cases for producer access modes: rejection, waiting and fencing.
 import type { AccessMode } from '../../../core/message/access-mode.js';
 import type { Publisher } from '../../../ports/transport.js';
-import type { TransportCase, ConformanceRule } from './conformance-case.js';
+import { onNewTopic, type TransportCase, type ConformanceRule } from './conformance-case.js';
 import type { ConformanceWorld } from './conformance-world.js';
 import { expectEqual, expectRefused, expectTrue, payloadTexts } from './expectations.js';
 
@@ -24,6 +24,14 @@ function publish(publisher: Publisher, text: string): Promise<unknown> {
   return publisher.publish(message, publisher.nextSequenceId());
 }
 
+async function expectExclusiveRejected(world: ConformanceWorld, topic: string, what: string): Promise<void> {
+  await expectRefused(open(world, topic, 'exclusive'), 'PRODUCER_FENCED', what);
+}
+
+async function expectFenced(world: ConformanceWorld, publisher: Publisher, who: string): Promise<void> {
+  await expectRefused(world.until(publish(publisher, 'lost'), 'the publish to be rejected'), 'PRODUCER_FENCED', who);
+}
+
 /** Asserts that `opening` stays pending. */
 async function expectWaiting(world: ConformanceWorld, opening: Promise<Publisher>, who: string): Promise<void> {
   // The promise is awaited later, or never if the case fails first.
@@ -39,11 +47,7 @@ async function expectQueued(
   who: string,
 ): Promise<void> {
   opening.catch(() => undefined);
-  await expectRefused(
-    open(world, topic, 'exclusive'),
-    'PRODUCER_FENCED',
-    'opening a publisher while others wait for exclusive access',
-  );
+  await expectExclusiveRejected(world, topic, 'opening a publisher while others wait for exclusive access');
   await expectWaiting(world, opening, who);
 }
 
@@ -60,23 +64,18 @@ const exclusiveCases: readonly TransportCase[] = [
       'a publisher that wants the topic for itself is refused beside a shared one, and has it once that has closed',
     rules: [EXCLUSIVE_RULE],
     needs: ['access-modes'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const shared = await open(world, topic, 'shared');
-      await expectRefused(
-        open(world, topic, 'exclusive'),
-        'PRODUCER_FENCED',
-        'opening a publisher while a shared publisher is connected',
-      );
+      await expectExclusiveRejected(world, topic, 'opening a publisher while a shared publisher is connected');
       await world.until(publish(shared, 'a'), 'the receipt of the existing publisher');
       await shared.close();
       const owner = await open(world, topic, 'exclusive');
       await world.until(publish(owner, 'b'), 'the receipt of the exclusive publisher');
-      await expectRefused(open(world, topic, 'exclusive'), 'PRODUCER_FENCED', 'opening a second exclusive publisher');
+      await expectExclusiveRejected(world, topic, 'opening a second exclusive publisher');
       await owner.close();
       await open(world, topic, 'exclusive');
       await expectStored(world, topic, ['a', 'b']);
-    },
+    }),
   },
   {
     description: 'a shared publisher is rejected until the exclusive publisher closes',
@@ -84,8 +83,7 @@ const exclusiveCases: readonly TransportCase[] = [
       'a shared publisher is not let in while another has the topic for itself, and is once that has closed',
     rules: [EXCLUSIVE_RULE],
     needs: ['access-modes'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const owner = await open(world, topic, 'exclusive');
       // A client may retry for a while before it reports the rejection.
       const early = world.publisherAs(topic, 'shared');
@@ -94,7 +92,7 @@ const exclusiveCases: readonly TransportCase[] = [
         await expectRefused(early, 'PRODUCER_BUSY', 'using the topic while another publisher has exclusive access');
       await owner.close();
       await world.until(publish(await open(world, topic, 'shared'), 'a'), 'the receipt');
-    },
+    }),
   },
   {
     description: 'an exclusive publisher gets all partitions of a topic or is rejected',
@@ -104,11 +102,7 @@ const exclusiveCases: readonly TransportCase[] = [
     async run(world) {
       const topic = await world.newTopic(3);
       const ofOne = await open(world, `${topic}-partition-1`, 'shared');
-      await expectRefused(
-        open(world, topic, 'exclusive'),
-        'PRODUCER_FENCED',
-        'opening a publisher while one partition has a shared publisher',
-      );
+      await expectExclusiveRejected(world, topic, 'opening a publisher while one partition has a shared publisher');
       await ofOne.close();
       const owner = await open(world, topic, 'exclusive');
       for (const partition of [0, 1, 2]) {
@@ -126,24 +120,22 @@ const waitingCases: readonly TransportCase[] = [
     releasedTitle: 'who waits for the topic where nobody is has it at once',
     rules: [WAITING_RULE],
     needs: ['access-modes'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const owner = await open(world, topic, 'wait-for-exclusive');
       await world.until(publish(owner, 'a'), 'the receipt');
-      await expectRefused(
-        open(world, topic, 'exclusive'),
-        'PRODUCER_FENCED',
+      await expectExclusiveRejected(
+        world,
+        topic,
         'opening a publisher after a waiting publisher gained exclusive access',
       );
-    },
+    }),
   },
   {
     description: 'waiting publishers get exclusive access in arrival order',
     releasedTitle: 'those who wait for the topic have it one after the other, who came first first',
     rules: [WAITING_RULE],
     needs: ['access-modes'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const shared = await open(world, topic, 'shared');
       const first = world.publisherAs(topic, 'wait-for-exclusive');
       await expectQueued(world, topic, first, 'the first publisher');
@@ -157,15 +149,14 @@ const waitingCases: readonly TransportCase[] = [
       const next = await world.until(second, 'exclusive access for the second publisher');
       await world.until(publish(next, 'b'), 'the receipt of the second publisher');
       await expectStored(world, topic, ['a', 'b']);
-    },
+    }),
   },
   {
     description: 'a waiting publisher that closes is skipped',
     releasedTitle: 'who left the line is passed over',
     rules: [WAITING_RULE],
     needs: ['access-modes'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const owner = await open(world, topic, 'exclusive');
       const transport = await world.newTransport();
       const leaving = world.publisherAs(topic, 'wait-for-exclusive', transport);
@@ -183,7 +174,7 @@ const waitingCases: readonly TransportCase[] = [
         publish(await world.until(second, 'exclusive access for the second publisher'), 'a'),
         'the receipt',
       );
-    },
+    }),
   },
   {
     description: 'the exclusive publisher keeps the topic across an unload, and the waiting publisher keeps waiting',
@@ -195,8 +186,7 @@ const waitingCases: readonly TransportCase[] = [
       reason:
         'Pulsar 4.0.7 grants access to the first producer that reconnects, so a waiting producer can fence the owner',
     },
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const owner = await open(world, topic, 'exclusive');
       const waiting = world.publisherAs(topic, 'wait-for-exclusive');
       await expectQueued(world, topic, waiting, 'another');
@@ -209,7 +199,7 @@ const waitingCases: readonly TransportCase[] = [
         'the receipt of the waiting publisher',
       );
       await expectStored(world, topic, ['a', 'b']);
-    },
+    }),
   },
 ];
 
@@ -219,18 +209,13 @@ const fencing: readonly TransportCase[] = [
     releasedTitle: 'fencing shuts out the owner and who waits in line, for good',
     rules: [FENCING_RULE],
     needs: ['access-modes'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const owner = await open(world, topic, 'exclusive');
       await world.until(publish(owner, 'a'), 'the receipt of the exclusive publisher');
       const waiting = world.publisherAs(topic, 'wait-for-exclusive');
       await expectQueued(world, topic, waiting, 'another');
       const newer = await open(world, topic, 'exclusive-with-fencing');
-      await expectRefused(
-        world.until(publish(owner, 'lost'), 'the publish to be rejected'),
-        'PRODUCER_FENCED',
-        'the exclusive publisher',
-      );
+      await expectFenced(world, owner, 'the exclusive publisher');
       await expectRefused(
         world.until(waiting, 'the end of the wait for exclusive access'),
         'PRODUCER_FENCED',
@@ -238,40 +223,30 @@ const fencing: readonly TransportCase[] = [
       );
       await world.until(publish(newer, 'b'), 'the receipt of the newer publisher');
       await newer.close();
-      await expectRefused(
-        world.until(publish(owner, 'lost'), 'the publish to be rejected'),
-        'PRODUCER_FENCED',
-        'the fenced publisher',
-      );
+      await expectFenced(world, owner, 'the fenced publisher');
       await world.until(publish(await open(world, topic, 'shared'), 'c'), 'the receipt of another publisher');
       await expectStored(world, topic, ['a', 'b', 'c']);
-    },
+    }),
   },
   {
     description: 'a fencing publisher fences an earlier fencing publisher',
     releasedTitle: 'a fencing publisher shuts out one that fenced before it',
     rules: [FENCING_RULE],
     needs: ['access-modes'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const first = await open(world, topic, 'exclusive-with-fencing');
       const second = await open(world, topic, 'exclusive-with-fencing');
-      await expectRefused(
-        world.until(publish(first, 'lost'), 'the publish to be rejected'),
-        'PRODUCER_FENCED',
-        'the first publisher',
-      );
+      await expectFenced(world, first, 'the first publisher');
       await world.until(publish(second, 'a'), 'the receipt of the second publisher');
       await expectStored(world, topic, ['a']);
-    },
+    }),
   },
   {
     description: 'a shared publisher disconnected by fencing stores nothing until the fencing publisher closes',
     releasedTitle: 'a shared publisher that fencing cut off stores nothing until the topic is free',
     rules: [FENCING_RULE],
     needs: ['access-modes'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const shared = await open(world, topic, 'shared');
       await world.until(publish(shared, 'a'), 'the receipt of the shared publisher');
       const owner = await open(world, topic, 'exclusive-with-fencing');
@@ -286,7 +261,7 @@ const fencing: readonly TransportCase[] = [
       if (isAnswered) await world.until(publish(shared, 'b'), 'the receipt once the topic is free');
       else await world.until(early, 'the receipt once the topic is free');
       await expectStored(world, topic, ['a', 'c', 'b']);
-    },
+    }),
   },
 ];
 

@@ -4,7 +4,7 @@ import { fixedBackoff } from '../../../core/outcome/backoff.js';
 import type { Delivery } from '../../../core/handler/delivery.js';
 import type { ReceivedMessage } from '../../../core/message/message.js';
 import { success, type Outcome } from '../../../core/outcome/outcome.js';
-import { forTypes, type TransportCase } from './conformance-case.js';
+import { forTypes, onNewTopic, type TransportCase } from './conformance-case.js';
 import type { ConformanceWorld } from './conformance-world.js';
 import { expectEqual, expectTrue, payloadTexts } from './expectations.js';
 import { SUBSCRIPTION, WatchedHandler, expectSettled, json, type WatchedHandlerOptions } from './watched-handler.js';
@@ -107,8 +107,7 @@ const notRedeliveredCases: readonly TransportCase[] = forTypes(
     releasedTitle: `runtime, ${type}: what waits behind a slow run has no ack timeout yet`,
     rules: ['A-03: the ack timeout starts when the application receives a message, not when it is prefetched'],
     needs: ['redelivery-count'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const slowly = async (): Promise<Outcome> => {
         await sleep(world.clock, 350);
         return success();
@@ -116,19 +115,17 @@ const notRedeliveredCases: readonly TransportCase[] = forTypes(
       const options = { type, concurrency: 1, prefetch: 5, ackTimeoutMs: TIMEOUT_MS };
       const handler = await WatchedHandler.start(world, topic, options, slowly);
       await world.publish(topic, ...['a', 'b', 'c', 'd'].map((text) => json(text, { key: 'k' })));
-      await handler.until('a1', 'b1', 'c1', 'd1');
-      await handler.drain();
+      await handler.drainAfter('a1', 'b1', 'c1', 'd1');
       const counts = handler.runs.map(({ delivery }) => delivery.redeliveryCount);
       expectEqual(counts, [0, 0, 0, 0], 'the redelivery counts of the runs');
       await expectSettled(world, topic, { type });
-    },
+    }),
   }),
   (type) => ({
     description: `runtime, ${type}: an acknowledged message is not redelivered after its ack timeout`,
     releasedTitle: `runtime, ${type}: an acknowledged message is not asked back when its ack timeout is over`,
     rules: ['A-07: an acknowledgement cancels the ack timeout'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const handler = await WatchedHandler.start(world, topic, { type, ackTimeoutMs: TIMEOUT_MS });
       await world.publish(topic, json('a'), json('b'));
       await handler.until('a1', 'b1');
@@ -136,7 +133,7 @@ const notRedeliveredCases: readonly TransportCase[] = forTypes(
       handler.expectRuns('a1', 'b1');
       await handler.drain();
       await expectSettled(world, topic, { type });
-    },
+    }),
   }),
 );
 
@@ -145,8 +142,7 @@ const batches: readonly TransportCase[] = [
     description: 'runtime, shared: a hanging message of a producer batch is dead-lettered without repeating the others',
     rules: ["A-07: a batch's ack timeout is cancelled when its last message is acknowledged"],
     needs: ['producer-batches', 'redelivery-count'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const options = { ackTimeoutMs: TIMEOUT_MS, redelivery: { maxDeliveries: 2 } };
       const handler = await WatchedHandler.start(world, topic, options, ({ payload }) =>
         payload === 'quick' ? success() : new Promise<Outcome>(() => undefined),
@@ -157,7 +153,7 @@ const batches: readonly TransportCase[] = [
       await handler.drain();
       handler.expectRuns('quick1', 'slow1', 'slow2');
       expectEqual(payloadTexts(await world.readDeadLetters(topic, SUBSCRIPTION)), ['"slow"'], 'the dead letters');
-    },
+    }),
   },
 ];
 

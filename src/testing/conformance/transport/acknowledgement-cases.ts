@@ -1,7 +1,8 @@
 // Acknowledgement of single messages, one by one and cumulative.
 import { SUBSCRIPTION_TYPES } from '../../../core/message/subscription-spec.js';
-import { forTypes, type TransportCase } from './conformance-case.js';
+import { forTypes, onNewTopic, type TransportCase } from './conformance-case.js';
 import { expectEqual, expectRefused, payloadTexts } from './expectations.js';
+import { expectOnly, expectRemaining } from './subscription-expectations.js';
 import { takeFromAny } from './test-subscription.js';
 
 const SINGLE_ACTIVE = ['exclusive', 'failover'] as const;
@@ -13,45 +14,39 @@ const forEachType: readonly TransportCase[] = forTypes(
     description: `${type}: an acknowledged message is not redelivered`,
     releasedTitle: `${type}: what was acknowledged does not come again`,
     rules: ['S-25: acknowledged entries are skipped'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       await world.publish(topic, 'a', 'b');
       const first = await world.subscribe(topic, { type });
       await first.acknowledge(...(await first.take(2)));
       await first.close();
-      const second = await world.subscribe(topic, { type });
-      await second.expectQuiet();
-    },
+      await expectRemaining(world, topic, [], { type });
+    }),
   }),
   (type) => ({
     description: `${type}: individual acknowledgements after a gap are remembered`,
     releasedTitle: `${type}: acknowledgements beyond a gap are kept one by one`,
     rules: ['S-25: acknowledgements after the mark-delete position are tracked individually'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       await world.publish(topic, '0', '1', '2', '3', '4', '5');
       const first = await world.subscribe(topic, { type });
       const messages = await first.take(6);
       await first.acknowledge(messages[1], messages[3], messages[4]);
       await first.close();
-      const second = await world.subscribe(topic, { type });
-      await second.expectTexts('0', '2', '5');
-      await second.expectQuiet();
-    },
+      await expectRemaining(world, topic, ['0', '2', '5'], { type });
+    }),
   }),
   (type) => ({
     description: `${type}: a repeated acknowledgement succeeds`,
     releasedTitle: `${type}: acknowledging again is no error`,
     rules: ['A-15: acknowledging twice is not an error'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       await world.publish(topic, 'a', 'b');
       const subscription = await world.subscribe(topic, { type });
       const [a, b] = await subscription.take(2);
       await subscription.acknowledge(a);
       await subscription.acknowledge(a);
       await subscription.acknowledge(a, b, a);
-    },
+    }),
   }),
 );
 
@@ -61,43 +56,36 @@ const cumulative: readonly TransportCase[] = forTypes(
     description: `${type}: a cumulative acknowledgement covers everything up to its message`,
     rules: ['S-25: a cumulative acknowledgement moves the mark-delete position'],
     needs: ['cumulative-ack'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       await world.publish(topic, 'a', 'b', 'c', 'd');
       const first = await world.subscribe(topic, { type });
       const messages = await first.take(4);
       await first.acknowledgeCumulative(messages[2]);
       await first.close();
-      const second = await world.subscribe(topic, { type });
-      await second.expectTexts('d');
-      await second.expectQuiet();
-    },
+      await expectRemaining(world, topic, ['d'], { type });
+    }),
   }),
   (type) => ({
     description: `${type}: a cumulative acknowledgement keeps later individual acknowledgements`,
     releasedTitle: `${type}: a cumulative acknowledgement takes in what was acknowledged beyond it`,
     rules: ['S-25: the mark-delete position is the end of the contiguous acknowledged prefix'],
     needs: ['cumulative-ack'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       await world.publish(topic, 'a', 'b', 'c', 'd');
       const first = await world.subscribe(topic, { type });
       const messages = await first.take(4);
       await first.acknowledge(messages[2]);
       await first.acknowledgeCumulative(messages[1]);
       await first.close();
-      const second = await world.subscribe(topic, { type });
-      await second.expectTexts('d');
-      await second.expectQuiet();
-    },
+      await expectRemaining(world, topic, ['d'], { type });
+    }),
   }),
   (type) => ({
     description: `${type}: a cumulative acknowledgement of an earlier message does not move the cursor back`,
     releasedTitle: `${type}: a cumulative acknowledgement of an earlier message takes nothing back`,
     rules: ['A-15: acknowledging twice is not an error'],
     needs: ['cumulative-ack'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       await world.publish(topic, 'a', 'b', 'c');
       const first = await world.subscribe(topic, { type });
       const messages = await first.take(3);
@@ -106,7 +94,7 @@ const cumulative: readonly TransportCase[] = forTypes(
       await first.close();
       const second = await world.subscribe(topic, { type });
       await second.expectTexts('c');
-    },
+    }),
   }),
 );
 
@@ -116,8 +104,7 @@ const sharedCases: readonly TransportCase[] = forTypes(
     description: `${type}: a cumulative acknowledgement is rejected and acknowledges nothing`,
     releasedTitle: `${type}: cumulative acknowledgement is refused and acknowledges nothing`,
     rules: ['A-13: cumulative acknowledgement works only on Exclusive and Failover'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       await world.publish(topic, 'a', 'b');
       const first = await world.subscribe(topic, { type });
       const [, b] = await first.take(2);
@@ -125,14 +112,13 @@ const sharedCases: readonly TransportCase[] = forTypes(
       await first.close();
       const second = await world.subscribe(topic, { type });
       await second.expectTexts('a', 'b');
-    },
+    }),
   }),
   (type) => ({
     description: `${type}: a consumer may acknowledge another consumer's messages`,
     releasedTitle: `${type}: a consumer may acknowledge what another one holds`,
     rules: ['A-14: a consumer may acknowledge a message that was delivered to another consumer'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const one = await world.subscribe(topic, { type });
       const two = await world.subscribe(topic, { type, transport: await world.newTransport() });
       await world.publish(topic, ...Array.from({ length: 20 }, (_, i) => ({ key: `key-${i}` })));
@@ -141,24 +127,21 @@ const sharedCases: readonly TransportCase[] = forTypes(
       await two.acknowledge(...ofOne);
       await one.close();
       await two.close();
-      const next = await world.subscribe(topic, { type });
-      await next.expectQuiet();
-    },
+      await expectRemaining(world, topic, [], { type });
+    }),
   }),
   (type) => ({
     description: `${type}: an acknowledgement cancels a redelivery that is waiting for permits`,
     releasedTitle: `${type}: an acknowledgement overtakes a redelivery that waits for permits`,
     rules: ['S-21: redelivery skips entries that were acknowledged in the meantime'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       await world.publish(topic, 'a', 'b');
       const subscription = await world.subscribe(topic, { type, prefetch: 0 });
       const a = await subscription.takeOne();
       await subscription.redeliver(a);
       await subscription.acknowledge(a);
-      await subscription.expectTexts('b');
-      await subscription.expectQuiet();
-    },
+      await expectOnly(subscription, 'b');
+    }),
   }),
 );
 
@@ -167,24 +150,21 @@ const others: readonly TransportCase[] = [
     description: 'a message id can be acknowledged after the subscription is reopened',
     releasedTitle: 'an id acknowledges its message also after the subscription was opened again',
     rules: ['A-15: a message can be acknowledged without a pending delivery'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       await world.publish(topic, 'a', 'b');
       const first = await world.subscribe(topic);
       const [a] = await first.take(2);
       await first.close();
       const second = await world.subscribe(topic, { prefetch: 0 });
       await second.acknowledge(a);
-      await second.expectTexts('b');
-      await second.expectQuiet();
-    },
+      await expectOnly(second, 'b');
+    }),
   },
   {
     description: 'a list of ids with one from another topic is rejected and acknowledges nothing',
     releasedTitle: 'a list of ids with one of a foreign topic fails before anything is acknowledged',
     rules: ['G-04: an acknowledgement with an invalid id acknowledges no message'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       await world.publish(topic, 'a');
       const first = await world.subscribe(topic);
       const { id } = await first.takeOne();
@@ -197,14 +177,13 @@ const others: readonly TransportCase[] = [
       await first.close();
       const second = await world.subscribe(topic);
       await second.expectTexts('a');
-    },
+    }),
   },
   {
     description: 'invalid id lists, ids and signals are rejected with a code and acknowledge nothing',
     releasedTitle: 'what is no list, no message id and no signal is refused by name, and nothing is acknowledged',
     rules: ['G-04: an acknowledgement with an invalid id acknowledges no message'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       await world.publish(topic, 'a');
       const first = await world.subscribe(topic);
       const [a] = await first.expectTexts('a');
@@ -216,13 +195,12 @@ const others: readonly TransportCase[] = [
       await expectRefused(port.receive(undefined as never), 'CONFIGURATION_INVALID', 'receiving without a signal');
       await first.close();
       await (await world.subscribe(topic)).expectTexts('a');
-    },
+    }),
   },
   {
     description: 'many messages are acknowledged by one call',
     rules: [],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       await world.publish(topic, ...Array.from({ length: 120 }, (_, i) => String(i)));
       const first = await world.subscribe(topic, { prefetch: 200 });
       const messages = await first.take(120);
@@ -231,35 +209,32 @@ const others: readonly TransportCase[] = [
       const second = await world.subscribe(topic);
       expectEqual(payloadTexts(await second.take(3)), ['7', '47', '87'], 'the remaining messages');
       await second.expectQuiet();
-    },
+    }),
   },
   {
     description: 'concurrent acknowledgements all take effect',
     releasedTitle: 'acknowledgements made at the same time are all kept',
     rules: [],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       await world.publish(topic, ...Array.from({ length: 50 }, (_, i) => String(i)));
       const first = await world.subscribe(topic);
       const messages = await first.take(50);
       await Promise.all(messages.map((message) => first.acknowledge(message)));
       await first.close();
-      const second = await world.subscribe(topic);
-      await second.expectQuiet();
-    },
+      await expectRemaining(world, topic, []);
+    }),
   },
   {
     description: 'the broker has an acknowledgement once its promise has resolved',
     rules: ['A-09: an acknowledgement is sent at once, and resolves when the broker has received it'],
     needs: ['ack-receipts', 'statistics'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       await world.publish(topic, 'a', 'b', 'c');
       const subscription = await world.subscribe(topic);
       const [a, , c] = await subscription.take(3);
       await subscription.acknowledge(a, c);
       expectEqual((await world.figures(topic)).unacknowledged, 1, 'messages that the consumer still holds');
-    },
+    }),
   },
 ];
 

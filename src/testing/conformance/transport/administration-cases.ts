@@ -1,9 +1,10 @@
 // Cases for topic administration: termination, added partitions, expiry and deduplication.
 import type { EncodedMessage } from '../../../core/message/message.js';
 import { compareMessageIds, type MessageId } from '../../../core/message/message-id.js';
-import { forTypes, type TransportCase } from './conformance-case.js';
+import { forTypes, onNewTopic, type TransportCase } from './conformance-case.js';
 import type { ConformanceWorld } from './conformance-world.js';
 import { expectEqual, expectRefused, expectTrue, payloadTexts } from './expectations.js';
+import { expectOnly } from './subscription-expectations.js';
 import type { TestSubscription } from './test-subscription.js';
 
 /** Clients poll for new partitions once a minute, plus up to 10%. */
@@ -17,8 +18,7 @@ const termination: readonly TransportCase[] = [
     releasedTitle: 'a terminated topic takes nothing more, for good, and says its last id however often it is asked',
     rules: ['G-13: terminating a topic is idempotent and returns the last message id; later publishes fail'],
     needs: ['terminate'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const [, last] = await world.publish(topic, 'a', 'b');
       for (const ended of [await world.terminate(topic), await world.terminate(topic)]) {
         expectEqual([ended.ledgerId, ended.entryId], [last?.ledgerId, last?.entryId], 'the last id');
@@ -33,15 +33,14 @@ const termination: readonly TransportCase[] = [
         'retriable' in error && error.retriable === false,
         'the error for a terminated topic must not be retryable',
       );
-    },
+    }),
   },
   {
     description: 'the backlog of a terminated topic can still be delivered, redelivered and acknowledged',
     releasedTitle: 'what a terminated topic holds is delivered, asked back and acknowledged as before',
     rules: ['G-13: consumers are notified of the termination only after all messages are acknowledged'],
     needs: ['terminate', 'statistics'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       await world.publish(topic, 'a', 'b');
       const before = await world.subscribe(topic);
       await world.terminate(topic);
@@ -51,9 +50,8 @@ const termination: readonly TransportCase[] = [
       await world.eventually(async () => (await world.figures(topic)).backlog === 0, 'the backlog is 0');
       // The official client drops its whole connection when a consumer reaches the end of a terminated topic.
       const after = await world.subscribe(topic, { subscription: 'after', transport: await world.newTransport() });
-      await after.expectTexts('a', 'b');
-      await after.expectQuiet();
-    },
+      await expectOnly(after, 'a', 'b');
+    }),
   },
 ];
 
@@ -100,8 +98,7 @@ const expiry: readonly TransportCase[] = [
       'A-17: only entries after the mark-delete position have a redelivery count',
     ],
     needs: ['expire', 'statistics'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic, { prefetch: 1 });
       const other = await world.subscribe(topic, { subscription: 'other' });
       await world.publish(topic, 'a', 'b', 'c', 'd');
@@ -114,15 +111,14 @@ const expiry: readonly TransportCase[] = [
       const came = payloadTexts(await subscription.takeThrough('new'));
       expectTrue(!came.includes('a'), 'an expired message was redelivered');
       await other.expectTexts('a', 'b', 'c', 'd', 'new');
-    },
+    }),
   },
   ...forTypes(['shared', 'key-shared'], (type): TransportCase => ({
     description: `${type}: acknowledging or nacking an expired message has no effect`,
     releasedTitle: `${type}: what consumers hold of what has expired is nothing any more: asked back or acknowledged, it changes nothing`,
     rules: ['S-26: pending entries at or before the mark-delete position are dropped at the next read'],
     needs: ['expire', 'statistics', 'redelivery-count'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic, { type });
       await world.publish(topic, 'a', 'b', 'c');
       const [a, b] = await subscription.take(3);
@@ -137,15 +133,14 @@ const expiry: readonly TransportCase[] = [
       await subscription.acknowledge(a, b, fresh);
       await subscription.expectQuiet();
       expectEqual((await world.figures(topic)).backlog, 0, 'the backlog');
-    },
+    }),
   })),
   {
     description: 'a delayed message expires by its publish time',
     releasedTitle: 'a message that waits for its time expires by its publish time',
     rules: ['Y-09: the TTL counts from the publish time, so a delayed message can expire before it is due'],
     needs: ['expire', 'statistics', 'delayed-delivery'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic);
       await world.publisher(topic);
       const deliverAtMs = world.heldFor(10_000);
@@ -155,7 +150,7 @@ const expiry: readonly TransportCase[] = [
       await world.expire(topic, TIME_TO_LIVE_MS);
       await world.eventually(async () => (await world.figures(topic)).backlog === 0, 'the backlog is 0');
       await subscription.expectQuiet(deliverAtMs - world.clock.now() + 500);
-    },
+    }),
   },
 ];
 
@@ -189,8 +184,7 @@ const deduplication: readonly TransportCase[] = [
   {
     description: 'a topic that does not deduplicate stores a repeated sequence id again',
     rules: ['S-45: without deduplication a repeated sequence id is stored twice'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const start = (await world.publisher(topic)).nextSequenceId();
       const [first] = await publishWith(world, topic, [start]);
       const [second] = await publishWith(world, topic, [start]);
@@ -200,7 +194,7 @@ const deduplication: readonly TransportCase[] = [
         first !== undefined && second !== undefined && compareMessageIds(first, second) < 0,
         'the second receipt must have a later message id',
       );
-    },
+    }),
   },
   {
     description: 'a deduplicating topic confirms a duplicate without storing it, and allows gaps in sequence ids',
@@ -219,8 +213,7 @@ const deduplication: readonly TransportCase[] = [
       }
       const wanted = [0, 1, 5, 6].map((offset) => String(start + offset));
       expectEqual(stored, wanted, 'the messages confirmed as stored');
-      await subscription.expectTexts(...wanted);
-      await subscription.expectQuiet();
+      await expectOnly(subscription, ...wanted);
     },
   },
   {
@@ -233,18 +226,10 @@ const deduplication: readonly TransportCase[] = [
     needs: ['deduplicate'],
     async run(world) {
       const { topic, subscription, start } = await deduplicating(world);
-      await publishWith(
-        world,
-        topic,
-        [0, 1, 2].map((offset) => start + offset),
-      );
-      await publishWith(
-        world,
-        topic,
-        [2, 3, 1, 4, 5].map((offset) => start + offset),
-      );
-      await subscription.expectTexts(...[0, 1, 2, 3, 4, 5].map((offset) => String(start + offset)));
-      await subscription.expectQuiet();
+      const sequenceIds = (offsets: readonly number[]): number[] => offsets.map((offset) => start + offset);
+      await publishWith(world, topic, sequenceIds([0, 1, 2]));
+      await publishWith(world, topic, sequenceIds([2, 3, 1, 4, 5]));
+      await expectOnly(subscription, ...sequenceIds([0, 1, 2, 3, 4, 5]).map(String));
     },
   },
 ];
@@ -255,8 +240,7 @@ const deletion: readonly TransportCase[] = [
     releasedTitle: 'a subscription with a consumer is not deleted; without one it is, and begins anew',
     rules: ['S-30: unsubscribing fails while other consumers are connected'],
     needs: ['delete-subscription'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       await world.publish(topic, 'a', 'b');
       const first = await world.subscribe(topic);
       const [a] = await first.expectTexts('a', 'b');
@@ -272,24 +256,22 @@ const deletion: readonly TransportCase[] = [
       );
       const second = await world.subscribe(topic);
       await second.expectTexts('a', 'b', 'c');
-    },
+    }),
   },
   {
     description: 'a force-deleted topic is recreated empty by its publisher and consumer',
     releasedTitle: 'a topic that is deleted under its publisher and consumer comes again with them, empty',
     rules: [],
     needs: ['delete-topic'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic);
       await world.publish(topic, 'a', 'b');
       await subscription.expectTexts('a', 'b');
       await world.deleteTopic(topic);
       await world.eventually(() => subscription.port.acknowledge([]).then(...isConnected), 'the next connection');
       await world.publish(topic, 'c');
-      await subscription.expectTexts('c');
-      await subscription.expectQuiet();
-    },
+      await expectOnly(subscription, 'c');
+    }),
   },
 ];
 

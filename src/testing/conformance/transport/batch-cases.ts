@@ -1,7 +1,8 @@
 // Producer batches: several messages in one entry, acknowledged one by one, redelivered together.
 import { SUBSCRIPTION_TYPES } from '../../../core/message/subscription-spec.js';
-import { forTypes, type TransportCase } from './conformance-case.js';
+import { forTypes, onNewTopic, type TransportCase } from './conformance-case.js';
 import { redeliveryCounts, expectEqual } from './expectations.js';
+import { expectRemaining } from './subscription-expectations.js';
 
 const TEXTS = ['0', '1', '2', '3', '4', '5', '6', '7', '8', '9'] as const;
 
@@ -12,8 +13,7 @@ const forEachType: readonly TransportCase[] = forTypes(
     releasedTitle: `${type}: messages of a batch that were acknowledged do not come again`,
     rules: ['A-11: a 1 bit in an ack set means unacknowledged'],
     needs: ['producer-batches'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       await world.publishBatch(topic, ...TEXTS);
       const first = await world.subscribe(topic, { type });
       const messages = await first.expectTexts(...TEXTS);
@@ -28,25 +28,22 @@ const forEachType: readonly TransportCase[] = forTypes(
         expected.map((text) => [Number(text), 10]),
         'batch index and size of the remaining messages',
       );
-    },
+    }),
   }),
   (type) => ({
     description: `${type}: a batch is not redelivered once all its messages are acknowledged`,
     releasedTitle: `${type}: a batch is done when all of its messages are acknowledged`,
     rules: ['A-11: an entry is removed once all its messages are acknowledged'],
     needs: ['producer-batches'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       await world.publishBatch(topic, 'a', 'b', 'c');
       await world.publish(topic, 'next');
       const first = await world.subscribe(topic, { type });
       const [a, b, c] = await first.take(4);
       for (const message of [b, c, a]) await first.acknowledge(message);
       await first.close();
-      const second = await world.subscribe(topic, { type });
-      await second.expectTexts('next');
-      await second.expectQuiet();
-    },
+      await expectRemaining(world, topic, ['next'], { type });
+    }),
   }),
 );
 
@@ -57,18 +54,15 @@ const cumulative: readonly TransportCase[] = forTypes(['exclusive', 'failover'],
     'A-12: a cumulative acknowledgement inside a batch covers earlier entries and the batch up to that message',
   ],
   needs: ['producer-batches', 'cumulative-ack'],
-  async run(world) {
-    const topic = await world.newTopic();
+  run: onNewTopic(async (world, topic) => {
     await world.publish(topic, 'before');
     await world.publishBatch(topic, ...TEXTS);
     const first = await world.subscribe(topic, { type });
     const messages = await first.take(11);
     await first.acknowledgeCumulative(messages[6]);
     await first.close();
-    const second = await world.subscribe(topic, { type });
-    await second.expectTexts(...TEXTS.slice(world.broker.batchIndexAck ? 6 : 0));
-    await second.expectQuiet();
-  },
+    await expectRemaining(world, topic, [...TEXTS.slice(world.broker.batchIndexAck ? 6 : 0)], { type });
+  }),
 }));
 
 const redelivery: readonly TransportCase[] = forTypes(
@@ -78,8 +72,7 @@ const redelivery: readonly TransportCase[] = forTypes(
     releasedTitle: `${type}: asking for one message of a batch brings all of the batch that is not acknowledged`,
     rules: ['N-22: the broker redelivers whole entries, never a single message from a batch'],
     needs: ['producer-batches', 'redelivery-count'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       await world.publishBatch(topic, 'a', 'b', 'c', 'd');
       const subscription = await world.subscribe(topic, { type });
       const [a, b] = await subscription.take(4);
@@ -87,28 +80,26 @@ const redelivery: readonly TransportCase[] = forTypes(
       await subscription.redeliver(a);
       expectEqual(redeliveryCounts(await subscription.expectTexts('a', 'c', 'd')), [1, 1, 1], 'redelivery counts');
       await subscription.expectQuiet();
-    },
+    }),
   }),
   (type) => ({
     description: `${type}: nacking all messages of a batch together raises the redelivery count by one`,
     releasedTitle: `${type}: asking for all messages of a batch at once counts once`,
     rules: ["A-17: each redelivery request raises the entry's redelivery count by one"],
     needs: ['producer-batches', 'redelivery-count'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       await world.publishBatch(topic, 'a', 'b', 'c');
       const subscription = await world.subscribe(topic, { type });
       await subscription.redeliver(...(await subscription.take(3)));
       expectEqual(redeliveryCounts(await subscription.expectTexts('a', 'b', 'c')), [1, 1, 1], 'redelivery counts');
-    },
+    }),
   }),
   (type) => ({
     description: `${type}: acknowledging one message of a batch resets the batch's redelivery count`,
     releasedTitle: `${type}: acknowledging one message of a batch resets the count of the batch`,
     rules: ["A-19: acknowledging any message of an entry resets the entry's redelivery count"],
     needs: ['producer-batches', 'redelivery-count'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       await world.publishBatch(topic, 'a', 'b', 'c');
       const subscription = await world.subscribe(topic, { type });
       await subscription.redeliver(...(await subscription.take(3)));
@@ -116,7 +107,7 @@ const redelivery: readonly TransportCase[] = forTypes(
       await subscription.acknowledge(a);
       await subscription.redeliver(b);
       expectEqual(redeliveryCounts(await subscription.expectTexts('b', 'c')), [1, 1], 'redelivery counts');
-    },
+    }),
   }),
 );
 
@@ -126,8 +117,7 @@ const others: readonly TransportCase[] = [
     releasedTitle: 'messages of a batch have ids of their own, in order',
     rules: ['S-46: message ids are equal if their ledger, entry, partition and batch index are equal'],
     needs: ['producer-batches'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const published = await world.publishBatch(topic, 'a', 'b', 'c');
       const subscription = await world.subscribe(topic);
       const received = await subscription.expectTexts('a', 'b', 'c');
@@ -139,40 +129,36 @@ const others: readonly TransportCase[] = [
         [0, 1, 2],
         'batch indexes',
       );
-    },
+    }),
   },
   {
     description: 'an unbatched message has no batch index',
     releasedTitle: 'a message that is alone in its entry has no batch index',
     rules: ['S-46: message ids are equal if their ledger, entry, partition and batch index are equal'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       await world.publish(topic, 'a');
       const { id } = await (await world.subscribe(topic)).takeOne();
       expectEqual([id.batchIndex, id.batchSize], [-1, 0], 'batch index and size');
-    },
+    }),
   },
   {
     description: 'an id without a batch index acknowledges the whole batch',
     rules: ['A-11: an entry is removed once all its messages are acknowledged'],
     needs: ['producer-batches'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       await world.publishBatch(topic, 'a', 'b', 'c');
       const first = await world.subscribe(topic);
       const [a] = await first.take(3);
       if (a !== undefined) await first.port.acknowledge([{ ...a.id, batchIndex: -1, batchSize: 0 }]);
       await first.close();
-      const second = await world.subscribe(topic);
-      await second.expectQuiet();
-    },
+      await expectRemaining(world, topic, []);
+    }),
   },
   {
     description: 'each message of a batch has its own key, properties and event time',
     rules: [],
     needs: ['producer-batches'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       await world.publishBatch(
         topic,
         { key: 'k', properties: { one: '1' }, eventTimeMs: 1_000 },
@@ -187,29 +173,27 @@ const others: readonly TransportCase[] = [
         ],
         'the message metadata',
       );
-    },
+    }),
   },
   {
     description: 'a batch arrives whole with a prefetch of 1, and delivery continues after it',
     releasedTitle: 'a batch arrives whole where there is room for one message, and permits recover after it',
     rules: ['S-11: permits count messages, so a batch can make the permit count negative'],
     needs: ['producer-batches'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic, { prefetch: 1 });
       await world.publishBatch(topic, ...TEXTS);
       await world.publishBatch(topic, ...TEXTS);
       await world.publish(topic, 'last');
       await subscription.expectTexts(...TEXTS, ...TEXTS, 'last');
-    },
+    }),
   },
   {
     description: 'with a prefetch of 0 the rest of a batch is held for the next receive',
     releasedTitle: 'of a batch that comes to a client with a prefetch of 0 the rest waits for who asks next',
     rules: ['G-11: with a prefetch of 0, the client keeps the rest of a batch for later receive calls'],
     needs: ['producer-batches'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic, { prefetch: 0 });
       await world.publishBatch(topic, 'a', 'b', 'c');
       await world.publish(topic, 'd');
@@ -219,15 +203,14 @@ const others: readonly TransportCase[] = [
       const [b, c] = await subscription.expectTexts('b', 'c');
       await subscription.acknowledge(a, b, c);
       await subscription.expectQuiet();
-    },
+    }),
   },
   {
     description: 'a batch counts as one backlog entry, and each of its messages counts as unacknowledged',
     releasedTitle: 'a batch counts as one entry in the backlog and as its messages in what is unacknowledged',
     rules: ['S-11: permits count messages, dispatch is by entry'],
     needs: ['producer-batches', 'statistics'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic);
       await world.publishBatch(topic, 'a', 'b', 'c', 'd');
       const [a] = await subscription.take(4);
@@ -240,7 +223,7 @@ const others: readonly TransportCase[] = [
         [1, world.broker.batchIndexAck ? 3 : 4],
         'backlog and unacknowledged after',
       );
-    },
+    }),
   },
 ];
 

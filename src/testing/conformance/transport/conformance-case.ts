@@ -37,6 +37,11 @@ export function forTypes<T extends SubscriptionType>(
   return types.flatMap((type) => cases.map((caseFor) => caseFor(type)));
 }
 
+/** The `run` function of a case that starts with one new, non-partitioned topic. */
+export function onNewTopic(run: (world: ConformanceWorld, topic: string) => Promise<void>): ConformanceCase['run'] {
+  return async (world) => run(world, await world.newTopic());
+}
+
 /** Why a case cannot run with this harness and a transport of these capabilities; undefined when it can. */
 export function missingFor(
   { needs = [] }: ConformanceCase,

@@ -1,7 +1,7 @@
 // Cases for message payloads, metadata and their validation.
 import { compareMessageIds, sameMessageId } from '../../../core/message/message-id.js';
-import type { TransportCase } from './conformance-case.js';
-import { expectEqual, expectRefused, expectTrue } from './expectations.js';
+import { onNewTopic, type TransportCase } from './conformance-case.js';
+import { pluck, expectEqual, expectRefused, expectTrue } from './expectations.js';
 
 const bytes = (...values: readonly number[]): Uint8Array => Uint8Array.from(values);
 const textBytes = (text: string): Uint8Array => new TextEncoder().encode(text);
@@ -10,64 +10,51 @@ const payloads: readonly TransportCase[] = [
   {
     description: 'every byte value of a payload arrives',
     rules: [],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const payload = Uint8Array.from({ length: 256 }, (_, i) => i);
       await world.publish(topic, { payload });
       const message = await (await world.subscribe(topic)).takeOne();
       expectEqual(message.payload, payload, 'the payload');
-    },
+    }),
   },
   {
     description: 'a null payload and an empty payload arrive unchanged',
     releasedTitle: 'a null value and an empty payload arrive as what they are',
     rules: [],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       await world.publish(topic, { payload: null, key: 'k' }, { payload: bytes(), key: 'k' });
       const messages = await (await world.subscribe(topic)).take(2);
-      expectEqual(
-        messages.map(({ payload }) => payload),
-        [null, bytes()],
-        'the payloads',
-      );
-    },
+      expectEqual(pluck(messages, 'payload'), [null, bytes()], 'the payloads');
+    }),
   },
   {
     description: 'a null payload in a batch arrives as null',
     releasedTitle: 'a null value in a batch arrives as one',
     rules: [],
     needs: ['producer-batches'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       await world.publishBatch(topic, { payload: null }, { payload: bytes() }, { payload: bytes(1) });
       const messages = await (await world.subscribe(topic)).take(3);
-      expectEqual(
-        messages.map(({ payload }) => payload),
-        [null, bytes(), bytes(1)],
-        'the payloads',
-      );
-    },
+      expectEqual(pluck(messages, 'payload'), [null, bytes(), bytes(1)], 'the payloads');
+    }),
   },
   {
     description: 'a message of a megabyte arrives whole',
     rules: [],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const payload = Uint8Array.from({ length: 1_000_000 }, (_, i) => (i * 31) % 251);
       await world.publish(topic, { payload }, 'next');
       const [message] = await (await world.subscribe(topic)).take(2);
       const received = message?.payload ?? bytes();
       const same = received.length === payload.length && payload.every((byte, i) => byte === received[i]);
       expectTrue(same, `the payload was altered: received ${received.length} of ${payload.length} bytes`);
-    },
+    }),
   },
   {
     description: 'an oversized message is rejected permanently, and the publisher keeps working',
     releasedTitle: 'a message above the limit is refused for good, and the publisher goes on',
     rules: [],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const publisher = await world.publisher(topic);
       const { maxMessageBytes } = await world.transport();
       const large = { payload: new Uint8Array(maxMessageBytes + 1), properties: {} };
@@ -83,28 +70,26 @@ const payloads: readonly TransportCase[] = [
       );
       await world.publish(topic, 'after');
       await (await world.subscribe(topic)).expectTexts('after');
-    },
+    }),
   },
   {
     description: 'properties count towards the message size limit',
     releasedTitle: 'properties count against the limit',
     rules: [],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const publisher = await world.publisher(topic);
       const { maxMessageBytes } = await world.transport();
       const payload = new Uint8Array(maxMessageBytes - 1_000);
       const large = { payload, properties: { text: 'x'.repeat(1_001) } };
       const publishing = publisher.publish(large, publisher.nextSequenceId());
       await expectRefused(world.until(publishing, 'the rejection'), 'MESSAGE_TOO_LARGE', 'properties beyond the limit');
-    },
+    }),
   },
   {
     description: 'changing the payload or properties after calling publish does not change the message',
     releasedTitle: 'what the caller does to its bytes after publishing changes nothing',
     rules: [],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const publisher = await world.publisher(topic);
       const payload = bytes(1, 2, 3);
       const properties = { name: 'before' };
@@ -114,21 +99,20 @@ const payloads: readonly TransportCase[] = [
       await world.until(publishing, 'the receipt');
       const message = await (await world.subscribe(topic)).takeOne();
       expectEqual([message.payload, message.properties], [bytes(1, 2, 3), { name: 'before' }], 'the received messages');
-    },
+    }),
   },
   {
     description: 'changing a delivered payload does not change its redelivery',
     releasedTitle: 'what a handler does to the bytes of a delivery does not change what comes again',
     rules: [],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       await world.publish(topic, { payload: bytes(1, 2, 3) });
       const subscription = await world.subscribe(topic);
       const first = await subscription.takeOne();
       first.payload?.fill(9);
       await subscription.redeliver(first);
       expectEqual((await subscription.takeOne()).payload, bytes(1, 2, 3), 'the redelivered payload');
-    },
+    }),
   },
 ];
 
@@ -137,8 +121,7 @@ const properties: readonly TransportCase[] = [
     description: 'properties named like Object members, such as __proto__, arrive unchanged',
     releasedTitle: 'properties named like parts of an object are properties like any other',
     rules: [],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const given: Record<string, string> = Object.assign(Object.create(null) as Record<string, string>, {
         length: '7',
         constructor: 'c',
@@ -150,52 +133,44 @@ const properties: readonly TransportCase[] = [
       const message = await (await world.subscribe(topic)).takeOne();
       expectEqual(message.properties, given, 'the properties');
       expectEqual(Object.getPrototypeOf(message.properties), null, 'the prototype of the properties');
-    },
+    }),
   },
   {
     description: 'many properties, with empty and non-ASCII strings, arrive unchanged',
     releasedTitle: 'properties keep any text, and there may be many',
     rules: [],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const many = Object.fromEntries(Array.from({ length: 200 }, (_, i) => [`name-${i}`, `value-${i}`]));
       const given = { ...many, empty: '', 'näme with space': 'Grüße, 世界 🎉', '': 'without a name' };
       await world.publish(topic, { properties: given });
       const message = await (await world.subscribe(topic)).takeOne();
       expectEqual(message.properties, given, 'the properties');
-    },
+    }),
   },
   {
     description: 'a message without properties arrives with an empty properties object',
     releasedTitle: 'a message without properties has an empty set of them',
     rules: [],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       await world.publish(topic, 'a');
       expectEqual((await (await world.subscribe(topic)).takeOne()).properties, {}, 'the properties');
-    },
+    }),
   },
   {
     description: 'string, binary and absent keys arrive unchanged',
     releasedTitle: 'a key arrives as it was given, in text or in bytes, or not at all',
     rules: [],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       await world.publish(topic, { key: 'Grüße' }, { key: bytes(0, 255, 128) }, { key: '' }, 'no key');
       const messages = await (await world.subscribe(topic)).take(4);
-      expectEqual(
-        messages.map(({ key }) => key),
-        ['Grüße', bytes(0, 255, 128), '', undefined],
-        'the keys',
-      );
-    },
+      expectEqual(pluck(messages, 'key'), ['Grüße', bytes(0, 255, 128), '', undefined], 'the keys');
+    }),
   },
   {
     description: 'an ordering key arrives as bytes, separately from the key',
     releasedTitle: 'an ordering key arrives in bytes, beside the key',
     rules: [],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       await world.publish(topic, { key: 'k', orderingKey: textBytes('order') }, { orderingKey: bytes(0, 200) }, 'none');
       const messages = await (await world.subscribe(topic)).take(3);
       expectEqual(
@@ -207,28 +182,22 @@ const properties: readonly TransportCase[] = [
         ],
         'keys and ordering keys',
       );
-    },
+    }),
   },
   {
     description: 'the event time arrives as it was set',
     rules: [],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       await world.publish(topic, { eventTimeMs: 1_234_567_890_123 }, 'none');
       const messages = await (await world.subscribe(topic)).take(2);
-      expectEqual(
-        messages.map(({ eventTimeMs }) => eventTimeMs),
-        [1_234_567_890_123, undefined],
-        'event times',
-      );
-    },
+      expectEqual(pluck(messages, 'eventTimeMs'), [1_234_567_890_123, undefined], 'event times');
+    }),
   },
   {
     description: 'each message has a publish time and a producer name',
     releasedTitle: 'publish time and producer come with each message',
     rules: [],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const beforeMs = world.clock.now();
       await world.publish(topic, 'a', 'b');
       const messages = await (await world.subscribe(topic)).take(2);
@@ -238,7 +207,7 @@ const properties: readonly TransportCase[] = [
         expectTrue((producerName ?? '') !== '', 'the name of the producer is missing');
       }
       expectEqual(messages[0]?.producerName, messages[1]?.producerName, 'the producer name of both messages');
-    },
+    }),
   },
 ];
 
@@ -247,8 +216,7 @@ const receipts: readonly TransportCase[] = [
     description: 'a receipt has the id of the delivered message',
     releasedTitle: 'a receipt names the message that arrives',
     rules: ['S-46: message ids are equal if their ledger, entry, partition and batch index are equal'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const ids = await world.publish(topic, 'a', 'b', 'c');
       const messages = await (await world.subscribe(topic)).take(3);
       for (const [i, id] of ids.entries()) {
@@ -256,24 +224,22 @@ const receipts: readonly TransportCase[] = [
         expectTrue(arrived !== undefined && sameMessageId(id, arrived), `receipt ${i} has the wrong message id`);
         expectEqual(id.topic, topic, 'the topic of a receipt');
       }
-    },
+    }),
   },
   {
     description: 'later messages have greater ids',
     rules: ['S-46: message ids have an order'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const ids = await world.publish(topic, ...Array.from({ length: 20 }, (_, i) => String(i)));
       const sorted = ids.toSorted(compareMessageIds);
       expectEqual(sorted, ids, 'the ids in their order');
-    },
+    }),
   },
   {
     description: 'concurrent publishes are stored in call order',
     releasedTitle: 'publishing at the same time keeps the order of the calls',
     rules: [],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const publisher = await world.publisher(topic);
       const texts = Array.from({ length: 500 }, (_, i) => String(i));
       const publishing = texts.map((text) =>
@@ -286,7 +252,7 @@ const receipts: readonly TransportCase[] = [
         'different ids',
       );
       await (await world.subscribe(topic, { prefetch: 1_000 })).expectTexts(...texts);
-    },
+    }),
   },
   {
     description: 'sequence ids increase, and must be non-negative integers',

@@ -2,8 +2,9 @@
 import { formatMessageId } from '../../../core/message/message-id.js';
 import { poison, retry, success } from '../../../core/outcome/outcome.js';
 import { deadLetterTopicName } from '../../../core/message/topic-name.js';
-import { forTypes, type TransportCase } from './conformance-case.js';
+import { forTypes, onNewTopic, type TransportCase } from './conformance-case.js';
 import { expectEqual, payloadText, payloadTexts } from './expectations.js';
+import { expectOnly } from './subscription-expectations.js';
 import { WatchedCalls } from './watched-calls.js';
 import { SUBSCRIPTION, WatchedHandler, expectSettled, json } from './watched-handler.js';
 
@@ -17,34 +18,30 @@ const content: readonly TransportCase[] = [
       'D-14: key, ordering key, payload and event time are copied',
       'G-18: the dead letter carries the original payload and properties',
     ],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const key = Uint8Array.of(0xff, 1, 2);
       const orderingKey = encoder.encode('o');
       await world.publish(topic, json('a', { key, orderingKey, eventTimeMs: 7_000, properties: { ä: '日本' } }));
       const handler = await WatchedHandler.start(world, topic, {}, () => poison('wrong'));
-      await handler.until('a1');
-      await handler.drain();
+      await handler.drainAfter('a1');
       const [letter] = await world.readDeadLetters(topic, SUBSCRIPTION);
       const carried = [letter?.key, letter?.orderingKey, letter?.eventTimeMs, letter?.properties['ä']];
       expectEqual(carried, [key, orderingKey, 7_000, '日本'], 'key, ordering key, event time and property');
-    },
+    }),
   },
   {
     description: 'runtime: a message that is dead-lettered again keeps its first origin',
     releasedTitle: 'runtime: a message that was a dead letter before keeps its first origin',
     rules: ['D-11: REAL_TOPIC and ORIGIN_MESSAGE_ID are set once and kept by later copies'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const properties = { REAL_TOPIC: 'persistent://public/default/first', ORIGIN_MESSAGE_ID: '(7,8,-1,-1)' };
       await world.publish(topic, json('a', { properties }));
       const handler = await WatchedHandler.start(world, topic, {}, () => poison('wrong'));
-      await handler.until('a1');
-      await handler.drain();
+      await handler.drainAfter('a1');
       const [letter] = await world.readDeadLetters(topic, SUBSCRIPTION);
       const { REAL_TOPIC, ORIGIN_MESSAGE_ID } = letter?.properties ?? {};
       expectEqual({ REAL_TOPIC, ORIGIN_MESSAGE_ID }, properties, 'the origin');
-    },
+    }),
   },
   {
     description: 'runtime: the origin id of a batched message includes its partition and batch index',
@@ -61,8 +58,7 @@ const content: readonly TransportCase[] = [
       const handler = await WatchedHandler.start(world, topic, {}, ({ payload }) =>
         payload === 'bad' ? poison('wrong') : success(),
       );
-      await handler.until('good1', 'bad1');
-      await handler.drain();
+      await handler.drainAfter('good1', 'bad1');
       const dead = await world.readDeadLetters(topic, SUBSCRIPTION);
       const { REAL_TOPIC, ORIGIN_MESSAGE_ID } = dead[0]?.properties ?? {};
       const origin = bad === undefined ? 'unknown' : formatMessageId(bad);
@@ -77,8 +73,7 @@ const content: readonly TransportCase[] = [
       'D-17: the original is acknowledged only after its dead letter is published',
       'D-18: a failed dead letter publish is retried, and the original stays unacknowledged meanwhile',
     ],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const watched = new WatchedCalls(await world.newTransport(), deadLetterTopicName(topic, SUBSCRIPTION));
       watched.failsPublishes = true;
       const options = { type, transport: watched.transport };
@@ -94,7 +89,7 @@ const content: readonly TransportCase[] = [
       handler.expectRuns('a1');
       expectEqual(payloadTexts(await world.readDeadLetters(topic, SUBSCRIPTION)), ['"a"'], 'the dead letters');
       await expectSettled(world, topic, { type });
-    },
+    }),
   })),
 ];
 
@@ -103,14 +98,12 @@ const limits: readonly TransportCase[] = [
     description: `runtime, ${type}: maxDeliveries of 1 runs the handler once before dead-lettering`,
     releasedTitle: `runtime, ${type}: a limit of 1 means one call, then the dead letter`,
     rules: ['D-01: maxDeliveries counts all handler calls, including the first'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       await world.publish(topic, json('a'));
       const handler = await WatchedHandler.start(world, topic, { type, redelivery: { maxDeliveries: 1 } }, () =>
         retry('never'),
       );
-      await handler.until('a1');
-      await handler.drain();
+      await handler.drainAfter('a1');
       handler.expectRuns('a1');
       const [letter] = await world.readDeadLetters(topic, SUBSCRIPTION);
       const cause = letter?.properties['pulsework-cause'];
@@ -120,7 +113,7 @@ const limits: readonly TransportCase[] = [
         'the dead-letter reason',
       );
       await expectSettled(world, topic, { type });
-    },
+    }),
   })),
   ...forTypes(['shared', 'key-shared'], (type) => ({
     description: `runtime, ${type}: a message whose redelivery count already exceeds the limit is still handled once`,
@@ -130,8 +123,7 @@ const limits: readonly TransportCase[] = [
       'A-18: the messages of a closed consumer go to others with unchanged redelivery counts',
     ],
     needs: ['redelivery-count'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const before = await world.subscribe(topic, { type, subscription: SUBSCRIPTION });
       await world.publish(topic, json('a'));
       for (let failure = 0; failure < 4; failure++) await before.redeliver(await before.takeOne());
@@ -144,7 +136,7 @@ const limits: readonly TransportCase[] = [
       expectEqual([payloadTexts(dead), handler.runs.length], [['"a"'], 1], 'dead letters and runs');
       expectEqual(handler.runs[0]?.delivery.redeliveryCount, 4, "the broker's redelivery count");
       await expectSettled(world, topic, { type });
-    },
+    }),
   })),
 ];
 
@@ -171,36 +163,32 @@ const retention: readonly TransportCase[] = [
     description: 'a publisher does not reset an initial subscription that already exists',
     releasedTitle: 'an initial subscription that is there already stays as it is',
     rules: ['D-19: an existing initial subscription is left unchanged'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const desk = await world.subscribe(topic, { subscription: 'desk' });
       await world.publish(topic, 'a', 'b');
       await desk.acknowledge(await desk.takeOne());
       const transport = await world.newTransport();
       const publisher = await world.until(transport.publisher(topic, { initialSubscription: 'desk' }), 'a publisher');
       await world.until(publisher.close(), 'closing the publisher');
-      await desk.expectTexts('b');
-      await desk.expectQuiet();
-    },
+      await expectOnly(desk, 'b');
+    }),
   },
   {
     description: 'runtime: deadLetterSubscription retains dead letters for a later consumer',
     releasedTitle: 'runtime: a dead letter is kept for who reads it later, from the first one on',
     rules: ['D-19: the dead letter producer creates an initial subscription that retains dead letters'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const options = { deadLetterSubscription: 'desk' };
       const handler = await WatchedHandler.start(world, topic, options, () => poison('wrong'));
       await world.publish(topic, json('a'));
-      await handler.until('a1');
-      await handler.drain();
+      await handler.drainAfter('a1');
       const desk = await world.subscribe(deadLetterTopicName(topic, SUBSCRIPTION), {
         subscription: 'desk',
         initialPosition: 'latest',
       });
       expectEqual(payloadText(await desk.takeOne()), '"a"', 'the dead letter');
       await desk.expectQuiet();
-    },
+    }),
   },
 ];
 

@@ -1,5 +1,5 @@
 // Delayed delivery by the broker.
-import { forTypes, type TransportCase } from './conformance-case.js';
+import { forTypes, onNewTopic, type TransportCase } from './conformance-case.js';
 import { redeliveryCounts, expectEqual, payloadText } from './expectations.js';
 
 const DELAY_MS = 1_500;
@@ -13,23 +13,21 @@ const sharedCases: readonly TransportCase[] = forTypes(
     releasedTitle: `${type}: a delayed message is not delivered before its time, and its count stays 0`,
     rules: ['Y-01: the delivery time is absolute', 'A-18: delayed delivery does not count as a redelivery'],
     needs: ['delayed-delivery'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic, { type });
       const deliverAtMs = world.heldFor(DELAY_MS);
       await world.publish(topic, { payload: new TextEncoder().encode('late'), deliverAtMs });
       const [message] = await subscription.expectTexts('late');
       world.expectDue(deliverAtMs);
       expectEqual([message?.redeliveryCount, message?.deliverAtMs], [0, deliverAtMs], 'count and delivery time');
-    },
+    }),
   }),
   (type) => ({
     description: `${type}: other messages overtake a delayed message, which uses no permit`,
     releasedTitle: `${type}: other messages pass a delayed one, which uses no permit`,
     rules: ['Y-05: a delayed message uses no permit'],
     needs: ['delayed-delivery'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic, { type, prefetch: 1 });
       await world.publish(topic, { key: 'k', deliverAtMs: world.heldFor(FOREVER_MS) }, 'a', 'b', 'c');
       await subscription.expectTexts('a', 'b', 'c');
@@ -39,15 +37,14 @@ const sharedCases: readonly TransportCase[] = forTypes(
         deliverAtMs: world.heldFor(500),
       });
       await subscription.expectTexts('late');
-    },
+    }),
   }),
   (type) => ({
     description: `${type}: delayed messages published out of due order all arrive, and none early`,
     releasedTitle: `${type}: delayed messages come by their times, not by their places`,
     rules: ['Y-01: the delivery time is absolute'],
     needs: ['delayed-delivery'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic, { type });
       const at = (text: string, ms: number) => ({
         payload: new TextEncoder().encode(text),
@@ -64,43 +61,40 @@ const sharedCases: readonly TransportCase[] = forTypes(
         texts.push(payloadText(message));
       }
       expectEqual(texts.toSorted(), ['first', 'second', 'third'], 'the messages that arrived');
-    },
+    }),
   }),
   (type) => ({
     description: `${type}: a message with a past delivery time is delivered immediately`,
     releasedTitle: `${type}: a delivery time in the past means at once`,
     rules: ['Y-06: a delivery time in the past means immediate delivery'],
     needs: ['delayed-delivery'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic, { type });
       const begunMs = world.clock.now();
       await world.publish(topic, { deliverAtMs: begunMs - 60_000 });
       await subscription.takeOne();
-    },
+    }),
   }),
   (type) => ({
     description: `${type}: a delayed message is not delayed again when it is redelivered`,
     releasedTitle: `${type}: a message that was due once is not delayed again`,
     rules: ['Y-06: a redelivered entry is not delayed again'],
     needs: ['delayed-delivery', 'redelivery-count'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic, { type });
       await world.publish(topic, { deliverAtMs: world.heldFor(DELAY_MS) });
       await subscription.redeliver(await subscription.takeOne());
       // A second delay would let this message overtake the redelivery.
       await world.publish(topic, { deliverAtMs: world.heldFor(DELAY_MS - 100) });
       expectEqual(redeliveryCounts(await subscription.take(2)), [1, 0], 'the redelivery counts');
-    },
+    }),
   }),
   (type) => ({
     description: `${type}: a delay still applies after the subscription is reopened`,
     releasedTitle: `${type}: the delay holds when the subscription is opened again`,
     rules: ['Y-08: each subscription tracks its own delays in memory'],
     needs: ['delayed-delivery'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const first = await world.subscribe(topic, { type });
       const deliverAtMs = world.heldFor(DELAY_MS);
       await world.publish(topic, { deliverAtMs });
@@ -110,7 +104,7 @@ const sharedCases: readonly TransportCase[] = forTypes(
       await second.takeOne();
       world.expectDue(deliverAtMs);
       await second.expectQuiet();
-    },
+    }),
   }),
 );
 
@@ -119,14 +113,13 @@ const onSingleActive: readonly TransportCase[] = forTypes(['exclusive', 'failove
   releasedTitle: `${type}: a delivery time is not honoured`,
   rules: ['Y-02: only Shared and Key_Shared honour a delivery time'],
   needs: ['delayed-delivery'],
-  async run(world) {
-    const topic = await world.newTopic();
+  run: onNewTopic(async (world, topic) => {
     const subscription = await world.subscribe(topic, { type });
     const deliverAtMs = world.clock.now() + 60_000;
     await world.publish(topic, { payload: new TextEncoder().encode('a'), deliverAtMs }, 'b');
     const [message] = await subscription.expectTexts('a', 'b');
     expectEqual(message?.deliverAtMs, deliverAtMs, 'the delivery time of the received message');
-  },
+  }),
 }));
 
 const others: readonly TransportCase[] = [
@@ -138,8 +131,7 @@ const others: readonly TransportCase[] = [
       'G-08: an earlier deadline does not wait for a later one',
     ],
     needs: ['delayed-delivery'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic, { type });
       const publisher = await world.publisher(topic);
       const dueMs = world.heldFor(DELAY_MS);
@@ -152,29 +144,27 @@ const others: readonly TransportCase[] = [
       const publishing = [publish('never', dueMs + FOREVER_MS), ...texts.map((text) => publish(text, dueMs))];
       await world.until(Promise.all(publishing), 'the receipts');
       await subscription.expectTexts(...texts);
-    },
+    }),
   })),
   {
     description: 'a delayed message counts in the backlog but not as unacknowledged',
     releasedTitle: 'a delayed message is in the backlog and unacknowledged for nobody',
     rules: ['Y-05: a delayed message uses no permit and does not count as unacknowledged'],
     needs: ['delayed-delivery', 'statistics'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic, { prefetch: 10, consumerName: 'c' });
       await world.publish(topic, { deliverAtMs: world.clock.now() + 60_000 }, 'now');
       await subscription.acknowledge(await subscription.takeOne());
       const { backlog, unacknowledged } = await world.figures(topic);
       expectEqual([backlog, unacknowledged], [1, 0], 'backlog and unacknowledged');
-    },
+    }),
   },
   {
     description: 'a delayed message waits on a Shared subscription but not on an Exclusive one',
     releasedTitle: 'a delay holds back a message on one subscription while another one has it',
     rules: ['Y-08: each subscription tracks its own delays', 'Y-02: only Shared and Key_Shared honour a delivery time'],
     needs: ['delayed-delivery'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const exclusive = await world.subscribe(topic, { subscription: 'exclusive', type: 'exclusive' });
       const shared = await world.subscribe(topic, { subscription: 'shared' });
       const deliverAtMs = world.heldFor(DELAY_MS);
@@ -182,7 +172,7 @@ const others: readonly TransportCase[] = [
       await exclusive.expectTexts('a');
       expectEqual(payloadText(await shared.takeOne()), 'a', 'the message of the shared subscription');
       world.expectDue(deliverAtMs);
-    },
+    }),
   },
 ];
 

@@ -45,6 +45,10 @@ export function redeliveryCounts(messages: readonly ReceivedMessage[]): number[]
   return messages.map(({ redeliveryCount }) => redeliveryCount);
 }
 
+export function pluck<T, K extends keyof T>(items: readonly T[], field: K): T[K][] {
+  return items.map((item) => item[field]);
+}
+
 /** Formats a value with sorted keys, so that equal values produce equal strings. */
 function formatValue(value: unknown): string {
   if (value instanceof Uint8Array) return `bytes [${[...value].join(' ')}]`;

@@ -1,8 +1,9 @@
 // Key_Shared: one consumer per key at a time, in order, also while consumers come and go.
 import type { ReceivedMessage } from '../../../core/message/message.js';
-import type { TransportCase } from './conformance-case.js';
+import { onNewTopic, type TransportCase } from './conformance-case.js';
 import type { ConformanceWorld } from './conformance-world.js';
 import { redeliveryCounts, expectEqual, expectTrue, payloadText, payloadTexts } from './expectations.js';
+import { expectOnly } from './subscription-expectations.js';
 import { takeFromAny, type TestSubscription } from './test-subscription.js';
 
 const keys = (count: number): string[] => Array.from({ length: count }, (_, i) => `key-${i}`);
@@ -57,8 +58,7 @@ const stableConsumers: readonly TransportCase[] = [
   {
     description: 'key-shared: each key goes to one consumer, in order, and every message arrives',
     rules: ['K-08: only one consumer at a time has unacknowledged messages for a key'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const all = [
         await openKeyShared(world, topic, 'c1'),
         await openKeyShared(world, topic, 'c2'),
@@ -71,7 +71,7 @@ const stableConsumers: readonly TransportCase[] = [
       expectDisjointKeys(one, two, 'with a stable set of consumers');
       expectDisjointKeys(two, three, 'with a stable set of consumers');
       expectDisjointKeys(one, three, 'with a stable set of consumers');
-    },
+    }),
   },
   {
     description: 'key-shared: known keys go to the consumer that the consistent hash ring selects',
@@ -82,8 +82,7 @@ const stableConsumers: readonly TransportCase[] = [
       'K-03: the consistent ring has the slots 1 to 65,535',
       'K-04: known keys hash to the same slots as in Pulsar',
     ],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const c1 = await openKeyShared(world, topic, 'c1');
       const c2 = await openKeyShared(world, topic, 'c2');
       const known = ['A', 'C', 'key1', 'key02', 'B', 'k1', 'k2', 'key2', 'key01'];
@@ -91,14 +90,13 @@ const stableConsumers: readonly TransportCase[] = [
       const [ofC1 = [], ofC2 = []] = await takeFromAny(world, [c1, c2], known.length);
       expectEqual(keysOf(ofC1), ['C', 'key02', 'key1'], 'keys of c1');
       expectEqual(keysOf(ofC2), ['A', 'B', 'k1', 'k2', 'key01', 'key2'], 'keys of c2');
-    },
+    }),
   },
   {
     description: 'key-shared: the ordering key takes precedence over the key',
     releasedTitle: 'key-shared: the ordering key decides before the key',
     rules: ['K-01: the broker routes by the ordering key, or else by the key'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const c1 = await openKeyShared(world, topic, 'c1');
       const c2 = await openKeyShared(world, topic, 'c2');
       // `C` belongs to c1, `A` to c2.
@@ -106,28 +104,26 @@ const stableConsumers: readonly TransportCase[] = [
       await world.publish(topic, ...keys(20).map((key) => ({ key, orderingKey })));
       expectEqual((await c1.take(20)).length, 20, 'messages of the owner of the ordering key');
       await c2.expectQuiet();
-    },
+    }),
   },
   {
     description: 'key-shared: a binary key goes to the same consumer as the equal string key',
     releasedTitle: 'key-shared: a key in bytes belongs to the same consumer as the text of these bytes',
     rules: ['K-01: the broker routes by the ordering key, or else by the key'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const c1 = await openKeyShared(world, topic, 'c1');
       const c2 = await openKeyShared(world, topic, 'c2');
       const bytes = (key: string): Uint8Array => new TextEncoder().encode(key);
       await world.publish(topic, { key: bytes('A') }, { key: 'A' }, { key: bytes('C') }, { key: 'C' });
       const [ofC1 = [], ofC2 = []] = await takeFromAny(world, [c1, c2], 4);
       expectEqual([ofC1.length, ofC2.length], [2, 2], 'messages of c1, owner of C, and c2, owner of A');
-    },
+    }),
   },
   {
     description: 'key-shared: messages without a key are spread over the consumers and none is lost',
     releasedTitle: 'key-shared: messages without a key are spread and none is lost',
     rules: ['K-01: a message without a key is routed by its producer and sequence id'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const all = [await openKeyShared(world, topic, 'c1'), await openKeyShared(world, topic, 'c2')];
       const texts = Array.from({ length: 60 }, (_, i) => String(i).padStart(2, '0'));
       await world.publish(topic, ...texts);
@@ -137,15 +133,14 @@ const stableConsumers: readonly TransportCase[] = [
         taken.every((messages) => messages.length > 0),
         'each consumer must receive some of 60 messages without a key',
       );
-    },
+    }),
   },
   {
     description: 'key-shared: a nacked message is redelivered to the consumer that owns its key',
     releasedTitle: 'key-shared: what was asked back returns to the consumer of its key',
     rules: ['K-08: only one consumer at a time has unacknowledged messages for a key'],
     needs: ['redelivery-count'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const c1 = await openKeyShared(world, topic, 'c1');
       const c2 = await openKeyShared(world, topic, 'c2');
       await publishRounds(world, topic, keys(20), [0]);
@@ -158,28 +153,25 @@ const stableConsumers: readonly TransportCase[] = [
         [...oneAgain, ...twoAgain].every(({ redeliveryCount }) => redeliveryCount === 1),
         `counts must be 1, got ${redeliveryCounts([...oneAgain, ...twoAgain]).join(', ')}`,
       );
-    },
+    }),
   },
   {
     description: 'key-shared: a consumer without permits blocks only its own keys',
     releasedTitle: 'key-shared: a consumer without room holds up its own keys only',
     rules: ['K-12: once an entry is held back, later ones of its hash are held back too'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const blocked = await world.subscribe(topic, { type: 'key-shared', consumerName: 'c1', prefetch: 0 });
       const free = await openKeyShared(world, topic, 'c2');
       // `C` belongs to c1, `A` to c2.
       await publishRounds(world, topic, ['C', 'A'], [0, 1, 2]);
-      await free.expectTexts('A:0', 'A:1', 'A:2');
-      await free.expectQuiet();
+      await expectOnly(free, 'A:0', 'A:1', 'A:2');
       await blocked.expectTexts('C:0', 'C:1', 'C:2');
-    },
+    }),
   },
   {
     description: 'key-shared: acknowledging in any order keeps the order of each key',
     rules: ['K-12: held-back entries are dispatched in topic order'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const all = [await openKeyShared(world, topic, 'c1'), await openKeyShared(world, topic, 'c2')];
       for (let block = 0; block < 3; block++) {
         await publishRounds(world, topic, keys(10), [0, 1, 2, 3]);
@@ -189,7 +181,7 @@ const stableConsumers: readonly TransportCase[] = [
           await all[i]?.acknowledge(...messages.toReversed());
         }
       }
-    },
+    }),
   },
 ];
 
@@ -201,8 +193,7 @@ const changingConsumers: readonly TransportCase[] = [
       'K-09: a reassigned hash is draining while its previous consumer has unacknowledged entries for it',
       'K-10: the new consumer receives nothing for a draining hash',
     ],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const c1 = await openKeyShared(world, topic, 'c1');
       await publishRounds(world, topic, keys(20), [0]);
       const held = await c1.take(20);
@@ -220,14 +211,13 @@ const changingConsumers: readonly TransportCase[] = [
       expectTrue(moved.length > 0, 'no key moved to the new consumer');
       expectDisjointKeys(stayed, moved, 'in the second round');
       expectEqual(keysOf([...stayed, ...moved]), keys(20).sort(), 'keys of the second round');
-    },
+    }),
   },
   {
     description: 'key-shared: a key with no unacknowledged messages moves immediately',
     releasedTitle: 'key-shared: a key that nobody holds moves at once',
     rules: ['K-09: a reassigned hash is draining only if its previous consumer has unacknowledged entries for it'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const c1 = await openKeyShared(world, topic, 'c1');
       await publishRounds(world, topic, keys(20), [0]);
       await c1.acknowledge(...(await c1.take(20)));
@@ -239,14 +229,13 @@ const changingConsumers: readonly TransportCase[] = [
         one.length > 0 && two.length > 0,
         `both consumers must receive some of 20 keys, got ${one.length} and ${two.length}`,
       );
-    },
+    }),
   },
   {
     description: 'key-shared: each draining key is released as soon as its own messages are acknowledged',
     releasedTitle: 'key-shared: each acknowledged key is free by itself',
     rules: ['K-10: a hash stops draining once its previous consumer has no unacknowledged entries for it'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const c1 = await openKeyShared(world, topic, 'c1');
       // When c2 joins, A and k1 move to it and C stays with c1.
       await publishRounds(world, topic, ['A', 'k1', 'C'], [0]);
@@ -255,11 +244,10 @@ const changingConsumers: readonly TransportCase[] = [
       await publishRounds(world, topic, ['A', 'k1', 'C'], [1]);
       await c1.expectTexts('C:1');
       await c1.acknowledge(a);
-      await c2.expectTexts('A:1');
-      await c2.expectQuiet();
+      await expectOnly(c2, 'A:1');
       await c1.acknowledge(k1);
       await c2.expectTexts('k1:1');
-    },
+    }),
   },
   {
     description: "key-shared: a nacked message of a draining key goes to the key's new consumer",
@@ -269,8 +257,7 @@ const changingConsumers: readonly TransportCase[] = [
       'K-13: an ordinary nack does not hold back later messages with the same key',
     ],
     needs: ['redelivery-count'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const c1 = await openKeyShared(world, topic, 'c1');
       await publishRounds(world, topic, ['A'], [0]);
       const [a] = await c1.take(1);
@@ -281,13 +268,12 @@ const changingConsumers: readonly TransportCase[] = [
       const moved = (await c2.take(2)).map((message) => `${payloadText(message)} count ${message.redeliveryCount}`);
       expectEqual(moved.sort(), ['A:0 count 1', 'A:1 count 0'], 'the messages received by the new consumer');
       await c1.expectQuiet();
-    },
+    }),
   },
   {
     description: 'key-shared: when a consumer leaves, its keys go to the others in order',
     rules: ['S-24: the unacknowledged entries of a closed consumer go to the remaining consumers'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const leaving = await openKeyShared(world, topic, 'c1');
       const staying = await openKeyShared(world, topic, 'c2');
       await publishRounds(world, topic, keys(12), [0, 1]);
@@ -297,14 +283,13 @@ const changingConsumers: readonly TransportCase[] = [
       const rest = await staying.take(ofLeaving.length + 12);
       expectInOrder([...ofStaying, ...rest]);
       await staying.expectQuiet();
-    },
+    }),
   },
   {
     description: 'key-shared: a draining key that returns to its old consumer continues immediately',
     releasedTitle: 'key-shared: a key that comes back to its consumer before it was drained goes on there',
     rules: ['K-10: a hash stops draining as soon as it is assigned back to its previous consumer'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const c1 = await openKeyShared(world, topic, 'c1');
       await publishRounds(world, topic, ['A'], [0]);
       await c1.expectTexts('A:0');
@@ -313,7 +298,7 @@ const changingConsumers: readonly TransportCase[] = [
       await c2.expectQuiet();
       await c2.close();
       await c1.expectTexts('A:1');
-    },
+    }),
   },
 ];
 

@@ -2,7 +2,7 @@
 import { exponentialBackoff, fixedBackoff } from '../../../core/outcome/backoff.js';
 import { retry, retryAfter, success } from '../../../core/outcome/outcome.js';
 import { SUBSCRIPTION_TYPES } from '../../../core/message/subscription-spec.js';
-import { forTypes, type TransportCase } from './conformance-case.js';
+import { forTypes, onNewTopic, type TransportCase } from './conformance-case.js';
 import { redeliveryCounts, expectEqual, expectTrue } from './expectations.js';
 import { SUBSCRIPTION, WatchedHandler, expectSettled, json } from './watched-handler.js';
 
@@ -17,8 +17,7 @@ const forEachType: readonly TransportCase[] = forTypes(
     description: `runtime, ${type}: a steady stream of failures does not postpone retries that are due`,
     releasedTitle: `runtime, ${type}: a steady stream of failures does not put off what is due`,
     rules: ['N-20: a new nack never postpones a redelivery that is due'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const redelivery = { maxDeliveries: 5, backoff: fixedBackoff(600) };
       const handler = await WatchedHandler.start(world, topic, { type, redelivery }, ({ attempt }) =>
         attempt === 1 ? retry() : success(),
@@ -30,26 +29,23 @@ const forEachType: readonly TransportCase[] = forTypes(
         names.push(`${i}-1`, `${i}-2`);
         await world.elapse(50);
       }
-      await handler.until(...names);
-      await handler.drain();
+      await handler.drainAfter(...names);
       handler.expectRuns(...names);
       const waitedMs = handler.atMs('0-2') - handler.atMs('0-1');
       expectTrue(waitedMs >= 600, `the message was redelivered after ${waitedMs} ms, expected at least 600 ms`);
-    },
+    }),
   }),
   (type) => ({
     description: `runtime, ${type}: the first retry waits for the minimum backoff, and later retries wait longer`,
     releasedTitle: `runtime, ${type}: the first failure waits the minimum of the backoff, the next ones more`,
     rules: ['N-09: the backoff receives the number of earlier redeliveries, so the first retry uses the minimum delay'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const backoff = exponentialBackoff({ minMs: 200, maxMs: 60_000, multiplier: 10 });
       const handler = await WatchedHandler.start(world, topic, { type, redelivery: { backoff } }, ({ attempt }) =>
         attempt < 3 ? retry() : success(),
       );
       await world.publish(topic, json('a'));
-      await handler.until('a3');
-      await handler.drain();
+      await handler.drainAfter('a3');
       const [first, second] = [handler.atMs('a2') - handler.atMs('a1'), handler.atMs('a3') - handler.atMs('a2')];
       expectTrue(first >= 200, `the first wait must be 200 ms, was ${first}`);
       expectTrue(second >= 2_000, `the second wait must be 2,000 ms, was ${second}`);
@@ -62,24 +58,21 @@ const forEachType: readonly TransportCase[] = forTypes(
         retry(),
       );
       await world.publish(otherTopic, json('b'));
-      await other.until('b2');
-      await other.drain();
-    },
+      await other.drainAfter('b2');
+    }),
   }),
   (type) => ({
     description: `runtime, ${type}: no message is retried early when messages have different delays`,
     releasedTitle: `runtime, ${type}: no message runs again before its time, whatever the others wait`,
     rules: ['N-17: nack deadlines have millisecond precision and never fire early'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const waitOf = (index: unknown): number => 100 + ((Number(index) * 37) % 20) * 25;
       const handler = await WatchedHandler.start(world, topic, { type }, ({ payload, attempt }) =>
         attempt === 1 ? retryAfter(waitOf(String(payload).slice(0, -1))) : success(),
       );
       const indexes = Array.from({ length: 20 }, (_, i) => i);
       await world.publish(topic, ...indexes.map((i) => json(`${i}-`, { key: `k${i}` })));
-      await handler.until(...indexes.map((i) => `${i}-2`));
-      await handler.drain();
+      await handler.drainAfter(...indexes.map((i) => `${i}-2`));
       for (const i of indexes) {
         const waitedMs = handler.atMs(`${i}-2`) - handler.atMs(`${i}-1`);
         expectTrue(
@@ -87,14 +80,13 @@ const forEachType: readonly TransportCase[] = forTypes(
           `message ${i} ran again after ${waitedMs} ms, expected at least ${waitOf(i)} ms`,
         );
       }
-    },
+    }),
   }),
   (type) => ({
     description: `runtime, ${type}: a short retry delay is not blocked by an earlier, longer one`,
     releasedTitle: `runtime, ${type}: a short wait does not stand behind a long one`,
     rules: ['N-18: an earlier deadline reschedules the nack timer'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const handler = await WatchedHandler.start(world, topic, { type }, ({ payload, attempt }) => {
         if (attempt > 1) return success();
         return retryAfter(payload === 'long' ? FOREVER_MS : 200);
@@ -102,10 +94,9 @@ const forEachType: readonly TransportCase[] = forTypes(
       await world.publish(topic, json('long', { key: 'a' }));
       await handler.until('long1');
       await world.publish(topic, json('short', { key: 'b' }));
-      await handler.until('short2');
-      await handler.drain();
+      await handler.drainAfter('short2');
       handler.expectRuns('long1', 'short1', 'short2');
-    },
+    }),
   }),
   (type) => ({
     description: `runtime, ${type}: a message waiting for a retry returns to the broker on shutdown without a higher redelivery count`,
@@ -114,15 +105,14 @@ const forEachType: readonly TransportCase[] = forTypes(
       'N-16: the messages of a disconnected consumer are redelivered without waiting for their nack delays',
       'A-18: closing does not count as a redelivery',
     ],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const handler = await WatchedHandler.start(world, topic, { type }, () => retryAfter(FOREVER_MS));
       await world.publish(topic, json('a'));
       await world.eventually(() => handler.waiting === 1, 'the message is waiting for its delay');
       await handler.drain();
       const next = await world.subscribe(topic, { type, subscription: SUBSCRIPTION });
       expectEqual(redeliveryCounts([await next.takeOne()]), [0], 'the redelivery count');
-    },
+    }),
   }),
 );
 
@@ -132,43 +122,37 @@ const onMulti: readonly TransportCase[] = forTypes(
     description: `runtime, ${type}: a backoff of 0 retries immediately`,
     releasedTitle: `runtime, ${type}: a wait of 0 means at once`,
     rules: ['N-11: a nack delay of 0 requests redelivery immediately'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const redelivery = { maxDeliveries: 10, backoff: fixedBackoff(0) };
       const handler = await WatchedHandler.start(world, topic, { type, redelivery }, ({ attempt }) =>
         attempt < 6 ? retry() : success(),
       );
       await world.publish(topic, json('a'));
-      await handler.until('a6');
-      await handler.drain();
+      await handler.drainAfter('a6');
       handler.expectRuns('a1', 'a2', 'a3', 'a4', 'a5', 'a6');
-    },
+    }),
   }),
   (type) => ({
     description: `runtime, ${type}: the ack timeout does not run while a failed message waits for its retry`,
     releasedTitle: `runtime, ${type}: a failed run has no ack timeout while it waits`,
     rules: ["N-25: a nack cancels the message's ack timeout"],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const options = { type, ackTimeoutMs: 1_000, redelivery: { backoff: fixedBackoff(2_200) } };
       const handler = await WatchedHandler.start(world, topic, options, ({ attempt }) =>
         attempt === 1 ? retry() : success(),
       );
       await world.publish(topic, json('a'));
-      await handler.until('a2');
-      await handler.drain();
-      const waitedMs = handler.atMs('a2') - handler.atMs('a1');
-      expectTrue(waitedMs >= 2_200, `the handler ran again after ${waitedMs} ms, expected at least 2,200 ms`);
+      await handler.drainAfter('a2');
+      handler.expectWait('a1', 'a2', 2_200);
       expectEqual(handler.runs[1]?.delivery.redeliveryCount, 1, "the broker's redelivery count after one request");
-    },
+    }),
   }),
   (type) => ({
     description: `${type}: one call requests redelivery of ${MANY} ids`,
     releasedTitle: `${type}: ${MANY} ids are asked back in one call`,
     rules: ['N-21: one request carries at most 1,000 ids; a client splits longer lists'],
     needs: ['redelivery-count'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const publisher = await world.publisher(topic);
       const payload = new Uint8Array(8);
       const publishing = Array.from({ length: MANY }, (_, i) =>
@@ -183,7 +167,7 @@ const onMulti: readonly TransportCase[] = forTypes(
       expectEqual([...new Set(redeliveryCounts(again))], [1], 'the redelivery counts');
       await subscription.acknowledge(...again);
       await subscription.expectQuiet();
-    },
+    }),
   }),
 );
 

@@ -1,7 +1,8 @@
 // Cases for initial positions, consumer admission and retention without consumers.
 import { SUBSCRIPTION_TYPES } from '../../../core/message/subscription-spec.js';
-import { forTypes, type TransportCase } from './conformance-case.js';
+import { forTypes, onNewTopic, type TransportCase } from './conformance-case.js';
 import { redeliveryCounts, expectRefused, expectTrue } from './expectations.js';
+import { expectOnly } from './subscription-expectations.js';
 
 const forEachType: readonly TransportCase[] = forTypes(
   SUBSCRIPTION_TYPES,
@@ -9,25 +10,22 @@ const forEachType: readonly TransportCase[] = forTypes(
     description: `${type}: a new subscription at earliest receives earlier messages`,
     releasedTitle: `${type}: a new subscription at earliest gets what was published before it`,
     rules: ['S-27: a new subscription begins at earliest or latest'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       await world.publish(topic, 'a', 'b', 'c');
       const subscription = await world.subscribe(topic, { type, initialPosition: 'earliest' });
       await subscription.expectTexts('a', 'b', 'c');
-    },
+    }),
   }),
   (type) => ({
     description: `${type}: a new subscription at latest receives only later messages`,
     releasedTitle: `${type}: a new subscription at latest gets only what is published after it is open`,
     rules: ['S-27: a new subscription begins at earliest or latest'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       await world.publish(topic, 'before');
       const subscription = await world.subscribe(topic, { type, initialPosition: 'latest' });
       await world.publish(topic, 'after');
-      await subscription.expectTexts('after');
-      await subscription.expectQuiet();
-    },
+      await expectOnly(subscription, 'after');
+    }),
   }),
   (type) => ({
     description: `${type}: unacknowledged messages go to the next consumer in order, with a redelivery count of 0`,
@@ -36,8 +34,7 @@ const forEachType: readonly TransportCase[] = forTypes(
       'S-24: when the last consumer leaves, its unacknowledged entries go to the next one that connects',
       'A-18: closing does not count as a redelivery',
     ],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       await world.publish(topic, 'a', 'b', 'c');
       const first = await world.subscribe(topic, { type });
       await first.take(3);
@@ -48,7 +45,7 @@ const forEachType: readonly TransportCase[] = forTypes(
         redeliveryCounts(again).every((count) => count === 0),
         `closing must not increase redelivery counts: ${redeliveryCounts(again).join(', ')}`,
       );
-    },
+    }),
   }),
 );
 
@@ -57,8 +54,7 @@ const forExclusive: readonly TransportCase[] = [
     description: 'exclusive: a second consumer is rejected, and the first keeps receiving',
     releasedTitle: 'exclusive: a second consumer is refused, the first goes on',
     rules: ['S-01: an Exclusive subscription rejects a second consumer'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const first = await world.subscribe(topic, { type: 'exclusive' });
       const transport = await world.newTransport();
       const error = await expectRefused(
@@ -72,19 +68,18 @@ const forExclusive: readonly TransportCase[] = [
       );
       await world.publish(topic, 'a');
       await first.expectTexts('a');
-    },
+    }),
   },
   {
     description: 'exclusive: when the consumer has closed, another one may connect',
     rules: ['S-01: an Exclusive subscription rejects a second consumer'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const first = await world.subscribe(topic, { type: 'exclusive' });
       await first.close();
       const second = await world.subscribe(topic, { type: 'exclusive', transport: await world.newTransport() });
       await world.publish(topic, 'a');
       await second.expectTexts('a');
-    },
+    }),
   },
 ];
 
@@ -97,15 +92,14 @@ const forMixedTypes: readonly TransportCase[] = [
   description: `a ${other} consumer is rejected while a ${connected} consumer is connected`,
   releasedTitle: `a ${other} consumer is refused while a ${connected} one is connected`,
   rules: ['K-07: all consumers of a subscription must use the same type'],
-  async run(world) {
-    const topic = await world.newTopic();
+  run: onNewTopic(async (world, topic) => {
     const first = await world.subscribe(topic, { type: connected });
     const transport = await world.newTransport();
     await expectRefused(world.subscribe(topic, { type: other, transport }), 'CONSUMER_BUSY', `a ${other} consumer`);
     await world.publish(topic, 'a');
     const [message] = await first.expectTexts('a');
     await first.acknowledge(message);
-  },
+  }),
 }));
 
 const others: readonly TransportCase[] = [
@@ -113,8 +107,7 @@ const others: readonly TransportCase[] = [
     description: 'the type of a subscription may change while no consumer is connected',
     releasedTitle: 'the type of a subscription may change while nobody is connected',
     rules: ['S-05: the subscription type can change while no consumer is connected'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       await world.publish(topic, 'a', 'b');
       const shared = await world.subscribe(topic, { type: 'shared' });
       const [a] = await shared.take(2);
@@ -122,39 +115,36 @@ const others: readonly TransportCase[] = [
       await shared.close();
       const exclusive = await world.subscribe(topic, { type: 'exclusive' });
       await exclusive.expectTexts('b');
-    },
+    }),
   },
   {
     description: 'an existing subscription ignores the initial position',
     rules: ['S-27: an existing subscription ignores the initial position'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const first = await world.subscribe(topic, { initialPosition: 'earliest' });
       await first.close();
       await world.publish(topic, 'a');
       const second = await world.subscribe(topic, { initialPosition: 'latest' });
       await second.expectTexts('a');
-    },
+    }),
   },
   {
     description: 'a subscription retains messages while no consumer is connected',
     releasedTitle: 'messages wait for a subscription while nobody is connected',
     rules: ['S-24: delivery resumes when the next consumer connects'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const first = await world.subscribe(topic);
       await first.close();
       await world.publish(topic, 'a', 'b');
       const second = await world.subscribe(topic);
       await second.expectTexts('a', 'b');
-    },
+    }),
   },
   {
     description: 'a short topic name refers to the same topic as its full name',
     releasedTitle: 'a short name stands for a topic of the default namespace',
     rules: ['S-41: `t` and `tenant/namespace/t` are short for `persistent://...`'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const [, tenantAndMore = ''] = topic.split('://');
       const short = tenantAndMore.replace('public/default/', '');
       const one = await world.subscribe(short, { subscription: 'one' });
@@ -168,7 +158,7 @@ const others: readonly TransportCase[] = [
           'the full topic name in the message id',
         );
       }
-    },
+    }),
   },
   {
     description: 'a malformed topic name is rejected',
@@ -185,21 +175,19 @@ const others: readonly TransportCase[] = [
   {
     description: 'each subscription of a topic gets every message',
     rules: [],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const billing = await world.subscribe(topic, { subscription: 'billing' });
       const shipping = await world.subscribe(topic, { subscription: 'shipping', type: 'exclusive' });
       await world.publish(topic, 'a', 'b');
       await billing.expectTexts('a', 'b');
       await shipping.expectTexts('a', 'b');
-    },
+    }),
   },
   {
     description: 'an acknowledgement affects only its own subscription',
     releasedTitle: 'an acknowledgement counts for its own subscription only',
     rules: [],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const billing = await world.subscribe(topic, { subscription: 'billing' });
       const shipping = await world.subscribe(topic, { subscription: 'shipping' });
       await world.publish(topic, 'a');
@@ -208,15 +196,14 @@ const others: readonly TransportCase[] = [
       await shipping.close();
       const again = await world.subscribe(topic, { subscription: 'shipping' });
       await again.expectTexts('a');
-    },
+    }),
   },
   {
     description: 'a redelivery request affects only its own subscription',
     releasedTitle: 'a redelivery request counts for its own subscription only',
     rules: ['A-16: each subscription has its own redelivery counts'],
     needs: ['redelivery-count'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const billing = await world.subscribe(topic, { subscription: 'billing' });
       const shipping = await world.subscribe(topic, { subscription: 'shipping', prefetch: 0 });
       await world.publish(topic, 'a');
@@ -224,7 +211,7 @@ const others: readonly TransportCase[] = [
       const [again] = await billing.expectTexts('a');
       const [other] = await shipping.expectTexts('a');
       expectTrue(again?.redeliveryCount === 1 && other?.redeliveryCount === 0, 'the redelivery counts must be 1 and 0');
-    },
+    }),
   },
 ];
 

@@ -1,6 +1,7 @@
 // Redelivery of single messages on Shared and Key_Shared: order, counts when they grow and when they reset.
-import { forTypes, type TransportCase } from './conformance-case.js';
+import { forTypes, onNewTopic, type TransportCase } from './conformance-case.js';
 import { redeliveryCounts, expectEqual, expectTrue, payloadText, payloadTexts } from './expectations.js';
+import { expectOnly } from './subscription-expectations.js';
 import { takeFromAny } from './test-subscription.js';
 
 const forEachType: readonly TransportCase[] = forTypes(
@@ -10,8 +11,7 @@ const forEachType: readonly TransportCase[] = forTypes(
     releasedTitle: `${type}: each request for redelivery counts one`,
     rules: ["A-17: each redelivery request raises the entry's redelivery count by one, whatever its reason"],
     needs: ['redelivery-count'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       await world.publish(topic, 'a');
       const subscription = await world.subscribe(topic, { type });
       for (const count of [0, 1, 2, 3]) {
@@ -19,15 +19,14 @@ const forEachType: readonly TransportCase[] = forTypes(
         expectEqual(message.redeliveryCount, count, 'the redelivery count');
         await subscription.redeliver(message);
       }
-    },
+    }),
   }),
   (type) => ({
     description: `${type}: only the nacked message is redelivered, and only its redelivery count rises`,
     releasedTitle: `${type}: only what was asked for comes again, and only its count grows`,
     rules: ["A-17: each redelivery request raises the entry's redelivery count by one, whatever its reason"],
     needs: ['redelivery-count'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       await world.publish(topic, 'a', 'b', 'c');
       const subscription = await world.subscribe(topic, { type });
       const [, b] = await subscription.take(3);
@@ -36,28 +35,26 @@ const forEachType: readonly TransportCase[] = forTypes(
       await subscription.expectQuiet();
       await world.publish(topic, 'd');
       expectEqual(redeliveryCounts(await subscription.expectTexts('d')), [0], 'the redelivery count of a new message');
-    },
+    }),
   }),
   (type) => ({
     description: `${type}: redeliveries arrive before new messages, lowest position first`,
     releasedTitle: `${type}: what comes again goes before what is new, smallest position first`,
     rules: ['S-20: redeliveries are dispatched before new messages, in topic order'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       await world.publish(topic, 'a', 'b', 'c', 'd', 'e');
       const subscription = await world.subscribe(topic, { type, prefetch: 0 });
       const [a, , c] = await subscription.take(3);
       await subscription.redeliver(c, a);
       await subscription.expectTexts('a', 'c', 'd', 'e');
-    },
+    }),
   }),
   (type) => ({
     description: `${type}: a nack of another consumer's message is ignored`,
     releasedTitle: `${type}: an id that is not pending at the asking consumer is ignored and not counted`,
     rules: ['S-22: a redelivery request ignores messages that are not assigned to the requesting consumer'],
     needs: ['redelivery-count'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const one = await world.subscribe(topic, { type });
       const two = await world.subscribe(topic, { type, transport: await world.newTransport() });
       await world.publish(topic, ...Array.from({ length: 20 }, (_, i) => ({ key: `key-${i}` })));
@@ -72,7 +69,7 @@ const forEachType: readonly TransportCase[] = forTypes(
         again.every(({ redeliveryCount }) => redeliveryCount === 1),
         `counts must be 1, got ${redeliveryCounts(again).join(', ')}`,
       );
-    },
+    }),
   }),
   (type) => ({
     description: `${type}: a nack of an acknowledged message is ignored`,
@@ -81,38 +78,35 @@ const forEachType: readonly TransportCase[] = forTypes(
       'S-22: a redelivery request ignores messages that are not assigned to the requesting consumer',
       'N-26: the broker ignores a redelivery request for an acknowledged message',
     ],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       await world.publish(topic, 'a');
       const subscription = await world.subscribe(topic, { type });
       const a = await subscription.takeOne();
       await subscription.acknowledge(a);
       await subscription.redeliver(a);
       await subscription.expectQuiet();
-    },
+    }),
   }),
   (type) => ({
     description: `${type}: an id listed twice in a request is redelivered once`,
     releasedTitle: `${type}: an id that is listed twice is asked for once`,
     rules: ["A-17: each redelivery request raises the entry's redelivery count by one"],
     needs: ['redelivery-count'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       await world.publish(topic, 'a');
       const subscription = await world.subscribe(topic, { type });
       const a = await subscription.takeOne();
       await subscription.redeliver(a, a);
       expectEqual(redeliveryCounts(await subscription.expectTexts('a')), [1], 'the redelivery count');
       await subscription.expectQuiet();
-    },
+    }),
   }),
   (type) => ({
     description: `${type}: redelivery counts reset when the last consumer leaves`,
     releasedTitle: `${type}: the last consumer leaving resets the counts`,
     rules: ['A-19: redelivery counts reset when the last consumer leaves'],
     needs: ['redelivery-count'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       await world.publish(topic, 'a');
       const first = await world.subscribe(topic, { type });
       await first.redeliver(await first.takeOne());
@@ -120,7 +114,7 @@ const forEachType: readonly TransportCase[] = forTypes(
       await first.close();
       const second = await world.subscribe(topic, { type });
       expectEqual(redeliveryCounts(await second.expectTexts('a')), [0], 'the redelivery count');
-    },
+    }),
   }),
   (type) => ({
     description: `${type}: a closed consumer's messages go to other consumers with unchanged redelivery counts`,
@@ -130,8 +124,7 @@ const forEachType: readonly TransportCase[] = forTypes(
       'A-18: closing does not count as a redelivery',
     ],
     needs: ['redelivery-count'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const leaving = await world.subscribe(topic, { type });
       await world.publish(topic, 'a', 'b', 'c');
       const [a, b] = await leaving.take(3);
@@ -142,15 +135,14 @@ const forEachType: readonly TransportCase[] = forTypes(
       await leaving.close();
       expectEqual(redeliveryCounts(await staying.expectTexts('a', 'c')), [1, 0], 'redelivery counts');
       await staying.expectQuiet();
-    },
+    }),
   }),
   (type) => ({
     description: `${type}: a message nacked while still in the receiver queue is delivered once`,
     releasedTitle: `${type}: a message that still lies in the client when it is asked back is handed on once`,
     rules: ['N-33: the client drops prefetched copies before it requests redelivery'],
     needs: ['redelivery-count'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic, { type });
       const [, id] = await world.publish(topic, 'a', 'b', 'c');
       await subscription.expectTexts('a');
@@ -159,29 +151,26 @@ const forEachType: readonly TransportCase[] = forTypes(
       const messages = await subscription.take(2);
       expectEqual([...payloadTexts(messages)].sort(), ['b', 'c'], 'the received messages');
       await subscription.expectQuiet();
-    },
+    }),
   }),
   (type) => ({
     description: `${type}: a nack does not redeliver a message whose acknowledgement is in flight`,
     releasedTitle: `${type}: a message whose acknowledgement is under way does not come again for a request made after it`,
     rules: ['A-10: a message is not delivered again while its acknowledgement is in transit'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       await world.publish(topic, 'a', 'b');
       const subscription = await world.subscribe(topic, { type });
       const [a, b] = await subscription.take(2);
       await Promise.all([subscription.acknowledge(a), subscription.redeliver(a, b)]);
-      await subscription.expectTexts('b');
-      await subscription.expectQuiet();
-    },
+      await expectOnly(subscription, 'b');
+    }),
   }),
   (type) => ({
     description: `${type}: a nack also raises the redelivery count of messages still in the receiver queue`,
     releasedTitle: `${type}: asking for everything counts also what only lies in the client`,
     rules: ['A-20: redelivering all messages also raises the redelivery counts of prefetched messages'],
     needs: ['redelivery-count', 'statistics'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const ids = await world.publish(topic, 'a', 'b', 'c');
       const subscription = await world.subscribe(topic, { type });
       await subscription.takeOne();
@@ -192,15 +181,14 @@ const forEachType: readonly TransportCase[] = forTypes(
       await world.until(subscription.port.redeliver(ids), 'a request for redelivery');
       expectEqual(redeliveryCounts(await subscription.expectTexts('a', 'b', 'c')), [1, 1, 1], 'redelivery counts');
       await subscription.expectQuiet();
-    },
+    }),
   }),
   (type) => ({
     description: `${type}: a new first consumer receives each unacknowledged message once, despite earlier nacks`,
     releasedTitle: `${type}: the first consumer after a time without any finds what is left once, whatever was asked back`,
     rules: ['S-06: the first consumer of an empty subscription receives each unacknowledged message only once'],
     needs: ['redelivery-count', 'statistics'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const texts = ['a', 'b', 'c', 'd', 'e', 'f'];
       await world.publish(topic, ...texts);
       const first = await world.subscribe(topic, { type, prefetch: 1 });
@@ -215,7 +203,7 @@ const forEachType: readonly TransportCase[] = forTypes(
       const second = await world.subscribe(topic, { type });
       expectEqual(redeliveryCounts(await second.expectTexts(...texts)), [0, 0, 0, 0, 0, 0], 'redelivery counts');
       await second.expectQuiet();
-    },
+    }),
   }),
   (type) => ({
     description: `${type}: a steady stream of redelivery requests starves neither old nor new messages`,
@@ -225,8 +213,7 @@ const forEachType: readonly TransportCase[] = forTypes(
       'S-10: the client grants more permits as it consumes messages',
     ],
     needs: ['redelivery-count'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       await world.publish(topic, ...Array.from({ length: 10 }, (_, i) => String(i)));
       const subscription = await world.subscribe(topic, { type, prefetch: 4 });
       const counts = new Map<string, number>();
@@ -241,7 +228,7 @@ const forEachType: readonly TransportCase[] = forTypes(
         }
       }
       expectEqual([...counts.values()], new Array(10).fill(5), 'the count at which each message was acknowledged');
-    },
+    }),
   }),
   (type) => ({
     description: `${type}: repeated redelivery requests leak no permits`,
@@ -250,8 +237,7 @@ const forEachType: readonly TransportCase[] = forTypes(
       'G-12: the client grants a new permit for each message that it discards',
       "A-21: a redelivery request lowers the consumer's unacknowledged count",
     ],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic, { type, prefetch: 2 });
       const ids = await world.publish(topic, 'a', 'b', 'c', 'd');
       await world.elapse(100);
@@ -268,7 +254,7 @@ const forEachType: readonly TransportCase[] = forTypes(
       await world.publish(topic, 'last');
       await subscription.takeThrough('last');
       await subscription.expectQuiet();
-    },
+    }),
   }),
 );
 
@@ -278,37 +264,34 @@ const others: readonly TransportCase[] = [
     releasedTitle: 'shared: what one consumer gave back may go to another one',
     rules: ['S-20: a redelivery can go to any consumer'],
     needs: ['flow-pause'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       await world.publish(topic, 'a');
       const one = await world.subscribe(topic, { prefetch: 0 });
       const a = await one.takeOne();
       const two = await world.subscribe(topic, { transport: await world.newTransport() });
       await one.redeliver(a);
       expectEqual(redeliveryCounts(await two.expectTexts('a')), [1], 'the redelivery count');
-    },
+    }),
   },
   {
     description: 'an empty list of ids redelivers nothing',
     releasedTitle: 'an empty list of ids asks for nothing',
     rules: [],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       await world.publish(topic, 'a');
       const subscription = await world.subscribe(topic);
       await subscription.takeOne();
       await subscription.redeliver();
       await subscription.acknowledge();
       await subscription.expectQuiet();
-    },
+    }),
   },
   {
     description: "a redelivery request lowers the consumer's unacknowledged count",
     releasedTitle: 'a redelivery request lowers what the consumer holds',
     rules: ["A-21: a redelivery request lowers the consumer's unacknowledged count"],
     needs: ['statistics'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       await world.publish(topic, 'a', 'b');
       const subscription = await world.subscribe(topic, { prefetch: 0 });
       const [a] = await subscription.take(2);
@@ -317,7 +300,7 @@ const others: readonly TransportCase[] = [
         async () => (await world.figures(topic)).unacknowledged === 1,
         'the unacknowledged count drops by one',
       );
-    },
+    }),
   },
 ];
 

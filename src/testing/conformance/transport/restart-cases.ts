@@ -1,6 +1,6 @@
 // Cases for broker restarts.
 import { SUBSCRIPTION_TYPES } from '../../../core/message/subscription-spec.js';
-import { forTypes, type TransportCase, type RealTimeLimit } from './conformance-case.js';
+import { forTypes, onNewTopic, type TransportCase, type RealTimeLimit } from './conformance-case.js';
 import { redeliveryCounts, expectEqual, expectTrue, payloadTexts } from './expectations.js';
 
 const realTime: RealTimeLimit = { only: 'campaign', reason: 'restarts the broker that other cases share' };
@@ -40,8 +40,7 @@ const others: readonly TransportCase[] = [
     rules: ['A-19: an unload resets all redelivery counts'],
     needs: ['restart', 'redelivery-count'],
     realTime,
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       await world.publish(topic, 'a');
       const subscription = await world.subscribe(topic);
       await subscription.redeliver(await subscription.takeOne());
@@ -56,7 +55,7 @@ const others: readonly TransportCase[] = [
         [0],
         'the redelivery count after reconnecting',
       );
-    },
+    }),
   },
   {
     description: 'a publisher continues in a new ledger after a broker restart',
@@ -64,8 +63,7 @@ const others: readonly TransportCase[] = [
     rules: [],
     needs: ['restart'],
     realTime,
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic);
       const [before] = await world.publish(topic, 'a');
       await world.restart();
@@ -73,7 +71,7 @@ const others: readonly TransportCase[] = [
       expectTrue((after?.ledgerId ?? 0) > (before?.ledgerId ?? Infinity), 'the broker did not start a new ledger');
       const came = [...(await subscription.takeThrough('b')), ...(await subscription.takeUntilQuiet())];
       expectEqual([...new Set(payloadTexts(came))].sort(), ['a', 'b'], 'the received messages');
-    },
+    }),
   },
   {
     description: 'a delayed message is not delivered early after a broker restart',
@@ -81,8 +79,7 @@ const others: readonly TransportCase[] = [
     rules: ['Y-08: delays are tracked in memory', 'Y-01: the delivery time is absolute'],
     needs: ['restart', 'delayed-delivery'],
     realTime,
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic);
       const deliverAtMs = world.clock.now() + LATE_MS;
       await world.publish(topic, { deliverAtMs });
@@ -91,7 +88,7 @@ const others: readonly TransportCase[] = [
       await subscription.takeOne();
       world.expectDue(deliverAtMs);
       await subscription.expectQuiet();
-    },
+    }),
   },
   {
     description: 'an exclusive publisher keeps its topic across a broker restart',
@@ -99,13 +96,12 @@ const others: readonly TransportCase[] = [
     rules: ['G-14: an exclusive producer keeps its access across an unload'],
     needs: ['restart', 'access-modes'],
     realTime,
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const owner = await world.publisherAs(topic, 'exclusive');
       await world.restart();
       const message = { payload: new Uint8Array(1), properties: {} };
       await world.until(owner.publish(message, owner.nextSequenceId()), 'the receipt after the restart');
-    },
+    }),
   },
 ];
 

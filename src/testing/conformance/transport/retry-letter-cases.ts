@@ -3,7 +3,7 @@ import { fixedBackoff } from '../../../core/outcome/backoff.js';
 import { formatMessageId } from '../../../core/message/message-id.js';
 import { retry, success, type Outcome } from '../../../core/outcome/outcome.js';
 import { retryTopicName } from '../../../core/message/topic-name.js';
-import { forTypes, type TransportCase } from './conformance-case.js';
+import { forTypes, onNewTopic, type TransportCase } from './conformance-case.js';
 import type { ConformanceWorld } from './conformance-world.js';
 import { expectEqual, expectTrue, payloadText, payloadTexts } from './expectations.js';
 import { WatchedCalls } from './watched-calls.js';
@@ -23,7 +23,7 @@ function startWithRetryTopic(
 
 const failTwice: Handle = ({ attempt }): Outcome => (attempt < 3 ? retry('not yet') : success());
 
-const cases: readonly TransportCase[] = forTypes(
+export const retryLetterCases: readonly TransportCase[] = forTypes(
   ['shared', 'key-shared'],
   (type) => ({
     description: `runtime, ${type}: a message on the retry topic runs when due, as the original with the next attempt number`,
@@ -34,13 +34,11 @@ const cases: readonly TransportCase[] = forTypes(
       'G-18: every attempt sees the original properties',
     ],
     needs: ['delayed-delivery'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const handler = await startWithRetryTopic(world, topic, { type }, failTwice);
       const properties = { tenant: 'acme' };
       const [id] = await world.publish(topic, json('a', { key: 'k', eventTimeMs: 9_000, properties }));
-      await handler.until('a3');
-      await handler.drain();
+      await handler.drainAfter('a3');
       handler.expectRuns('a1', 'a2', 'a3');
       const originId = id === undefined ? 'unknown' : formatMessageId(id);
       for (const { name, delivery } of handler.runs) {
@@ -55,7 +53,7 @@ const cases: readonly TransportCase[] = forTypes(
         const waitedMs = handler.atMs(next) - handler.atMs(one);
         expectTrue(waitedMs >= DELAY_MS, `${next} began ${waitedMs} ms after ${one}, expected at least ${DELAY_MS} ms`);
       }
-    },
+    }),
   }),
   (type) => ({
     description: `runtime, ${type}: a retry topic message has the Java client's origin, count and delay properties`,
@@ -66,8 +64,7 @@ const cases: readonly TransportCase[] = forTypes(
       'Y-02: only Shared and Key_Shared honour a delivery time',
     ],
     needs: ['delayed-delivery'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       // Exclusive subscriptions ignore delivery times, so retry messages are visible as soon as they are published.
       const desk = await world.subscribe(retryTopicName(topic, SUBSCRIPTION), {
         subscription: 'desk',
@@ -76,8 +73,7 @@ const cases: readonly TransportCase[] = forTypes(
       const handler = await startWithRetryTopic(world, topic, { type }, failTwice);
       const [id] = await world.publish(topic, json('a', { properties: { tenant: 'acme' } }));
       const letters = await desk.take(2);
-      await handler.until('a3');
-      await handler.drain();
+      await handler.drainAfter('a3');
       const originId = id === undefined ? 'unknown' : formatMessageId(id);
       for (const [index, letter] of letters.entries()) {
         const { RECONSUMETIMES, DELAY_TIME, REAL_TOPIC, ORIGIN_MESSAGE_ID, tenant } = letter.properties;
@@ -87,7 +83,7 @@ const cases: readonly TransportCase[] = forTypes(
         const waitMs = (letter.deliverAtMs ?? 0) - handler.atMs(`a${index + 1}`);
         expectTrue(waitMs >= DELAY_MS, `retry message ${index + 1} is due ${waitMs} ms after its run began`);
       }
-    },
+    }),
   }),
   (type) => ({
     description: `runtime, ${type}: another client's retry topic message keeps its count, and its origin when dead-lettered`,
@@ -96,20 +92,18 @@ const cases: readonly TransportCase[] = forTypes(
       'D-21: RECONSUMETIMES counts how often the message was republished',
       'D-11: REAL_TOPIC and ORIGIN_MESSAGE_ID are set once and kept by later copies',
     ],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const handler = await WatchedHandler.start(world, topic, { type, retryTopic: true }, () => retry('never'));
       const origin = { REAL_TOPIC: topic, ORIGIN_MESSAGE_ID: '7:8:-1' };
       const properties = { tenant: 'acme', RECONSUMETIMES: '1', DELAY_TIME: '50', ...origin };
       await world.publish(retryTopicName(topic, SUBSCRIPTION), json('a', { properties }));
-      await handler.until('a3');
-      await handler.drain();
+      await handler.drainAfter('a3');
       handler.expectRuns('a2', 'a3');
       expectEqual({ ...handler.runs[0]?.delivery.properties }, { tenant: 'acme' }, 'the properties of the handler');
       const letters = await world.readDeadLetters(topic, SUBSCRIPTION);
       const { REAL_TOPIC, ORIGIN_MESSAGE_ID } = letters[0]?.properties ?? {};
       expectEqual([payloadTexts(letters), { REAL_TOPIC, ORIGIN_MESSAGE_ID }], [['"a"'], origin], 'the dead letter');
-    },
+    }),
   }),
   (type) => ({
     description: `runtime, ${type}: the original is acknowledged only after its retry topic message is confirmed`,
@@ -119,8 +113,7 @@ const cases: readonly TransportCase[] = forTypes(
       'D-17: the original is acknowledged only after its copy is published',
     ],
     needs: ['delayed-delivery'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const watched = new WatchedCalls(await world.newTransport(), retryTopicName(topic, SUBSCRIPTION));
       watched.failsPublishes = true;
       const handler = await startWithRetryTopic(world, topic, { type, transport: watched.transport }, ({ attempt }) =>
@@ -130,12 +123,11 @@ const cases: readonly TransportCase[] = forTypes(
       await world.eventually(() => watched.calls.length > 1, 'the second publish of the retry message');
       expectEqual(watched.calls.includes('acknowledged'), false, 'whether the original was acknowledged too early');
       watched.failsPublishes = false;
-      await handler.until('a2');
-      await handler.drain();
+      await handler.drainAfter('a2');
       const done = watched.calls.filter((call) => call !== 'failed');
       expectEqual(done, ['published', 'acknowledged', 'acknowledged'], 'the calls that succeeded');
       handler.expectRuns('a1', 'a2');
-    },
+    }),
   }),
   (type) => ({
     description: `runtime, ${type}: a message that exhausts its attempts through the retry topic becomes one dead letter`,
@@ -145,19 +137,15 @@ const cases: readonly TransportCase[] = forTypes(
       'G-20: maxDeliveries: 3 means three handler calls and then one dead letter',
     ],
     needs: ['delayed-delivery'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const handler = await startWithRetryTopic(world, topic, { type }, () => retry('never'));
       const [id] = await world.publish(topic, json('a'));
-      await handler.until('a3');
-      await handler.drain();
+      await handler.drainAfter('a3');
       handler.expectRuns('a1', 'a2', 'a3');
       const letters = await world.readDeadLetters(topic, SUBSCRIPTION);
       const { REAL_TOPIC, ORIGIN_MESSAGE_ID } = letters[0]?.properties ?? {};
       const origin = [topic, id === undefined ? 'unknown' : formatMessageId(id)];
       expectEqual([payloadTexts(letters), [REAL_TOPIC, ORIGIN_MESSAGE_ID]], [['"a"'], origin], 'the dead letter');
-    },
+    }),
   }),
 );
-
-export const retryLetterCases: readonly TransportCase[] = cases;

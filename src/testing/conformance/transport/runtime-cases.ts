@@ -5,7 +5,7 @@ import type { Delivery } from '../../../core/handler/delivery.js';
 import { defer, poison, retry, success, type Outcome } from '../../../core/outcome/outcome.js';
 import { SUBSCRIPTION_TYPES } from '../../../core/message/subscription-spec.js';
 import { topic as declareTopic } from '../../../core/message/topic.js';
-import { forTypes, type TransportCase } from './conformance-case.js';
+import { forTypes, onNewTopic, type TransportCase } from './conformance-case.js';
 import { expectEqual, expectTrue, payloadTexts } from './expectations.js';
 import { drain, expectSettled, json, startHandler } from './watched-handler.js';
 
@@ -15,8 +15,7 @@ const forEachType: readonly TransportCase[] = forTypes(
     description: `runtime, ${type}: a handler is retried until it succeeds, with correct attempt numbers`,
     releasedTitle: `runtime, ${type}: a handler is asked again until it succeeds, and attempts are counted truly`,
     rules: ['G-20: attempt numbers start at 1 and grow by one with each failure'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       await world.publish(topic, json('a'), json('b'));
       const runs: string[] = [];
       const handle = ({ payload, attempt }: Delivery): Outcome => {
@@ -28,7 +27,7 @@ const forEachType: readonly TransportCase[] = forTypes(
       await drain(world, runtime);
       expectEqual(runs.sort(), ['a1', 'a2', 'a3', 'b1'], 'the runs');
       await expectSettled(world, topic, { type });
-    },
+    }),
   }),
   (type) => ({
     description: `runtime, ${type}: a message that always fails is dead-lettered with the reason, and the original is acknowledged`,
@@ -39,8 +38,7 @@ const forEachType: readonly TransportCase[] = forTypes(
       'D-05: maxDeliveries also applies on Exclusive and Failover, where the broker counts no redeliveries',
       'G-20: maxDeliveries: 3 means three handler calls and then one dead letter',
     ],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const message = { ...json('bad'), key: 'k', properties: { tenant: 'acme' }, eventTimeMs: 5_000 };
       const [id] = await world.publish(topic, message);
       let runs = 0;
@@ -65,7 +63,7 @@ const forEachType: readonly TransportCase[] = forTypes(
       const shown = Object.fromEntries(Object.keys(wanted).map((name) => [name, properties[name]]));
       expectEqual(shown, wanted, 'properties of the dead letter');
       await expectSettled(world, topic, { type });
-    },
+    }),
   }),
 );
 
@@ -97,8 +95,7 @@ const others: readonly TransportCase[] = [
     description: 'runtime: an undecodable payload is dead-lettered with its original bytes',
     releasedTitle: 'runtime: a payload that cannot be read becomes a dead letter with its bytes',
     rules: ['G-18: the dead letter carries the original bytes'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const seen: unknown[] = [];
       await world.publish(topic, { payload: Uint8Array.of(0xff, 0x7b) }, json('fine'));
       const runtime = await startHandler(world, topic, ({ payload }) => (seen.push(payload), success()));
@@ -112,7 +109,7 @@ const others: readonly TransportCase[] = [
       );
       expectEqual(seen, ['fine'], 'the payloads passed to the handler');
       await expectSettled(world, topic);
-    },
+    }),
   },
   {
     description: 'runtime: an outgoing message gets a stable id derived from the incoming message',
@@ -140,8 +137,7 @@ const others: readonly TransportCase[] = [
   {
     description: 'runtime: each attempt sees the original properties',
     rules: ['G-18: every attempt sees the original properties and bytes'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const given = { tenant: 'acme', __count: '1' };
       await world.publish(topic, { ...json('a'), properties: given });
       const seen: unknown[] = [];
@@ -153,14 +149,13 @@ const others: readonly TransportCase[] = [
       await world.eventually(() => seen.length === 3, 'three runs');
       await drain(world, runtime);
       expectEqual(seen, [given, given, given], 'properties on each attempt');
-    },
+    }),
   },
   {
     description: 'runtime: deferring a message does not count as an attempt',
     releasedTitle: 'runtime: a message put off spends no attempt',
     rules: ['Y-22: waiting for a delivery time does not count as an attempt'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       await world.publish(topic, json('a'));
       const attempts: number[] = [];
       const handle = ({ attempt }: Delivery): Outcome => {
@@ -172,14 +167,13 @@ const others: readonly TransportCase[] = [
       await drain(world, runtime);
       expectEqual(attempts, [1, 1, 1, 1], 'attempts');
       await expectSettled(world, topic);
-    },
+    }),
   },
   {
     description: 'runtime: a failing key waits while other keys continue',
     releasedTitle: 'runtime: a failing key waits, the other keys go on',
     rules: ['K-08: only one consumer at a time has unacknowledged messages for a key'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const sent = ['bad0', 'good0', 'bad1', 'good1'];
       await world.publish(topic, ...sent.map((text) => ({ ...json(text), key: text.slice(0, -1) })));
       const done: string[] = [];
@@ -196,15 +190,14 @@ const others: readonly TransportCase[] = [
       await world.eventually(() => done.length === 4, 'four successes');
       await drain(world, runtime);
       expectEqual(done, ['good0', 'good1', 'bad0', 'bad1'], 'the order of success');
-    },
+    }),
   },
   {
     description:
       'runtime: a graceful shutdown finishes running handlers and returns other messages without raising their redelivery count',
     releasedTitle: 'runtime: a drain finishes what runs and gives the rest back uncounted',
     rules: ['A-18: closing does not count as a redelivery', 'G-17: handlers run normally until the shutdown deadline'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       await world.publish(topic, ...Array.from({ length: 10 }, (_, i) => json(i)));
       const finished: number[] = [];
       const { promise: held, resolve: release } = deferred();
@@ -232,7 +225,7 @@ const others: readonly TransportCase[] = [
         'shutdown increased the redelivery count of returned messages',
       );
       await rest.expectQuiet();
-    },
+    }),
   },
   {
     description: 'runtime: each message of a producer batch is acknowledged, retried or dead-lettered on its own',
@@ -244,8 +237,7 @@ const others: readonly TransportCase[] = [
       'A-11: acknowledged messages of a batch are not redelivered',
     ],
     needs: ['producer-batches'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       // The retried message is last, so that the whole redelivered batch has arrived before the drain starts.
       await world.publishBatch(topic, json('fine'), json('poison'), json('fine'), json('again'));
       const runs: string[] = [];
@@ -260,7 +252,7 @@ const others: readonly TransportCase[] = [
       expectEqual(runs.sort(), ['again1', 'again2', 'fine1', 'fine1', 'poison1'], 'the runs');
       expectEqual(payloadTexts(await world.readDeadLetters(topic, 'billing')), ['"poison"'], 'the dead letters');
       await expectSettled(world, topic);
-    },
+    }),
   },
 ];
 

@@ -1,7 +1,8 @@
 // Seek: by id, by time, to both ends, with several consumers and on several topics.
 import { SUBSCRIPTION_TYPES } from '../../../core/message/subscription-spec.js';
-import { forTypes, type TransportCase } from './conformance-case.js';
-import { redeliveryCounts, expectEqual, expectRefused, payloadTexts } from './expectations.js';
+import { forTypes, onNewTopic, type TransportCase } from './conformance-case.js';
+import { pluck, redeliveryCounts, expectEqual, expectRefused, payloadTexts } from './expectations.js';
+import { expectOnly } from './subscription-expectations.js';
 import { takeFromAny } from './test-subscription.js';
 
 const forEachType: readonly TransportCase[] = forTypes(
@@ -10,38 +11,33 @@ const forEachType: readonly TransportCase[] = forTypes(
     description: `${type}: a seek to earliest redelivers all messages, including acknowledged ones`,
     releasedTitle: `${type}: after a seek to earliest everything comes again, acknowledged or not`,
     rules: ['S-28: a seek discards the acknowledgements and pending deliveries after its target'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       await world.publish(topic, 'a', 'b', 'c');
       const subscription = await world.subscribe(topic, { type });
       const [a, b] = await subscription.take(3);
       await subscription.acknowledge(a, b);
       await subscription.seek('earliest');
-      await subscription.expectTexts('a', 'b', 'c');
-      await subscription.expectQuiet();
-    },
+      await expectOnly(subscription, 'a', 'b', 'c');
+    }),
   }),
   (type) => ({
     description: `${type}: a seek to an id delivers that message first`,
     releasedTitle: `${type}: after a seek to an id that message comes first`,
     rules: ['S-28: seek moves the subscription to the target, which is delivered'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       await world.publish(topic, 'a', 'b', 'c', 'd');
       const subscription = await world.subscribe(topic, { type });
       const messages = await subscription.take(4);
       await subscription.acknowledge(...messages);
       if (messages[1] !== undefined) await subscription.seek(messages[1].id);
-      await subscription.expectTexts('b', 'c', 'd');
-      await subscription.expectQuiet();
-    },
+      await expectOnly(subscription, 'b', 'c', 'd');
+    }),
   }),
   (type) => ({
     description: `${type}: a seek to latest delivers only later messages`,
     releasedTitle: `${type}: after a seek to latest only what is published later comes`,
     rules: ['S-28: seek moves the subscription to the target'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       await world.publish(topic, 'a', 'b', 'c');
       const subscription = await world.subscribe(topic, { type, prefetch: 1 });
       await subscription.takeOne();
@@ -49,7 +45,7 @@ const forEachType: readonly TransportCase[] = forTypes(
       await subscription.expectQuiet();
       await world.publish(topic, 'd');
       await subscription.expectTexts('d');
-    },
+    }),
   }),
 );
 
@@ -58,8 +54,7 @@ const targets: readonly TransportCase[] = [
     description: 'a seek to a time starts at the first message published at or after it',
     releasedTitle: 'after a seek to a time the first message from then on comes first',
     rules: ['S-28: a seek by time starts at the first entry published at or after that time'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       for (const text of ['a', 'b', 'c']) {
         await world.publish(topic, text);
         await world.elapse(50);
@@ -67,51 +62,46 @@ const targets: readonly TransportCase[] = [
       const subscription = await world.subscribe(topic);
       const messages = await subscription.take(3);
       await subscription.seek(new Date(messages[1]?.publishTimeMs ?? 0));
-      await subscription.expectTexts('b', 'c');
-      await subscription.expectQuiet();
-    },
+      await expectOnly(subscription, 'b', 'c');
+    }),
   },
   {
     description: 'a seek to a time before the first message starts at the first message',
     releasedTitle: 'a seek to a time before the first message begins there',
     rules: ['S-28: a seek to a time before all entries starts at the first entry'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       await world.publish(topic, 'a', 'b');
       const subscription = await world.subscribe(topic);
       await subscription.acknowledge(...(await subscription.take(2)));
       await subscription.seek(new Date(world.clock.now() - 3_600_000));
       await subscription.expectTexts('a', 'b');
-    },
+    }),
   },
   {
     description: 'a seek to a time after the last message waits for the next one',
     rules: ['S-28: a seek to an id or time after the last entry moves to the end'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       await world.publish(topic, 'a', 'b');
       const subscription = await world.subscribe(topic);
       await subscription.seek(new Date(world.clock.now() + 3_600_000));
       await subscription.takeUntilQuiet();
       await world.publish(topic, 'c');
       await subscription.expectTexts('c');
-    },
+    }),
   },
   {
     description: 'a seek into a batch begins at that message',
     rules: ['S-28: a seek into a batch starts at that index'],
     needs: ['producer-batches'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       await world.publishBatch(topic, 'a', 'b', 'c', 'd');
       await world.publish(topic, 'next');
       const subscription = await world.subscribe(topic);
       const messages = await subscription.take(5);
       await subscription.acknowledge(...messages);
       if (messages[2] !== undefined) await subscription.seek(messages[2].id);
-      await subscription.expectTexts('c', 'd', 'next');
-      await subscription.expectQuiet();
-    },
+      await expectOnly(subscription, 'c', 'd', 'next');
+    }),
   },
   {
     description: 'a seek to an invalid target is rejected',
@@ -131,51 +121,46 @@ const sideEffects: readonly TransportCase[] = [
     releasedTitle: 'a seek forgets redelivery counts',
     rules: ['S-28: a seek discards the pending deliveries after its target', 'A-19: the redelivery counts are reset'],
     needs: ['redelivery-count'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       await world.publish(topic, 'a');
       const subscription = await world.subscribe(topic);
       await subscription.redeliver(await subscription.takeOne());
       await subscription.takeOne();
       await subscription.seek('earliest');
       expectEqual(redeliveryCounts(await subscription.expectTexts('a')), [0], 'the redelivery count');
-    },
+    }),
   },
   {
     description: 'messages after a seek have a higher connection number',
     releasedTitle: 'after a seek the connection number of messages has grown',
     rules: ['S-28: a seek makes consumers reconnect'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       await world.publish(topic, 'a');
       const subscription = await world.subscribe(topic);
       const before = await subscription.takeOne();
       await subscription.seek('earliest');
       const after = await subscription.takeOne();
       expectEqual(after.connection > before.connection, true, 'whether the connection number grew');
-    },
+    }),
   },
   {
     description: 'a seek discards the receiver queue',
     releasedTitle: 'what lay in the client before a seek is not handed on after it',
     rules: ['S-28: a seek discards all pending deliveries'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       await world.publish(topic, 'a', 'b', 'c', 'd');
       const subscription = await world.subscribe(topic, { prefetch: 10 });
       await subscription.takeOne();
       await world.elapse(100);
       await subscription.seek('earliest');
-      await subscription.expectTexts('a', 'b', 'c', 'd');
-      await subscription.expectQuiet();
-    },
+      await expectOnly(subscription, 'a', 'b', 'c', 'd');
+    }),
   },
   {
     description: 'a seek undoes earlier acknowledgements, and later ones take effect',
     releasedTitle: 'acknowledgements made after a seek count from there',
     rules: ['S-28: a seek discards the acknowledgements after its target'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       await world.publish(topic, 'a', 'b', 'c');
       const first = await world.subscribe(topic);
       await first.acknowledge(...(await first.take(3)));
@@ -185,14 +170,13 @@ const sideEffects: readonly TransportCase[] = [
       await first.close();
       const second = await world.subscribe(topic);
       await second.expectTexts('a', 'c');
-    },
+    }),
   },
   {
     description: 'shared: after one consumer seeks, all consumers reconnect and share the messages',
     releasedTitle: 'shared: after the seek of one consumer the others connect again and share what comes',
     rules: ['S-28: on Shared and Key_Shared, a seek makes all consumers reconnect'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const one = await world.subscribe(topic, { prefetch: 10 });
       const two = await world.subscribe(topic, { prefetch: 10, transport: await world.newTransport() });
       const texts = Array.from({ length: 40 }, (_, i) => String(i).padStart(2, '0'));
@@ -203,15 +187,14 @@ const sideEffects: readonly TransportCase[] = [
       expectEqual(payloadTexts(again.flat()).sort(), texts, 'the messages received by both consumers after the seek');
       await world.publish(topic, ...texts);
       await takeFromAny(world, [one, two], 40);
-    },
+    }),
   },
   {
     description: 'a seek to latest skips delayed and nacked messages',
     releasedTitle: 'a seek past it forgets what waits for its time and what was asked back',
     rules: ['G-07: seeks and expiry also remove messages that are waiting for delayed delivery or redelivery'],
     needs: ['delayed-delivery', 'redelivery-count'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic, { prefetch: 1 });
       const deliverAtMs = world.heldFor(800);
       const late = { payload: new TextEncoder().encode('late'), deliverAtMs };
@@ -221,7 +204,7 @@ const sideEffects: readonly TransportCase[] = [
       await subscription.expectQuiet(1_300);
       await world.publish(topic, 'new');
       await subscription.expectTexts('new');
-    },
+    }),
   },
   {
     description: 'a seek to earliest moves all partitions',
@@ -250,11 +233,7 @@ const sideEffects: readonly TransportCase[] = [
       const first = messages.find(({ key }) => key === 'a');
       if (first !== undefined) await subscription.seek(first.id);
       const again = await subscription.take(2);
-      expectEqual(
-        again.map(({ key }) => key),
-        ['a', 'a'],
-        'the keys of the redelivered messages',
-      );
+      expectEqual(pluck(again, 'key'), ['a', 'a'], 'the keys of the redelivered messages');
       await subscription.expectQuiet();
     },
   },

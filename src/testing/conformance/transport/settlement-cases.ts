@@ -7,7 +7,7 @@ import { deadLetterTopicName } from '../../../core/message/topic-name.js';
 import { topic as declareTopic } from '../../../core/message/topic.js';
 import type { IdempotencyStore } from '../../../ports/idempotency-store.js';
 import { idempotent } from '../../../runtime/effects/idempotent.js';
-import { forTypes, type TransportCase } from './conformance-case.js';
+import { forTypes, onNewTopic, type TransportCase } from './conformance-case.js';
 import { expectEqual, expectRefused, expectTrue, payloadTexts } from './expectations.js';
 import { WatchedCalls } from './watched-calls.js';
 import { SUBSCRIPTION, WatchedHandler, expectSettled, json, startHandler } from './watched-handler.js';
@@ -20,8 +20,7 @@ const handlerResults: readonly TransportCase[] = forTypes(
     description: `runtime, ${type}: a handler that throws, rejects, returns nothing or times out is retried`,
     releasedTitle: `runtime, ${type}: a run that throws, rejects, returns nothing or is cut off by its time limit is a failed one`,
     rules: ['G-16: a handler that throws, times out or returns no outcome has failed, and its message is not lost'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const endings: Readonly<Record<string, () => Promise<Outcome>>> = {
         throws: () => {
           throw new Error('thrown');
@@ -37,11 +36,10 @@ const handlerResults: readonly TransportCase[] = forTypes(
       const names = Object.keys(endings);
       await world.publish(topic, ...names.map((name) => json(name)));
       const runs = names.flatMap((name) => [`${name}1`, `${name}2`]);
-      await handler.until(...runs);
-      await handler.drain();
+      await handler.drainAfter(...runs);
       handler.expectRuns(...runs);
       await expectSettled(world, topic, { type });
-    },
+    }),
   }),
   (type) => ({
     description: `runtime, ${type}: a message is acknowledged only after its outgoing messages are confirmed`,
@@ -72,21 +70,15 @@ const handlerResults: readonly TransportCase[] = forTypes(
     description: `runtime, ${type}: a retry never runs before its requested delay`,
     releasedTitle: `runtime, ${type}: a time to try again is a floor`,
     rules: ['G-21: a retry never starts before its delay has passed, and at most seconds later on an idle machine'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const handler = await WatchedHandler.start(world, topic, { type }, ({ attempt }) =>
         attempt === 1 ? retryAfter(RETRY_DELAY_MS) : success(),
       );
       await world.publish(topic, json('a'));
-      await handler.until('a2');
-      await handler.drain();
-      const waitedMs = handler.atMs('a2') - handler.atMs('a1');
-      expectTrue(
-        waitedMs >= RETRY_DELAY_MS,
-        `the handler ran again after ${waitedMs} ms, expected at least ${RETRY_DELAY_MS} ms`,
-      );
+      await handler.drainAfter('a2');
+      handler.expectWait('a1', 'a2', RETRY_DELAY_MS);
       handler.expectRuns('a1', 'a2');
-    },
+    }),
   }),
 );
 
@@ -95,8 +87,7 @@ const idempotency: readonly TransportCase[] = [
     description: 'runtime: a dead letter topic has one producer, even while publishes fail',
     releasedTitle: 'runtime: dead letters of one topic have one producer, also while their publishes fail',
     rules: ['G-06: at most one dead letter producer per topic, also while publishes fail'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const watched = new WatchedCalls(await world.newTransport(), deadLetterTopicName(topic, SUBSCRIPTION));
       watched.failsPublishes = true;
       const options = { transport: watched.transport };
@@ -115,7 +106,7 @@ const idempotency: readonly TransportCase[] = [
         texts.map((text) => `"${text}"`),
         'the dead letters',
       );
-    },
+    }),
   },
   {
     description: 'runtime: a duplicate skips an idempotent handler and republishes its outgoing messages',
@@ -160,8 +151,7 @@ const validation: readonly TransportCase[] = [
     releasedTitle:
       'runtime: what could not be honoured is refused at start, by the name of its option, and opens nothing',
     rules: REJECTED_OPTIONS.map(([rule]) => rule),
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       for (const [rule, options, named] of REJECTED_OPTIONS) {
         const starting = startHandler(world, topic, () => success(), options);
         const { message } = await expectRefused(starting, 'CONFIGURATION_INVALID', rule);
@@ -170,7 +160,7 @@ const validation: readonly TransportCase[] = [
       }
       const alone = await world.subscribe(topic, { subscription: SUBSCRIPTION, type: 'exclusive' });
       await alone.expectQuiet(50);
-    },
+    }),
   },
 ];
 

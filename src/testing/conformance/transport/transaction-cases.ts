@@ -1,7 +1,8 @@
 // Cases for transactional publishes: atomic visibility, ordering, failures and timeouts.
 import { SUBSCRIPTION_TYPES } from '../../../core/message/subscription-spec.js';
-import { forTypes, type TransportCase } from './conformance-case.js';
+import { forTypes, onNewTopic, type TransportCase } from './conformance-case.js';
 import { expectEqual, expectRefused, payloadTexts } from './expectations.js';
+import { expectOnly } from './subscription-expectations.js';
 
 const NEEDS = ['transactions'] as const;
 
@@ -12,8 +13,7 @@ const forEachType: readonly TransportCase[] = forTypes(
     releasedTitle: `${type}: what is published in a transaction is shown once it is committed`,
     rules: ['T-07: consumers cannot read past the first message of an open transaction'],
     needs: NEEDS,
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic, { type });
       const transaction = await world.begin();
       await world.publishIn(transaction, topic, 'a', 'b');
@@ -21,15 +21,14 @@ const forEachType: readonly TransportCase[] = forTypes(
       await world.commit(transaction);
       expectEqual(transaction.state, 'committed', 'the state of the transaction');
       await subscription.expectTexts('a', 'b');
-    },
+    }),
   }),
   (type) => ({
     description: `${type}: messages published in an aborted transaction are never delivered`,
     releasedTitle: `${type}: what is published in a transaction that is aborted is never shown`,
     rules: ['T-07: aborted messages are never delivered and count as acknowledged'],
     needs: NEEDS,
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic, { type });
       const transaction = await world.begin();
       await world.publishIn(transaction, topic, 'a', 'b');
@@ -39,15 +38,14 @@ const forEachType: readonly TransportCase[] = forTypes(
       await subscription.close();
       const later = await world.subscribe(topic, { type, subscription: 'later' });
       await later.expectTexts('after');
-    },
+    }),
   }),
   (type) => ({
     description: `${type}: messages behind an open transaction wait until it ends, and keep their order`,
     releasedTitle: `${type}: what is published behind an open transaction waits for its end, and keeps its place`,
     rules: ['T-07: non-transactional messages also wait behind an open transaction'],
     needs: NEEDS,
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic, { type });
       const transaction = await world.begin();
       await world.publish(topic, 'before');
@@ -55,11 +53,10 @@ const forEachType: readonly TransportCase[] = forTypes(
       await world.publish(topic, 'between');
       await world.publishIn(transaction, topic, 'second');
       await world.publish(topic, 'behind');
-      await subscription.expectTexts('before');
-      await subscription.expectQuiet();
+      await expectOnly(subscription, 'before');
       await world.commit(transaction);
       await subscription.expectTexts('first', 'between', 'second', 'behind');
-    },
+    }),
   }),
 );
 
@@ -69,8 +66,7 @@ const visibility: readonly TransportCase[] = [
     releasedTitle: 'a transaction that is committed is not shown before an earlier one on the topic has ended',
     rules: ['T-07: the oldest open transaction on a topic limits what consumers can read'],
     needs: NEEDS,
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic, { type: 'exclusive' });
       const [earlier, later] = [await world.begin(), await world.begin()];
       await world.publishIn(earlier, topic, 'earlier');
@@ -79,7 +75,7 @@ const visibility: readonly TransportCase[] = [
       await subscription.expectQuiet();
       await world.abort(earlier);
       await subscription.expectTexts('later');
-    },
+    }),
   },
   {
     description: 'one transaction covers several topics and partitions',
@@ -115,8 +111,7 @@ const visibility: readonly TransportCase[] = [
       reason:
         'Pulsar 4.0.7 can store a non-transactional message ahead of earlier transactional ones from the same producer',
     },
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic, { type: 'exclusive' });
       const publisher = await world.publisher(topic);
       const transaction = await world.begin();
@@ -128,7 +123,7 @@ const visibility: readonly TransportCase[] = [
       await world.until(Promise.all(publishing), 'twelve receipts');
       await world.commit(transaction);
       await subscription.expectTexts(...texts);
-    },
+    }),
   },
   {
     description: 'a delayed message in a transaction is delivered once it is both committed and due',
@@ -136,8 +131,7 @@ const visibility: readonly TransportCase[] = [
       'a message with a delivery time that is published in a transaction comes once it is committed and due',
     rules: ['T-07: committed messages are dispatched like any others'],
     needs: [...NEEDS, 'delayed-delivery'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic);
       const transaction = await world.begin();
       const deliverAtMs = world.heldFor(2_000);
@@ -146,15 +140,14 @@ const visibility: readonly TransportCase[] = [
       await world.commit(transaction);
       await subscription.expectTexts('at once', 'late');
       world.expectDue(deliverAtMs);
-    },
+    }),
   },
   {
     description: "an open transaction's messages stay hidden across an unload",
     releasedTitle: 'an unload changes nothing about what an open transaction hides',
     rules: ['T-07: an open transaction still hides messages after its topic is reloaded'],
     needs: [...NEEDS, 'unload'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic, { type: 'exclusive' });
       const later = await world.subscribe(topic, { subscription: 'later' });
       await later.close();
@@ -166,14 +159,13 @@ const visibility: readonly TransportCase[] = [
       await subscription.expectQuiet();
       await world.publishIn(committed, topic, 'b');
       await world.commit(committed);
-      await subscription.expectTexts('a');
-      await subscription.expectQuiet();
+      await expectOnly(subscription, 'a');
       await world.abort(aborted);
       await subscription.expectTexts('behind', 'b');
       await world.unload(topic);
       const again = await world.subscribe(topic, { type: 'exclusive', subscription: 'later' });
       await again.expectTexts('a', 'behind', 'b');
-    },
+    }),
   },
 ];
 
@@ -186,8 +178,7 @@ const completion: readonly TransportCase[] = [
       'T-07: later messages wait until the transaction ends',
     ],
     needs: NEEDS,
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic);
       // The first transaction on a topic is slow, and the publish below has to be stored before the timeout.
       const first = await world.begin();
@@ -204,15 +195,14 @@ const completion: readonly TransportCase[] = [
         'TRANSACTION_ENDED',
         'a publish after the transaction timed out',
       );
-    },
+    }),
   },
   {
     description: 'an ended transaction rejects publishes, acknowledgements and another commit',
     releasedTitle: 'in a transaction that has ended nothing can be done, and it cannot be ended again',
     rules: ['T-02: only an open transaction accepts operations', 'T-03: only an open transaction can be committed'],
     needs: NEEDS,
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic);
       const [committed, aborted] = [await world.begin(), await world.begin()];
       await world.publishIn(committed, topic, 'a');
@@ -226,15 +216,14 @@ const completion: readonly TransportCase[] = [
         await expectRefused(transaction.commit(), 'TRANSACTION_ENDED', `a commit, ${state}`);
       }
       await expectRefused(committed.abort(), 'TRANSACTION_ENDED', 'an abort after the commit');
-    },
+    }),
   },
   {
     description: 'a commit waits for pending publishes, and concurrent commit calls both succeed',
     releasedTitle: 'a commit waits for what is under way, and is one commit however often it is asked for meanwhile',
     rules: ["T-03: a commit waits for the transaction's pending publishes"],
     needs: NEEDS,
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic, { type: 'exclusive' });
       const publisher = await world.publisher(topic);
       const transaction = await world.begin();
@@ -246,24 +235,21 @@ const completion: readonly TransportCase[] = [
       const commits = Promise.all([transaction.commit(), transaction.commit()]);
       await world.until(commits, 'two commits');
       await world.until(Promise.all(publishing), 'three receipts');
-      await subscription.expectTexts(...texts);
-      await subscription.expectQuiet();
-    },
+      await expectOnly(subscription, ...texts);
+    }),
   },
   {
     description: 'closing the transport aborts its open transactions',
     rules: ['T-02: a transaction is aborted when its client is gone'],
     needs: NEEDS,
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic, { transport: await world.newTransport() });
       const transaction = await world.begin();
       await world.publishIn(transaction, topic, 'never');
       await world.publish(topic, 'behind');
       await world.until((await world.transport()).close(), 'closing the transport');
-      await subscription.expectTexts('behind');
-      await subscription.expectQuiet();
-    },
+      await expectOnly(subscription, 'behind');
+    }),
   },
 ];
 

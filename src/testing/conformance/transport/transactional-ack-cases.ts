@@ -1,10 +1,15 @@
 // Cases for transactional acknowledgements, alone and combined with publishes.
 import { TransportError } from '../../../core/base/errors.js';
 import { SUBSCRIPTION_TYPES } from '../../../core/message/subscription-spec.js';
-import { forTypes, type TransportCase } from './conformance-case.js';
+import { forTypes, onNewTopic, type TransportCase } from './conformance-case.js';
 import { redeliveryCounts, expectEqual, expectRefused, payloadTexts } from './expectations.js';
+import { expectOnly, expectRemaining } from './subscription-expectations.js';
 
 const NEEDS = ['transactions'] as const;
+
+function expectConflict(acknowledging: Promise<void>, what: string): Promise<Error> {
+  return expectRefused(acknowledging, 'TRANSACTION_CONFLICT', what);
+}
 
 const forEachType: readonly TransportCase[] = forTypes(
   SUBSCRIPTION_TYPES,
@@ -13,8 +18,7 @@ const forEachType: readonly TransportCase[] = forTypes(
     releasedTitle: `${type}: what is acknowledged in a transaction does not come again once it is committed`,
     rules: ["T-16: a commit applies the transaction's acknowledgements"],
     needs: [...NEEDS, 'statistics'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       await world.publish(topic, 'a', 'b', 'c');
       const first = await world.subscribe(topic, { type });
       const [a, , c] = await first.take(3);
@@ -23,18 +27,15 @@ const forEachType: readonly TransportCase[] = forTypes(
       await world.commit(transaction);
       await world.backlogIs(topic, 1);
       await first.close();
-      const second = await world.subscribe(topic, { type });
-      await second.expectTexts('b');
-      await second.expectQuiet();
-    },
+      await expectRemaining(world, topic, ['b'], { type });
+    }),
   }),
   (type) => ({
     description: `${type}: a message acknowledged in an open transaction is not delivered to another consumer`,
     releasedTitle: `${type}: what is acknowledged in an open transaction goes to nobody else`,
     rules: ['T-15: a message with a pending acknowledgement is not delivered'],
     needs: NEEDS,
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       await world.publish(topic, 'a', 'b');
       const first = await world.subscribe(topic, { type });
       const [a] = await first.take(2);
@@ -42,10 +43,9 @@ const forEachType: readonly TransportCase[] = forTypes(
       await first.acknowledgeIn(transaction, a);
       await first.close();
       const second = await world.subscribe(topic, { type });
-      await second.expectTexts('b');
-      await second.expectQuiet();
+      await expectOnly(second, 'b');
       await world.abort(transaction);
-    },
+    }),
   }),
 );
 
@@ -54,8 +54,7 @@ const sharedCases: readonly TransportCase[] = forTypes(['shared', 'key-shared'],
   releasedTitle: `${type}: after an abort what was acknowledged comes again by itself, counted, and nothing else does`,
   rules: ['T-17: an abort redelivers acknowledged messages, with a higher redelivery count on Shared and Key_Shared'],
   needs: NEEDS,
-  async run(world) {
-    const topic = await world.newTopic();
+  run: onNewTopic(async (world, topic) => {
     await world.publish(topic, 'a', 'b', 'c');
     const subscription = await world.subscribe(topic, { type });
     const [a, , c] = await subscription.take(3);
@@ -68,15 +67,14 @@ const sharedCases: readonly TransportCase[] = forTypes(['shared', 'key-shared'],
     expectEqual(redeliveryCounts(again), [1, 1], 'the redelivery counts');
     await subscription.acknowledge(...again);
     await subscription.expectQuiet();
-  },
+  }),
 }));
 
 const single: readonly TransportCase[] = forTypes(['exclusive', 'failover'], (type) => ({
   description: `${type}: after an abort every unacknowledged message is redelivered in order`,
   rules: ['T-17: on Exclusive and Failover, an abort resends all unacknowledged messages'],
   needs: NEEDS,
-  async run(world) {
-    const topic = await world.newTopic();
+  run: onNewTopic(async (world, topic) => {
     await world.publish(topic, 'a', 'b', 'c');
     const subscription = await world.subscribe(topic, { type });
     const [a] = await subscription.take(3);
@@ -92,9 +90,8 @@ const single: readonly TransportCase[] = forTypes(['exclusive', 'failover'], (ty
       await subscription.expectQuiet();
     } else await subscription.takeUntilQuiet();
     await subscription.redeliver(a);
-    await subscription.expectTexts('a', 'b', 'c');
-    await subscription.expectQuiet();
-  },
+    await expectOnly(subscription, 'a', 'b', 'c');
+  }),
 }));
 
 const atomicity: readonly TransportCase[] = [
@@ -154,86 +151,65 @@ const conflicts: readonly TransportCase[] = [
       'T-03: a commit aborts if any operation of the transaction failed',
     ],
     needs: NEEDS,
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       await world.publish(topic, 'a', 'b');
       const subscription = await world.subscribe(topic);
       const [a, b] = await subscription.take(2);
       const [one, other] = [await world.begin(), await world.begin()];
       await subscription.acknowledgeIn(one, a);
       await subscription.acknowledgeIn(other, b);
-      await expectRefused(
-        subscription.acknowledgeIn(other, a),
-        'TRANSACTION_CONFLICT',
-        'acknowledging in a second transaction',
-      );
+      await expectConflict(subscription.acknowledgeIn(other, a), 'acknowledging in a second transaction');
       await expectRefused(other.commit(), 'TRANSACTION_ABORTED', 'committing the conflicting transaction');
       expectEqual(other.state, 'aborted', 'the state of the conflicting transaction');
       await subscription.expectTexts('b');
       await world.commit(one);
       await subscription.expectQuiet();
-    },
+    }),
   },
   {
     description: 'a transactional acknowledgement conflicts if it is repeated or the message is already acknowledged',
     releasedTitle: 'a message twice in one transaction, or acknowledged before it, is a conflict',
     rules: ['T-10: a message also conflicts if it is pending in the same transaction or already acknowledged'],
     needs: NEEDS,
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       await world.publish(topic, 'a', 'b');
       const subscription = await world.subscribe(topic);
       const [a, b] = await subscription.take(2);
       const [one, other] = [await world.begin(), await world.begin()];
       await subscription.acknowledgeIn(one, a);
-      await expectRefused(
-        subscription.acknowledgeIn(one, a),
-        'TRANSACTION_CONFLICT',
-        'acknowledging twice in one transaction',
-      );
+      await expectConflict(subscription.acknowledgeIn(one, a), 'acknowledging twice in one transaction');
       await subscription.acknowledge(b);
-      await expectRefused(
-        subscription.acknowledgeIn(other, b),
-        'TRANSACTION_CONFLICT',
-        'acknowledging an already acknowledged message',
-      );
+      await expectConflict(subscription.acknowledgeIn(other, b), 'acknowledging an already acknowledged message');
       await world.abort(one);
       await world.abort(other);
       await subscription.expectTexts('a');
-    },
+    }),
   },
   {
     description: 'a conflict on one id acknowledges none of the list',
     releasedTitle: 'of a list with a conflict nothing is acknowledged',
     rules: ['T-11: a transactional acknowledgement of several ids is all or nothing'],
     needs: NEEDS,
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       await world.publish(topic, 'a', 'b');
       const subscription = await world.subscribe(topic);
       const [a, b] = await subscription.take(2);
       const [one, list, third] = [await world.begin(), await world.begin(), await world.begin()];
       await subscription.acknowledgeIn(one, b);
-      await expectRefused(
-        subscription.acknowledgeIn(list, a, b),
-        'TRANSACTION_CONFLICT',
-        'acknowledging a list with a conflicting id',
-      );
+      await expectConflict(subscription.acknowledgeIn(list, a, b), 'acknowledging a list with a conflicting id');
       await subscription.acknowledgeIn(third, a);
       await world.commit(third);
       await world.abort(list);
       await world.abort(one);
-      await subscription.expectTexts('b');
-      await subscription.expectQuiet();
-    },
+      await expectOnly(subscription, 'b');
+    }),
   },
   {
     description: 'a plain acknowledgement stands even if a transaction that acknowledged the message aborts',
     releasedTitle: 'what is acknowledged outside of its open transaction stays so after an abort',
     rules: ['T-14: an ordinary acknowledgement takes effect even if the message is pending in a transaction'],
     needs: NEEDS,
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       await world.publish(topic, 'a', 'b');
       const subscription = await world.subscribe(topic);
       const [a, b] = await subscription.take(2);
@@ -241,9 +217,8 @@ const conflicts: readonly TransportCase[] = [
       await subscription.acknowledgeIn(transaction, a, b);
       await subscription.acknowledge(a);
       await world.abort(transaction);
-      await subscription.expectTexts('b');
-      await subscription.expectQuiet();
-    },
+      await expectOnly(subscription, 'b');
+    }),
   },
   {
     description: 'messages of one batch can be acknowledged in separate transactions with separate outcomes',
@@ -253,23 +228,21 @@ const conflicts: readonly TransportCase[] = [
       'T-17: an abort redelivers the messages that the transaction acknowledged',
     ],
     needs: [...NEEDS, 'producer-batches'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       await world.publishBatch(topic, '0', '1', '2', '3');
       const subscription = await world.subscribe(topic);
       const [zero, one, two, three] = await subscription.expectTexts('0', '1', '2', '3');
       const [committed, aborted, refused] = [await world.begin(), await world.begin(), await world.begin()];
       await subscription.acknowledgeIn(committed, zero, two);
       await subscription.acknowledgeIn(aborted, one);
-      await expectRefused(subscription.acknowledgeIn(refused, two), 'TRANSACTION_CONFLICT', 'an index that overlaps');
+      await expectConflict(subscription.acknowledgeIn(refused, two), 'an index that overlaps');
       await subscription.acknowledge(three);
       await world.abort(refused);
       await world.commit(committed);
       await world.elapse(500);
       await world.abort(aborted);
-      await subscription.expectTexts('1');
-      await subscription.expectQuiet();
-    },
+      await expectOnly(subscription, '1');
+    }),
   },
 ];
 
@@ -285,8 +258,7 @@ const rejections: readonly TransportCase[] = [
       'T-10: the broker rejects a message that is pending in another transaction, and the error reports that it was sent',
     ],
     needs: NEEDS,
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       await world.publish(topic, 'a', 'b');
       const subscription = await world.subscribe(topic);
       const [a, b] = await subscription.take(2);
@@ -299,11 +271,7 @@ const rejections: readonly TransportCase[] = [
       );
       expectEqual(wasSent(late), false, 'acknowledging in a finished transaction: whether it was sent');
       await subscription.acknowledgeIn(open, a);
-      const twice = await expectRefused(
-        subscription.acknowledgeIn(other, a),
-        'TRANSACTION_CONFLICT',
-        'acknowledging in two transactions',
-      );
+      const twice = await expectConflict(subscription.acknowledgeIn(other, a), 'acknowledging in two transactions');
       expectEqual(wasSent(twice), true, 'acknowledging in two transactions: whether it was sent');
       await subscription.close();
       const closed = await expectRefused(
@@ -316,7 +284,7 @@ const rejections: readonly TransportCase[] = [
       await world.abort(other);
       const next = await world.subscribe(topic);
       expectEqual(payloadTexts(await next.take(2)).toSorted(), ['a', 'b'], 'the unacknowledged messages');
-    },
+    }),
   },
 ];
 
@@ -328,8 +296,7 @@ const unloadsAndChunks: readonly TransportCase[] = [
       'G-15: pending acknowledgements survive an unload; committed ones conflict afterwards, aborted ones can be acknowledged',
     ],
     needs: [...NEEDS, 'unload'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       await world.publish(topic, 'a', 'b', 'c');
       const subscription = await world.subscribe(topic);
       const [a, b] = await subscription.take(3);
@@ -340,9 +307,8 @@ const unloadsAndChunks: readonly TransportCase[] = [
       const [c] = await subscription.expectTexts('c');
       await subscription.expectQuiet();
       const other = await world.begin();
-      await expectRefused(
+      await expectConflict(
         subscription.acknowledgeIn(other, a),
-        'TRANSACTION_CONFLICT',
         'acknowledging a message with a pending acknowledgement',
       );
       await world.abort(other);
@@ -351,13 +317,12 @@ const unloadsAndChunks: readonly TransportCase[] = [
       const [again] = await subscription.expectTexts('b');
       const last = await world.begin();
       await subscription.acknowledgeIn(last, again, c);
-      await expectRefused(
+      await expectConflict(
         subscription.acknowledgeIn(last, a),
-        'TRANSACTION_CONFLICT',
         'acknowledging a message with a committed acknowledgement',
       );
       await world.abort(last);
-    },
+    }),
   },
   {
     description: 'a chunked message is acknowledged whole in a transaction, and redelivered whole after an abort',
@@ -367,8 +332,7 @@ const unloadsAndChunks: readonly TransportCase[] = [
       "T-17: an abort releases all of the transaction's acknowledgements",
     ],
     needs: [...NEEDS, 'producer-chunks', 'statistics'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const text = 'x'.repeat(4_000);
       await world.publishChunked(topic, text, 1_024);
       const subscription = await world.subscribe(topic);
@@ -381,7 +345,7 @@ const unloadsAndChunks: readonly TransportCase[] = [
       await subscription.acknowledgeIn(committed, again);
       await world.commit(committed);
       await world.backlogIs(topic, 0);
-    },
+    }),
   },
 ];
 

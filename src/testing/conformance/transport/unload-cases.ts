@@ -5,7 +5,7 @@ import type { HandlerOptions } from '../../../core/handler/handler-definition.js
 import { retry, success } from '../../../core/outcome/outcome.js';
 import { SUBSCRIPTION_TYPES, type SubscriptionType } from '../../../core/message/subscription-spec.js';
 import type { SubscriptionState } from '../../../ports/transport.js';
-import { forTypes, type TransportCase } from './conformance-case.js';
+import { forTypes, onNewTopic, type TransportCase } from './conformance-case.js';
 import type { ConformanceWorld } from './conformance-world.js';
 import { redeliveryCounts, expectEqual, expectTrue, payloadTexts } from './expectations.js';
 import { WatchedCalls } from './watched-calls.js';
@@ -16,8 +16,7 @@ const transportCases: readonly TransportCase[] = forTypes(SUBSCRIPTION_TYPES, (t
   releasedTitle: `${type}: after an unload what is unacknowledged comes again, uncounted, and what is acknowledged does not`,
   rules: ['A-18: a lost connection does not count as a redelivery', 'S-24: closing a consumer acknowledges nothing'],
   needs: ['unload'],
-  async run(world) {
-    const topic = await world.newTopic();
+  run: onNewTopic(async (world, topic) => {
     const subscription = await world.subscribe(topic, { type });
     const states: SubscriptionState[] = [];
     subscription.port.onState((state) => void states.push(state));
@@ -35,7 +34,7 @@ const transportCases: readonly TransportCase[] = forTypes(SUBSCRIPTION_TYPES, (t
       expectTrue(connection > before, 'a redelivered message has the old connection number');
     await world.publish(topic, 'd');
     await subscription.expectTexts('d');
-  },
+  }),
 }));
 
 const others: readonly TransportCase[] = [
@@ -44,8 +43,7 @@ const others: readonly TransportCase[] = [
     releasedTitle: `${type}: an unload resets the counts`,
     rules: ['A-19: an unload resets all redelivery counts'],
     needs: ['unload', 'redelivery-count'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       await world.publish(topic, 'a');
       const subscription = await world.subscribe(topic, { type });
       await subscription.redeliver(await subscription.takeOne());
@@ -59,15 +57,14 @@ const others: readonly TransportCase[] = [
       expectEqual(a?.redeliveryCount, 0, 'the redelivery count after reconnecting');
       await subscription.redeliver(a);
       expectEqual(redeliveryCounts(await subscription.expectTexts('a')), [1], 'the count of the next request');
-    },
+    }),
   })),
   {
     description: 'a publisher continues in a new ledger after an unload',
     releasedTitle: 'a publisher goes on over an unload, in a new ledger',
     rules: [],
     needs: ['unload'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic);
       const [before] = await world.publish(topic, 'a');
       await world.unload(topic);
@@ -75,7 +72,7 @@ const others: readonly TransportCase[] = [
       expectTrue((after?.ledgerId ?? 0) > (before?.ledgerId ?? Infinity), 'the broker did not start a new ledger');
       const came = [...(await subscription.takeThrough('b')), ...(await subscription.takeUntilQuiet())];
       expectEqual([...new Set(payloadTexts(came))].sort(), ['a', 'b'], 'the received messages');
-    },
+    }),
   },
   {
     description: 'an unload of a partitioned topic redelivers the messages of every partition',
@@ -100,8 +97,7 @@ const others: readonly TransportCase[] = [
     releasedTitle: 'a delayed message is not early after an unload',
     rules: ['Y-08: delays are tracked in memory', 'Y-01: the delivery time is absolute'],
     needs: ['unload', 'delayed-delivery'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic);
       const deliverAtMs = world.heldFor(2_000);
       await world.publish(topic, { deliverAtMs });
@@ -110,7 +106,7 @@ const others: readonly TransportCase[] = [
       await subscription.takeOne();
       world.expectDue(deliverAtMs);
       await subscription.expectQuiet();
-    },
+    }),
   },
   {
     description:
@@ -121,8 +117,7 @@ const others: readonly TransportCase[] = [
       'A-11: an entry is removed once all its messages are acknowledged; an unload may forget partial acknowledgements',
     ],
     needs: ['unload', 'producer-batches', 'statistics'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic);
       await world.publishBatch(topic, 'a', 'b', 'c');
       const [a, , c] = await subscription.take(3);
@@ -132,14 +127,13 @@ const others: readonly TransportCase[] = [
       await subscription.acknowledge(...again);
       await world.eventually(async () => (await world.figures(topic)).backlog === 0, 'the backlog is 0');
       await subscription.expectQuiet();
-    },
+    }),
   },
   {
     description: 'runtime: a failed message of a batch keeps its attempt count after an unload',
     rules: ['A-11: an unload may forget the partial acknowledgements of a batch'],
     needs: ['unload', 'producer-batches', 'statistics'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const options = { concurrency: 4, redelivery: { maxDeliveries: 5, backoff: fixedBackoff(2_000) } };
       const { promise: opened, resolve: open } = deferred();
       const handler = await WatchedHandler.start(world, topic, options, async ({ payload, attempt }) => {
@@ -156,7 +150,7 @@ const others: readonly TransportCase[] = [
       await handler.until('b2');
       await expectNothingLeft(world, topic, handler, 'shared');
       expectRunsWithRepeats(handler, ['b1', 'after1', 'b2'], ['a1', 'c1']);
-    },
+    }),
   },
 ];
 
@@ -197,8 +191,7 @@ const runtimeCases: readonly TransportCase[] = forTypes(
     releasedTitle: `runtime, ${type}: a delivery that runs while its topic is unloaded is handled once`,
     rules: ['N-29: after a disconnect, the broker redelivers all unacknowledged messages'],
     needs: ['unload', 'statistics'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const { promise: opened, resolve: open } = deferred();
       const handler = await WatchedHandler.start(world, topic, { type, concurrency: 4 }, async ({ payload }) => {
         if (payload === 'a') await opened;
@@ -210,15 +203,14 @@ const runtimeCases: readonly TransportCase[] = forTypes(
       open();
       await expectNothingLeft(world, topic, handler, type);
       handler.expectRuns('a1', 'after1');
-    },
+    }),
   }),
   (type) => ({
     description: `runtime, ${type}: a message that fails after an unload is retried once`,
     releasedTitle: `runtime, ${type}: a delivery that fails after its topic was unloaded waits and runs again once`,
     rules: ['N-32: a nack while disconnected sends nothing and loses nothing'],
     needs: ['unload', 'statistics'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const { promise: opened, resolve: open } = deferred();
       const redelivery = { maxDeliveries: 5, backoff: fixedBackoff(400) };
       const options = { type, concurrency: 4, redelivery };
@@ -234,15 +226,14 @@ const runtimeCases: readonly TransportCase[] = forTypes(
       await handler.until('a2');
       await expectNothingLeft(world, topic, handler, type);
       handler.expectRuns('a1', 'after1', 'a2');
-    },
+    }),
   }),
   (type) => ({
     description: `runtime, ${type}: a message waiting for a retry keeps its due time and attempt number across an unload`,
     releasedTitle: `runtime, ${type}: a delivery that is held while its topic is unloaded keeps due time and attempt`,
     rules: ['N-29: after a disconnect, no redelivery is requested before the message has arrived again'],
     needs: ['unload', 'statistics'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const redelivery = { maxDeliveries: 5, backoff: fixedBackoff(2_000) };
       const options = { type, concurrency: 4, redelivery };
       const { promise: opened, resolve: open } = deferred();
@@ -260,17 +251,15 @@ const runtimeCases: readonly TransportCase[] = forTypes(
       await handler.until('a3');
       await expectNothingLeft(world, topic, handler, type);
       handler.expectRuns('a1', 'after1', 'a2', 'a3');
-      const waitedMs = handler.atMs('a2') - handler.atMs('a1');
-      expectTrue(waitedMs >= 2_000, `the handler ran again after ${waitedMs} ms, expected at least 2,000 ms`);
-    },
+      handler.expectWait('a1', 'a2', 2_000);
+    }),
   }),
   (type) => ({
     description: `runtime, ${type}: messages queued behind a running handler during an unload run once`,
     releasedTitle: `runtime, ${type}: deliveries that wait behind another one while their topic is unloaded are handled once`,
     rules: ['S-20: redeliveries are dispatched in topic order'],
     needs: ['unload', 'statistics'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const { promise: opened, resolve: open } = deferred();
       const options = { type, concurrency: type === 'shared' ? 2 : 4, prefetch: 10, ...orderingOf(type) };
       const handler = await WatchedHandler.start(world, topic, options, async ({ payload }) => {
@@ -292,14 +281,13 @@ const runtimeCases: readonly TransportCase[] = forTypes(
       handler.expectRuns('a1', 'b1', 'c1', 'after1');
       const ofKey = handler.names.filter((name) => name !== 'after1');
       if (type !== 'shared') expectEqual(ofKey, ['a1', 'b1', 'c1'], 'the order of the key');
-    },
+    }),
   }),
   (type) => ({
     description: `runtime, ${type}: an acknowledged message that returns after a disconnect runs again, as after a cursor reset`,
     rules: ['A-15: acknowledging twice is not an error', 'A-18: a lost connection does not count as a redelivery'],
     needs: ['unload', 'statistics'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const watched = new WatchedCalls(await world.newTransport(), topic);
       watched.losesAcks = true;
       const options = { type, concurrency: 4, transport: watched.transport };
@@ -310,14 +298,13 @@ const runtimeCases: readonly TransportCase[] = forTypes(
       await unloadAndAwaitRecovery(world, topic, handler);
       await expectNothingLeft(world, topic, handler, type);
       handler.expectRuns('a1', 'a1', 'after1');
-    },
+    }),
   }),
   (type) => ({
     description: `runtime, ${type}: a message that is acknowledged during an unload repeats at most once`,
     rules: ['A-15: acknowledging twice is not an error', 'A-18: a lost connection does not count as a redelivery'],
     needs: ['unload', 'statistics'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       let unloading: Promise<void> | undefined;
       // A message published during an unload may be stored twice, which this case does not test.
       const { promise: stored, resolve: allStored } = deferred();
@@ -339,7 +326,7 @@ const runtimeCases: readonly TransportCase[] = forTypes(
         ['after1'],
         Array.from({ length: 10 }, (_, i) => `${i}1`),
       );
-    },
+    }),
   }),
 );
 

@@ -7,7 +7,7 @@ import { success, type Outcome } from '../../../core/outcome/outcome.js';
 import type { Transport } from '../../../ports/transport.js';
 import { Runtime } from '../../../runtime/runtime.js';
 import type { ConformanceWorld } from './conformance-world.js';
-import { expectEqual } from './expectations.js';
+import { expectEqual, expectTrue } from './expectations.js';
 
 export const SUBSCRIPTION = 'billing';
 
@@ -119,8 +119,21 @@ export class WatchedHandler {
     expectEqual([...this.names].sort(), [...names].sort(), 'the runs');
   }
 
+  /** Asserts that at least `minMs` passed between the starts of two runs. */
+  expectWait(earlier: string, later: string, minMs: number): void {
+    const waitedMs = this.atMs(later) - this.atMs(earlier);
+    const expected = minMs.toLocaleString('en-US');
+    expectTrue(waitedMs >= minMs, `the handler ran again after ${waitedMs} ms, expected at least ${expected} ms`);
+  }
+
   async drain(): Promise<void> {
     if (this.#runtime !== undefined) await drain(this.#world, this.#runtime);
+  }
+
+  /** Waits for the named runs, then shuts the runtime down. */
+  async drainAfter(...names: readonly string[]): Promise<void> {
+    await this.until(...names);
+    await this.drain();
   }
 
   #run(delivery: Delivery): Outcome | Promise<Outcome> {
