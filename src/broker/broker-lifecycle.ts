@@ -1,5 +1,6 @@
 // The broker lifecycle. An in-memory broker is usable immediately, and a durable one once its store is loaded.
-import { PulseworkError, TransportError } from '../core/base/errors.js';
+import { alreadyClosed } from './base/broker-errors.js';
+import { PulseworkError } from '../core/base/errors.js';
 import type { BrokerChange, BrokerStore, DurableBrokerStore, Stored, StoredBroker } from '../ports/broker-store.js';
 import { isDurable } from './log/broker-store.js';
 
@@ -33,7 +34,7 @@ export class BrokerLifecycle {
 
   /** Safe to call again, including after a failure. */
   async open(): Promise<void> {
-    if (this.#closing !== undefined) throw closed();
+    if (this.#closing !== undefined) throw alreadyClosed('the embedded broker');
     this.#opening ??= this.#open();
     try {
       await this.#opening;
@@ -46,7 +47,7 @@ export class BrokerLifecycle {
   /** @throws PulseworkError ILLEGAL_STATE; TransportError ALREADY_CLOSED. */
   check(): void {
     if (this.#isOpen) return;
-    if (this.#closing !== undefined) throw closed();
+    if (this.#closing !== undefined) throw alreadyClosed('the embedded broker');
     const store = this.#durable?.name ?? '';
     throw new PulseworkError('ILLEGAL_STATE', `the broker on ${store} is not open; call await broker.open() first`);
   }
@@ -68,7 +69,7 @@ export class BrokerLifecycle {
     if (this.#durable === undefined) return;
     const stored = await this.#durable.open();
     await this.#steps.open(stored);
-    if (this.#closing !== undefined) throw closed();
+    if (this.#closing !== undefined) throw alreadyClosed('the embedded broker');
     this.#steps.restore(stored);
     this.#isOpen = true;
   }
@@ -80,8 +81,4 @@ export class BrokerLifecycle {
     await this.#steps.close();
     await this.#durable?.close();
   }
-}
-
-function closed(): TransportError {
-  return new TransportError('ALREADY_CLOSED', 'the embedded broker is closed', { retriable: false });
 }

@@ -1,17 +1,13 @@
 // An in-process Pulsar broker. Only calls and timers drive it, so it is deterministic with a FakeClock.
+import { redeliversSingly } from '../core/message/subscription-spec.js';
 import type { EncodedMessage } from '../core/message/message.js';
 import type { MessageId } from '../core/message/message-id.js';
-import type { StoredBroker } from '../ports/broker-store.js';
+import type { BrokerStore, Stored, StoredBroker } from '../ports/broker-store.js';
 import type { Clock } from '../ports/clock.js';
 import { notSupported, producerBusy } from './base/broker-errors.js';
 import { BrokerConsumer, type ConsumerSink } from './dispatch/broker-consumer.js';
-import { BrokerFaults, type ConnectionTarget, type InjectedFaults } from './clients/broker-faults.js';
-import {
-  checkParts,
-  resolveBrokerOptions,
-  type BrokerOptions,
-  type ResolvedBrokerOptions,
-} from './base/broker-options.js';
+import { BrokerFaults, type InjectedFaults } from './clients/broker-faults.js';
+import { resolveBrokerOptions, type BrokerOptions, type ResolvedBrokerOptions } from './base/broker-options.js';
 import { BrokerProducer } from './topics/broker-producer.js';
 import {
   checkConsumerRequest,
@@ -26,7 +22,7 @@ import {
   type ProducerRequest,
 } from './topics/broker-requests.js';
 import { BrokerLifecycle } from './broker-lifecycle.js';
-import { isDurable, memoryStore, type BrokerStore, type Stored } from './log/broker-store.js';
+import { isDurable, memoryStore } from './log/broker-store.js';
 import { BrokerTopic } from './topics/broker-topic.js';
 import { ConsumerHandle } from './clients/consumer-handle.js';
 import type { EntryOrigin } from './log/entry.js';
@@ -70,7 +66,7 @@ export class EmbeddedBroker {
   readonly #pendingAcks: PendingAckStoreProvider | undefined;
   /** Only one broker uses a store at a time, so transactions from earlier brokers have no owner. */
   readonly #hasExclusiveStore: boolean;
-  readonly #turn = new DispatchScheduler();
+  readonly #scheduler = new DispatchScheduler();
   readonly #faults = new BrokerFaults();
   readonly #entries: EntryFactory;
   readonly #registry: TopicRegistry;
@@ -83,7 +79,7 @@ export class EmbeddedBroker {
 
   /** @throws ConfigurationError */
   constructor(options: EmbeddedBrokerOptions) {
-    this.options = resolveBrokerOptions(options, (check) => checkParts(options, check));
+    this.options = resolveBrokerOptions(options);
     this.clock = options.clock;
     this.#ledgerIds = new LedgerIds(this.clock.now());
     this.#store = options.store ?? memoryStore;
@@ -93,7 +89,6 @@ export class EmbeddedBroker {
     this.transactions = transactions && new BrokerTransactions(transactions, this.clock);
     this.#pendingAcks = options.pendingAcks ?? this.transactions?.pendingAcks;
     this.#entries = new EntryFactory(this.options, this.clock);
-    const later = (report: () => void): void => this.#turn.later(report);
     this.#lifecycle = new BrokerLifecycle(this.#store, {
       // Find the topics that have transaction records before restoring the topics.
       open: async ({ topics }) => this.transactions?.open(this.#hasExclusiveStore ? topics : undefined),
@@ -102,7 +97,7 @@ export class EmbeddedBroker {
     });
     this.#registry = new TopicRegistry({
       create: (name) => this.#createTopic(name),
-      later,
+      later: (report) => this.#scheduler.later(report),
       changed: (change) => this.#lifecycle.changed(change),
     });
     this.#stopExpiry = startMessageExpiry(this.clock, this.options.messageTtlMs, () => this.#registry.all());
@@ -257,16 +252,17 @@ export class EmbeddedBroker {
     checkConsumerRequest(request, sink);
     const topic = this.#nonPartitionedTopic(request.topic, 'subscribe');
     const subscription = topic.subscription(request.subscription, request.initialPosition);
-    const single = request.type === 'exclusive' || request.type === 'failover';
-    const maxUnacked = single ? Infinity : this.options.maxUnackedPerConsumer;
+    const maxUnacked = redeliversSingly(request.type) ? this.options.maxUnackedPerConsumer : Infinity;
     const { consumerName: name, priority = 0, type, stickyRanges, allowOutOfOrder = false } = request;
     const keyShared = type === 'key-shared' ? { stickyRanges, allowOutOfOrder } : undefined;
-    const facts = { name, priority, maxUnacked, keyShared, nowMs: this.clock.now() };
-    const connection = this.#connection(topic.isVolatile ? nonPersistentSink(sink) : sink, {
-      topic: topic.name,
-      subscription: request.subscription,
+    const settings = { name, priority, maxUnacked, keyShared, nowMs: this.clock.now() };
+    const connection = new ConsumerConnection(topic.isVolatile ? nonPersistentSink(sink) : sink, {
+      target: { topic: topic.name, subscription: request.subscription },
+      faults: this.#faults,
+      clock: this.clock,
+      defer: (run) => this.#scheduler.later(run),
     });
-    const consumer = new BrokerConsumer(facts, connection);
+    const consumer = new BrokerConsumer(settings, connection);
     subscription.connect(request.type, consumer);
     connection.opened(consumer, () => subscription.disconnect(consumer));
     return new ConsumerHandle(topic, subscription, consumer, connection);
@@ -399,14 +395,16 @@ export class EmbeddedBroker {
 
   #createTopic(name: string): BrokerTopic {
     const { clock, options } = this;
-    const facts = { name, clock, options, store: this.#store, pendingAcks: this.#pendingAcks, turn: this.#turn };
+    const context = {
+      name,
+      clock,
+      options,
+      store: this.#store,
+      pendingAcks: this.#pendingAcks,
+      scheduler: this.#scheduler,
+    };
     const { buffers: transactionBuffers } = this.transactions ?? {};
-    return new BrokerTopic({ ...facts, transactionBuffers }, () => this.#ledgerIds.next());
-  }
-
-  #connection(sink: ConsumerSink, place: ConnectionTarget): ConsumerConnection {
-    const later = (run: () => void): void => this.#turn.later(run);
-    return new ConsumerConnection(sink, { place, faults: this.#faults, clock: this.clock, defer: later });
+    return new BrokerTopic({ ...context, transactionBuffers }, () => this.#ledgerIds.next());
   }
 
   #ownOrigin(messages = 1): EntryOrigin {

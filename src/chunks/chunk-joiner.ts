@@ -69,8 +69,8 @@ export class ChunkJoiner {
    */
   add(entry: EntryPosition, chunk: Chunk, payload: Uint8Array, fields: ReceivedMessage): ChunkVerdict {
     const known = this.#incomplete.get(chunk.key);
-    const elsewhere = known === undefined && chunk.index > 0 ? this.#lateChunk(entry, chunk) : undefined;
-    if (elsewhere !== undefined) return elsewhere;
+    const lateVerdict = known === undefined && chunk.index > 0 ? this.#lateChunk(entry, chunk) : undefined;
+    if (lateVerdict !== undefined) return lateVerdict;
     const nowMs = this.#parts.clock.now();
     const message = known ?? new IncompleteMessage(chunk, fields, nowMs);
     const fits = message.add(entry, chunk, payload);
@@ -84,7 +84,10 @@ export class ChunkJoiner {
     const joined = message.joined();
     if (joined !== undefined) return this.#complete(chunk.key, joined);
     this.#incomplete.set(chunk.key, message);
-    this.#evictExcess();
+    for (const [key, oldest] of this.#incomplete) {
+      if (this.#hasRoom()) break;
+      this.#abandonIncomplete(key, oldest, `and more than ${this.#parts.limits.maxIncomplete} messages are incomplete`);
+    }
     this.#armExpiryTimer();
     return { kind: 'buffered' };
   }
@@ -105,8 +108,8 @@ export class ChunkJoiner {
   #lateChunk(entry: EntryPosition, chunk: Chunk): ChunkVerdict | undefined {
     const abandoned = this.#abandoned.get(chunk.key);
     if (abandoned !== undefined && abandoned.entries.length > 0) return this.#addToAbandoned(abandoned, entry, chunk);
-    const place = this.#parts.acks.addDuplicateChunks(chunk.key, chunk.publishTimeMs, [entry]);
-    return place === undefined ? undefined : { kind: place === 'now' ? 'discard' : 'buffered' };
+    const when = this.#parts.acks.addDuplicateChunks(chunk.key, chunk.publishTimeMs, [entry]);
+    return when === undefined ? undefined : { kind: when === 'now' ? 'discard' : 'buffered' };
   }
 
   /** Once the last chunk arrives, the broker has them all, so a redelivery can complete the message. */
@@ -126,14 +129,6 @@ export class ChunkJoiner {
     this.#expiries.delete(key);
     this.#parts.unreadable.joined(all);
     return { kind: 'joined', message: { ...joined, entries: all }, requestedRedeliveries: redeliveryRequests };
-  }
-
-  #evictExcess(): void {
-    const { maxIncomplete } = this.#parts.limits;
-    for (const [key, message] of this.#incomplete) {
-      if (this.#hasRoom()) return;
-      this.#abandonIncomplete(key, message, `and more than ${maxIncomplete} messages are incomplete`);
-    }
   }
 
   #hasRoom(): boolean {
@@ -157,9 +152,9 @@ export class ChunkJoiner {
     this.#timer = undefined;
     const { limits, clock, canReceive } = this.#parts;
     const nowMs = clock.now();
-    const counts = canReceive();
+    const isReceiving = canReceive();
     for (const [key, message] of this.#incomplete) {
-      if (!counts) message.updatedMs = nowMs;
+      if (!isReceiving) message.updatedMs = nowMs;
       if (message.updatedMs + limits.expireMs > nowMs) continue;
       if (this.#parts.deliver === undefined) {
         this.#abandonIncomplete(key, message, `and no more followed within ${limits.expireMs} ms`);
@@ -188,9 +183,9 @@ export class ChunkJoiner {
 
   /** A producer that was cut off may resend the start of a message that arrived whole. @returns whether this is one. */
   #discardIfDuplicate(key: string, { entries, publishTimeMs }: IncompleteMessage): boolean {
-    const place = this.#parts.acks.addDuplicateChunks(key, publishTimeMs, entries);
-    if (place === 'now') this.#parts.discard(entries);
-    return place !== undefined;
+    const when = this.#parts.acks.addDuplicateChunks(key, publishTimeMs, entries);
+    if (when === 'now') this.#parts.discard(entries);
+    return when !== undefined;
   }
 
   #reportUnreadable(key: string, message: IncompleteMessage, reason: string): void {

@@ -1,5 +1,6 @@
 // Transport-independent chunk types and validation. Chunk metadata is untrusted producer input, so it is checked before
 // anything is buffered.
+import type { ChunkOrigin } from '../core/message/chunk-origin.js';
 import type { EntryPosition } from '../core/message/message-id.js';
 import { seconds } from '../core/base/options.js';
 
@@ -25,17 +26,6 @@ export const MAX_CHUNKS = 10_000;
 /** Numbers of chunks and bytes are signed 32 bits in the protocol. */
 export const MAX_CHUNKED_BYTES = 2 ** 31 - 1;
 
-/** The chunk metadata that the producer declared. */
-export interface ChunkOfMessage {
-  /** Identifies the message among those of its producer. */
-  readonly uuid: string;
-  /** Zero-based. */
-  readonly index: number;
-  /** The number of chunks in the message. */
-  readonly count: number;
-  readonly totalBytes: number;
-}
-
 /** Other fields of the chunk's entry. */
 export interface ChunkEntry {
   readonly producerName: string;
@@ -47,7 +37,7 @@ export interface ChunkEntry {
 }
 
 /** A validated chunk. */
-export interface Chunk extends Omit<ChunkOfMessage, 'uuid'> {
+export interface Chunk extends Omit<ChunkOrigin, 'uuid'> {
   /** Identifies the message by producer name and uuid. */
   readonly key: string;
   /** When its producer began the message. */
@@ -55,7 +45,7 @@ export interface Chunk extends Omit<ChunkOfMessage, 'uuid'> {
 }
 
 /** @returns the validated chunk, or the reason why it is invalid. */
-export function joinableChunk(of: ChunkOfMessage, entry: ChunkEntry, maxMessageBytes: number): Chunk | string {
+export function joinableChunk(of: ChunkOrigin, entry: ChunkEntry, maxMessageBytes: number): Chunk | string {
   const { uuid, index, count, totalBytes } = of;
   const { producerName, publishTimeMs, bytes, uncompressedBytes } = entry;
   const what = `it is chunk ${index} of a message in ${count} chunks`;

@@ -80,7 +80,9 @@ export class ChunkedAcks {
   /** Call when the broker has confirmed the acknowledgement. */
   confirmed(message: ChunkedMessage): void {
     this.#forget(message);
-    keepNewest(this.#acknowledged, message.key, message.publishTimeMs);
+    this.#acknowledged.delete(message.key);
+    this.#acknowledged.set(message.key, message.publishTimeMs);
+    evictOldest(this.#acknowledged, MAX_REMEMBERED);
   }
 
   /** Everything up to `id` is acknowledged. */
@@ -105,20 +107,11 @@ export class ChunkedAcks {
     for (const message of this.#byLastChunk.values()) {
       if (this.#byKey.get(message.key) !== message) this.#byLastChunk.delete(message.last);
     }
-    for (const message of this.#byKey.values()) {
-      if (this.#byKey.size <= MAX_REMEMBERED) return;
-      this.#forget(message);
-    }
+    evictOldest(this.#byKey, MAX_REMEMBERED, (key) => this.#forget(this.#byKey.get(key) as ChunkedMessage));
   }
 
   #forget(message: ChunkedMessage): void {
     if (this.#byLastChunk.get(message.last) === message) this.#byLastChunk.delete(message.last);
     if (this.#byKey.get(message.key) === message) this.#byKey.delete(message.key);
   }
-}
-
-function keepNewest<V>(map: Map<string, V>, key: string, value: V): void {
-  map.delete(key);
-  map.set(key, value);
-  evictOldest(map, MAX_REMEMBERED);
 }

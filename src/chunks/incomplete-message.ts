@@ -84,7 +84,7 @@ export class IncompleteMessage {
     return this.#bytes <= chunk.totalBytes;
   }
 
-  /** Returns undefined if chunks are missing or `isShort` is true. */
+  /** Returns undefined if chunks are missing or `isTruncated` is true. */
   joined(): JoinedChunks | undefined {
     const { count, totalBytes } = this.#chunk;
     const [first, last] = [this.#parts.get(0), this.#parts.get(count - 1)];

@@ -5,6 +5,10 @@ export function notSupported(message: string): TransportError {
   return new TransportError('NOT_SUPPORTED', message, { retriable: false });
 }
 
+export function alreadyClosed(subject: string): TransportError {
+  return new TransportError('ALREADY_CLOSED', `${subject} is closed`, { retriable: false });
+}
+
 export function topicNotFound(topic: string): TransportError {
   return new TransportError('TOPIC_NOT_FOUND', `topic "${topic}" does not exist`, { retriable: false });
 }

@@ -120,38 +120,20 @@ export const DEFAULT_BROKER_OPTIONS: ResolvedBrokerOptions = defaultsOf(BROKER_O
 /** Lets a store pack the ledger id and entry id into one safe integer. */
 const MAX_LEDGER_ENTRIES = 2 ** 24;
 
-interface Parts {
-  readonly clock: unknown;
-  readonly store?: unknown;
-  readonly pendingAcks?: unknown;
-}
-
-/** Validates the object-valued options. The contents of `transactions` are validated separately. */
-export function checkParts({ clock, store, pendingAcks }: Parts, check: OptionChecker): void {
+/** Also checks the broker's collaborators, except `transactions`. @throws ConfigurationError listing every problem. */
+export function resolveBrokerOptions(options: BrokerOptions): ResolvedBrokerOptions {
+  const check = new OptionChecker('EmbeddedBroker');
+  check.options(options, [...optionNames(BROKER_OPTIONS), 'clock', 'store', 'transactions', 'pendingAcks']);
+  const { clock, store, pendingAcks, maxLedgerEntries } = options as Readonly<Record<string, unknown>>;
   const { now, setTimer } = (clock as Partial<Clock> | null | undefined) ?? {};
   if (typeof now !== 'function' || typeof setTimer !== 'function')
     check.problem(`"clock" must be a Clock, got ${describeValue(clock)}`);
   check.methods('store', store, ['append', 'acknowledge'], 'omit it to keep all data in memory');
   check.methods('pendingAcks', pendingAcks, ['open'], 'omit it to disable transactions');
-}
-
-/**
- * @param checkMore Validates the options that are not numbers or booleans. See `checkParts`.
- * @throws ConfigurationError listing every problem.
- */
-export function resolveBrokerOptions(
-  options: BrokerOptions,
-  checkMore: (check: OptionChecker) => void = () => undefined,
-): ResolvedBrokerOptions {
-  const check = new OptionChecker('EmbeddedBroker');
-  if (check.object('options', options)) {
-    check.unknownOptions(options, [...optionNames(BROKER_OPTIONS), 'clock', 'store', 'transactions', 'pendingAcks']);
-    checkMore(check);
-    checkValues(BROKER_OPTIONS, options, check);
-    const entries = Number(options['maxLedgerEntries'] ?? 0);
-    if (entries > MAX_LEDGER_ENTRIES)
-      check.problem(`"maxLedgerEntries" must be at most ${MAX_LEDGER_ENTRIES}, got ${entries}`);
-  }
+  checkValues(BROKER_OPTIONS, options, check);
+  const entries = Number(maxLedgerEntries ?? 0);
+  if (entries > MAX_LEDGER_ENTRIES)
+    check.problem(`"maxLedgerEntries" must be at most ${MAX_LEDGER_ENTRIES}, got ${entries}`);
   check.throwIfAny();
   return withDefaults(BROKER_OPTIONS, options);
 }

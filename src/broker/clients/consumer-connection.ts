@@ -4,10 +4,10 @@ import type { Clock, Timer } from '../../ports/clock.js';
 import { AckSet } from '../../core/client/ack-set.js';
 import type { BrokerConsumer, ConsumerSink, DeliveredEntry } from '../dispatch/broker-consumer.js';
 import { injectedLoss, type BrokerFaults, type ConnectionTarget } from './broker-faults.js';
-import type { Stored } from '../log/broker-store.js';
+import type { Stored } from '../../ports/broker-store.js';
 
 export interface ConnectionParts {
-  readonly place: ConnectionTarget;
+  readonly target: ConnectionTarget;
   readonly faults: BrokerFaults;
   readonly clock: Clock;
   /** Defers `run` to the broker's next turn, so that a running dispatch does not lose its consumer. */
@@ -59,16 +59,16 @@ export class ConsumerConnection implements ConsumerSink {
 
   deliver(delivered: DeliveredEntry): void {
     if (this.#isDropping) return;
-    const { faults, place } = this.#parts;
-    const fate = faults.none ? undefined : faults.drawDeliveryFaults(place);
-    if (fate === undefined && this.#delayed.length === 0) return this.#deliverToSink(delivered);
-    if (fate?.silentMs !== undefined) return this.#startDropping(fate.silentMs);
-    const kept = copyDelivery(delivered);
-    this.#deliverAfter(fate?.delayMs ?? 0, () => {
-      this.#deliverToSink(kept);
-      for (const ms of fate?.copiesAfterMs ?? []) this.#duplicateAfter(ms, kept);
+    const { faults, target } = this.#parts;
+    const drawn = faults.none ? undefined : faults.drawDeliveryFaults(target);
+    if (drawn === undefined && this.#delayed.length === 0) return this.#deliverToSink(delivered);
+    if (drawn?.silentMs !== undefined) return this.#startDropping(drawn.silentMs);
+    const original = copyDelivery(delivered);
+    this.#deliverAfter(drawn?.delayMs ?? 0, () => {
+      this.#deliverToSink(original);
+      for (const ms of drawn?.copiesAfterMs ?? []) this.#duplicateAfter(ms, original);
     });
-    if (fate?.disconnects === true) this.#deliverAfter(0, () => this.#startDropping(0));
+    if (drawn?.disconnects === true) this.#deliverAfter(0, () => this.#startDropping(0));
   }
 
   activeChanged(active: boolean): void {
@@ -101,8 +101,8 @@ export class ConsumerConnection implements ConsumerSink {
 
   /** Applies injected faults to an ack receipt. */
   receipt(stored: Stored): Stored {
-    const { faults, place } = this.#parts;
-    const lateMs = faults.none ? 0 : faults.drawReceiptDelay(place);
+    const { faults, target } = this.#parts;
+    const lateMs = faults.none ? 0 : faults.drawReceiptDelay(target);
     if (lateMs === 0) return stored;
     return new Promise<void>((resolve, reject) => {
       const fail = (): void => reject(injectedLoss('acknowledging'));

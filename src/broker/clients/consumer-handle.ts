@@ -1,22 +1,21 @@
 // The client's handle to a connected consumer. After a seek or unload disconnects it, calls fail with CONNECTION_LOST
 // and permits are ignored.
+import { alreadyClosed, notSupported } from '../base/broker-errors.js';
 import { PulseworkError, TransportError, describeValue } from '../../core/base/errors.js';
 import { checkMessageId, checkMessageIdList, formatMessageId, type MessageId } from '../../core/message/message-id.js';
 import { seeksMessage } from '../../core/client/topic-parts.js';
 import type { BrokerConsumer } from '../dispatch/broker-consumer.js';
-import type { Stored } from '../log/broker-store.js';
+import type { Stored } from '../../ports/broker-store.js';
 import type { ConsumerConnection } from './consumer-connection.js';
 import type { BrokerTopic } from '../topics/broker-topic.js';
 import { allStored, type TopicSubscription } from '../topics/topic-subscription.js';
-import type { MessagePosition } from '../log/entry.js';
+import type { EntryId, MessagePosition } from '../log/entry.js';
 import { alreadyAcknowledged } from '../transactions/pending-ack-errors.js';
-
-type EntryId = Pick<MessageId, 'ledgerId' | 'entryId'>;
 
 export class ConsumerHandle {
   /** Full name of the topic, with its partition. */
   readonly topic: string;
-  readonly #broker: BrokerTopic;
+  readonly #topic: BrokerTopic;
   readonly #subscription: TopicSubscription;
   readonly #consumer: BrokerConsumer;
   readonly #connection: ConsumerConnection;
@@ -29,7 +28,7 @@ export class ConsumerHandle {
     connection: ConsumerConnection,
   ) {
     this.topic = topic.name;
-    this.#broker = topic;
+    this.#topic = topic;
     this.#subscription = subscription;
     this.#consumer = consumer;
     this.#connection = connection;
@@ -43,24 +42,24 @@ export class ConsumerHandle {
   /** The topic's last stored entry, without a batch index. Undefined if there is none. */
   lastMessage(): MessageId | undefined {
     this.#checkConnected();
-    return this.#broker.lastMessage();
+    return this.#topic.lastMessage();
   }
 
   /** Returns the number of messages in a producer batch, or 0 if the entry is unknown or not a batch. */
   batchSizeOf({ ledgerId, entryId }: EntryId): number {
-    const { log } = this.#broker;
+    const { log } = this.#topic;
     return log.entryAt(log.positionOf(ledgerId, entryId) ?? -1)?.batchSize ?? 0;
   }
 
   /** Whether this is an acknowledged message of a batch that still has unacknowledged messages. */
   isAcknowledgedInBatch({ ledgerId, entryId, batchIndex }: MessageId): boolean {
-    const position = this.#broker.log.positionOf(ledgerId, entryId) ?? -1;
+    const position = this.#topic.log.positionOf(ledgerId, entryId) ?? -1;
     return batchIndex >= 0 && this.#subscription.cursor.unackedOf(position)?.has(batchIndex) === false;
   }
 
   /** Returns the topic's last deliverable entry and the mark-delete position. An entry id of -1 means none. */
   positions(): { readonly lastReadable: EntryId; readonly markDelete: EntryId } {
-    const { log } = this.#broker;
+    const { log } = this.#topic;
     let end = log.readEnd;
     while (end > log.first && log.entryAt(end - 1) === undefined) end -= 1;
     const markDelete = log.entryIdBefore(this.#subscription.cursor.markDelete + 1);
@@ -78,7 +77,7 @@ export class ConsumerHandle {
     if (!this.#consumer.connected) return;
     this.#consumer.grantPermits(permits);
     this.#subscription.reconcileTransactions();
-    this.#broker.transactions.used();
+    this.#topic.transactions.reconcileIfDue();
     this.#subscription.wake();
   }
 
@@ -168,7 +167,7 @@ export class ConsumerHandle {
     this.#checkConnected();
     seeksMessage(to);
     // A non-persistent topic has no history to seek in.
-    if (this.#broker.isVolatile) return;
+    if (this.#topic.isVolatile) return;
     this.#subscription.seek(this.#seekPosition(to));
   }
 
@@ -184,7 +183,7 @@ export class ConsumerHandle {
       throw new TransportError('BROKER_ERROR', `${this.#description()}: ${text}`, { retriable: true });
     }
     this.close();
-    this.#broker.deleteSubscription(name);
+    this.#topic.deleteSubscription(name);
   }
 
   /** Closes the consumer. Its unacknowledged messages are redelivered with unchanged redelivery counts. */
@@ -200,7 +199,7 @@ export class ConsumerHandle {
     const { type, name } = this.#subscription;
     if (type !== 'shared' && type !== 'key-shared') return;
     const rule = `cumulative acknowledgement needs an exclusive or failover subscription; "${name}" is ${type}`;
-    throw new TransportError('NOT_SUPPORTED', rule, { retriable: false });
+    throw notSupported(rule);
   }
 
   /** A trimmed entry was acknowledged by every subscription (T-10). */
@@ -211,7 +210,7 @@ export class ConsumerHandle {
   }
 
   #seekPosition(to: MessageId | Date | 'earliest' | 'latest'): MessagePosition {
-    const { log } = this.#broker;
+    const { log } = this.#topic;
     if (to === 'earliest') return { position: log.first, batchIndex: -1 };
     if (to === 'latest') return { position: log.end, batchIndex: -1 };
     if (to instanceof Date) return { position: log.positionAt(to.getTime()), batchIndex: -1 };
@@ -226,13 +225,12 @@ export class ConsumerHandle {
 
   #positionOf(id: MessageId): MessagePosition | undefined {
     checkMessageId(id);
-    const position = this.#broker.log.positionOf(id.ledgerId, id.entryId);
+    const position = this.#topic.log.positionOf(id.ledgerId, id.entryId);
     return position === undefined ? undefined : { position, batchIndex: id.batchIndex };
   }
 
   #checkOpen(): void {
-    if (this.#closed)
-      throw new TransportError('ALREADY_CLOSED', `${this.#description()} is closed`, { retriable: false });
+    if (this.#closed) throw alreadyClosed(this.#description());
   }
 
   #checkConnected(): void {

@@ -113,30 +113,20 @@ function resolveFault(name: FaultName, given: unknown, check: OptionChecker): Re
     check.problem(`"${name}.probability" must be a number from 0 to 1, got ${describeValue(probability)}`);
   if (times !== Infinity) check.positiveInteger(`${name}.times`, times);
   check.boolean(`${name}.stored`, stored);
-  return { probability, times, stored, ms: resolveFaultTime(name, rule, check) } as ResolvedFault;
-}
-
-function resolveFaultTime(
-  name: FaultName,
-  rule: Record<string, unknown>,
-  check: OptionChecker,
-): readonly [number, number] {
-  const time = TIMES[name];
-  if (time === undefined) return [0, 0];
-  const ms = rangeOf(rule[time.name] ?? time.ms);
+  const ms = time === undefined ? [0, 0] : rangeOf(rule[time.name] ?? time.ms);
   if (ms === undefined)
-    check.problem(`"${name}.${time.name}" must be an integer number of milliseconds or a [min, max] range`);
-  return ms ?? time.ms;
+    check.problem(`"${name}.${time?.name}" must be an integer number of milliseconds or a [min, max] range`);
+  return { probability, times, stored, ms } as ResolvedFault;
 }
 
 function rangeOf(value: unknown): readonly [number, number] | undefined {
   const [least, most, ...rest] = (Array.isArray(value) ? value : [value, value]) as readonly unknown[];
-  if (!isIntegerAtLeast(least) || !isIntegerAtLeast(most) || rest.length > 0) return undefined;
+  if (!isInteger(least) || !isInteger(most) || rest.length > 0) return undefined;
   return least >= 0 && least <= most && most <= MAX_DURATION_MS ? [least, most] : undefined;
 }
 
 /** Samples are integers, so they could fall outside a range with fractional bounds. */
-function isIntegerAtLeast(value: unknown): value is number {
+function isInteger(value: unknown): value is number {
   return Number.isSafeInteger(value);
 }
 

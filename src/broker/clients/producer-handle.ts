@@ -3,7 +3,7 @@ import { TransportError } from '../../core/base/errors.js';
 import type { EncodedMessage } from '../../core/message/message.js';
 import type { MessageId } from '../../core/message/message-id.js';
 import { checkSequenceId } from '../../core/message/sequence-id.js';
-import { notSupported, producerBusy, producerFenced } from '../base/broker-errors.js';
+import { alreadyClosed, notSupported, producerBusy, producerFenced } from '../base/broker-errors.js';
 import { injectedLoss, type BrokerFaults } from './broker-faults.js';
 import type { BrokerProducer } from '../topics/broker-producer.js';
 import { checkChunk } from '../topics/broker-requests.js';
@@ -77,8 +77,8 @@ export class ProducerHandle {
     this.#checkAttached();
     const copy = this.copyOf(message, sequenceId);
     if (chunk !== undefined) this.#checkChunk(chunk, copy);
-    if (transaction !== undefined && !this.hasJoined(transaction)) await this.#joined(transaction);
-    const fails = this.#faults();
+    if (transaction !== undefined && !this.hasJoined(transaction)) await this.#joinAndCheck(transaction);
+    const fails = this.#drawFault();
     const { topic, entries } = this.#parts;
     const { producerName } = this;
     const entry = entries.single(copy, this.topic, { producerName, sequenceId, transaction }, chunk);
@@ -108,8 +108,8 @@ export class ProducerHandle {
     this.#checkAttached();
     checkSequenceId(sequenceId);
     const copies = this.#parts.entries.batch(messages);
-    if (transaction !== undefined && !this.hasJoined(transaction)) await this.#joined(transaction);
-    const fails = this.#faults();
+    if (transaction !== undefined && !this.hasJoined(transaction)) await this.#joinAndCheck(transaction);
+    const fails = this.#drawFault();
     const { topic, entries } = this.#parts;
     const { producerName } = this;
     const entry = entries.batched(copies, this.topic, { producerName, sequenceId, transaction });
@@ -147,7 +147,7 @@ export class ProducerHandle {
     if (isVolatile) throw notSupported(`chunking is not supported on non-persistent topic "${name}"`);
   }
 
-  async #joined(transaction: string): Promise<void> {
+  async #joinAndCheck(transaction: string): Promise<void> {
     await this.join(transaction);
     this.#checkAttached();
   }
@@ -157,7 +157,7 @@ export class ProducerHandle {
   }
 
   /** @returns 'after' if an injected fault must fail the publish after the message is stored. */
-  #faults(): 'after' | undefined {
+  #drawFault(): 'after' | undefined {
     const { faults } = this.#parts;
     const fails = faults.none ? undefined : faults.drawPublishFault(this.topic);
     if (fails === 'before') throw injectedLoss('publishing');
@@ -170,7 +170,7 @@ export class ProducerHandle {
       case 'fenced':
         return producerFenced(`${subject} was fenced by a newer producer`);
       case 'closed':
-        return new TransportError('ALREADY_CLOSED', `${subject} is closed`, { retriable: false });
+        return alreadyClosed(subject);
       case 'waiting':
         return producerBusy(`${subject} is still waiting for exclusive access`);
       case 'attached':

@@ -2,7 +2,7 @@
 // delivered, so a batch can make them negative (S-11).
 import type { AckSet } from '../../core/client/ack-set.js';
 import type { Entry } from '../log/entry.js';
-import type { KeySharedSettings } from './key-selector.js';
+import type { KeySharedSettings } from './key-shared-settings.js';
 import { RedeliveryRate } from './redelivery-rate.js';
 
 /** An entry on its way to a client. */
@@ -59,13 +59,13 @@ export class BrokerConsumer {
   #blocked = false;
   #delivered = 0;
 
-  constructor(facts: ConsumerSettings, sink: ConsumerSink) {
-    this.name = facts.name;
-    this.priority = facts.priority;
-    this.#maxUnacked = facts.maxUnacked;
+  constructor(settings: ConsumerSettings, sink: ConsumerSink) {
+    this.name = settings.name;
+    this.priority = settings.priority;
+    this.#maxUnacked = settings.maxUnacked;
     this.sink = sink;
-    this.keyShared = facts.keyShared;
-    this.redeliveries = new RedeliveryRate(facts.nowMs);
+    this.keyShared = settings.keyShared;
+    this.redeliveries = new RedeliveryRate(settings.nowMs);
   }
 
   get permits(): number {

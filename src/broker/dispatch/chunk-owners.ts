@@ -69,10 +69,8 @@ export class ChunkOwners {
    * @returns The chunks that were waiting for it.
    */
   forget(consumer: BrokerConsumer): readonly number[] {
-    for (const [message, taker] of this.#owners) if (taker === consumer) this.#owners.delete(message);
-    const waiting = this.#waiting.get(consumer);
-    const positions: number[] = [];
-    for (let first = waiting?.shift(); first !== undefined; first = waiting?.shift()) positions.push(first);
+    for (const [message, owner] of this.#owners) if (owner === consumer) this.#owners.delete(message);
+    const positions = [...(this.#waiting.get(consumer) ?? [])];
     this.#waiting.delete(consumer);
     this.#size -= positions.length;
     return positions;

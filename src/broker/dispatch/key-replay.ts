@@ -88,8 +88,8 @@ export class KeyReplay<Consumer> {
   }
 
   /** Reassigns all waiting slots after the consumers change. */
-  reassign(takerOf: (slot: number) => Consumer | undefined): void {
-    for (const slot of this.#waiting.keys()) this.assign(slot, takerOf(slot));
+  reassign(consumerOf: (slot: number) => Consumer | undefined): void {
+    for (const slot of this.#waiting.keys()) this.assign(slot, consumerOf(slot));
   }
 
   /** Removes a consumer. The caller must then reassign the slots. */
@@ -104,9 +104,9 @@ export class KeyReplay<Consumer> {
   }
 
   #newSlot(slot: number): WaitingSlot<Consumer> {
-    const made = { positions: new MinHeap(), consumer: undefined };
-    this.#waiting.set(slot, made);
-    return made;
+    const created = { positions: new MinHeap(), consumer: undefined };
+    this.#waiting.set(slot, created);
+    return created;
   }
 
   #removeHead({ positions: { firstKey }, consumer }: WaitingSlot<Consumer>): void {
@@ -136,8 +136,8 @@ export class KeyReplay<Consumer> {
   #headsOf(consumer: Consumer): SlotHeads {
     const known = this.#heads.get(consumer);
     if (known !== undefined) return known;
-    const made = { freeSlots: new PositionSet(), retryingSlots: new PositionSet() };
-    this.#heads.set(consumer, made);
-    return made;
+    const created = { freeSlots: new PositionSet(), retryingSlots: new PositionSet() };
+    this.#heads.set(consumer, created);
+    return created;
   }
 }

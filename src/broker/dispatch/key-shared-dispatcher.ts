@@ -3,10 +3,14 @@
 // until it is acknowledged (PIP-493, K-20 to K-32).
 import type { BrokerConsumer } from './broker-consumer.js';
 import type { DispatchContext, DispatcherStats } from './dispatcher.js';
+import { HashRing } from './hash-ring.js';
 import { KeyReplay } from './key-replay.js';
+import type { KeySharedSettings } from './key-shared-settings.js';
 import type { KeySelector } from './slots.js';
 import { MultiDispatcher } from './multi-dispatcher.js';
 import { RetryingHashes } from './retrying-hashes.js';
+import { SplitRanges } from './split-ranges.js';
+import { StickyRanges } from './sticky-ranges.js';
 
 /** The consumer that holds a hash's unacknowledged entries, and their count. */
 interface HashOwnership {
@@ -17,6 +21,7 @@ interface HashOwnership {
 export class KeySharedDispatcher extends MultiDispatcher {
   readonly type = 'key-shared';
   readonly #selector: KeySelector<BrokerConsumer>;
+  /** If false, a key that moves is not drained first (K-15). */
   readonly #ordered: boolean;
   /**
    * The single holder of each slot (K-08). A slot is draining while its holder differs from the selector's choice
@@ -29,11 +34,13 @@ export class KeySharedDispatcher extends MultiDispatcher {
   readonly #retrying = new RetryingHashes();
   readonly #replay = new KeyReplay<BrokerConsumer>((slot) => this.#retrying.earliest(slot));
 
-  /** @param ordered false: a key that moves is not drained first (K-15). */
-  constructor(context: DispatchContext, selector: KeySelector<BrokerConsumer>, ordered: boolean) {
+  /** @param settings Those of the first consumer. */
+  constructor(context: DispatchContext, settings: KeySharedSettings | undefined) {
     super(context);
-    this.#selector = selector;
-    this.#ordered = ordered;
+    if (settings?.stickyRanges === undefined)
+      this.#selector = context.options.keySharedConsistentHashing ? new HashRing() : new SplitRanges();
+    else this.#selector = new StickyRanges((owner) => owner.keyShared?.stickyRanges ?? []);
+    this.#ordered = settings?.allowOutOfOrder !== true;
   }
 
   dispatch(): void {
@@ -43,7 +50,7 @@ export class KeySharedDispatcher extends MultiDispatcher {
 
   override stats(): DispatcherStats {
     const { hashes, positions } = this.#retrying;
-    return { ...super.stats(), retryingHashes: hashes, retryingPositions: positions };
+    return { ...super.stats(), drainingHashes: this.#draining, retryingHashes: hashes, retryingPositions: positions };
   }
 
   override negativeAcknowledgeOrdered(
@@ -69,10 +76,6 @@ export class KeySharedDispatcher extends MultiDispatcher {
 
   protected get replaySize(): number {
     return this.#replay.size;
-  }
-
-  protected get drainingHashes(): number {
-    return this.#draining;
   }
 
   /** @throws TransportError NOT_ALLOWED, without changing state, if the selector rejects the consumer. */
@@ -161,8 +164,8 @@ export class KeySharedDispatcher extends MultiDispatcher {
     if (this.#isFull) return;
     const { keySharedLookAheadPerConsumer: each, keySharedLookAheadPerSubscription: all } = this.context.options;
     const lookAhead = Math.min(each * this.consumers.length, all);
-    let someCanTake = this.consumers.some((consumer) => consumer.canReceive());
-    while (someCanTake && this.#replay.size < lookAhead) {
+    let anyCanReceive = this.consumers.some((consumer) => consumer.canReceive());
+    while (anyCanReceive && this.#replay.size < lookAhead) {
       const position = this.nextUnread();
       if (position === undefined) return;
       const slot = this.#slotAt(position);
@@ -171,7 +174,7 @@ export class KeySharedDispatcher extends MultiDispatcher {
         this.#replay.add(position, slot, recipient);
       } else {
         this.#sendInSlot(slot, recipient, position);
-        if (!recipient.canReceive()) someCanTake = this.consumers.some((consumer) => consumer.canReceive());
+        if (!recipient.canReceive()) anyCanReceive = this.consumers.some((consumer) => consumer.canReceive());
       }
     }
   }

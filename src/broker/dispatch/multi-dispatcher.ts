@@ -2,7 +2,7 @@
 // and delayed delivery. Subclasses choose the consumer.
 import type { BrokerConsumer } from './broker-consumer.js';
 import { DelayedPositions } from './delayed-positions.js';
-import type { DispatchContext, Dispatcher, DispatcherStats } from './dispatcher.js';
+import { EMPTY_DISPATCHER_STATS, type DispatchContext, type Dispatcher, type DispatcherStats } from './dispatcher.js';
 import { positionsInRange } from '../base/positions-in-range.js';
 import type { EntryPart } from './pending-positions.js';
 
@@ -37,7 +37,6 @@ export abstract class MultiDispatcher implements Dispatcher {
   protected abstract clearReplay(): void;
   /** Called when `consumer` no longer holds an entry, after an ack or a redelivery request. */
   protected abstract released(consumer: BrokerConsumer, position: number): void;
-  protected abstract get drainingHashes(): number;
 
   get consumers(): readonly BrokerConsumer[] {
     return this.#consumers;
@@ -86,10 +85,8 @@ export abstract class MultiDispatcher implements Dispatcher {
   }
 
   redeliver(consumer: BrokerConsumer, positions: Iterable<number>): void {
-    for (const position of positions) {
-      if (!this.#requestRedelivery(consumer, position)) continue;
-      this.#incrementRedeliveries(position);
-    }
+    for (const position of positions)
+      if (this.#requestRedelivery(consumer, position)) this.#incrementRedeliveries(position);
     this.context.schedule();
   }
 
@@ -140,10 +137,7 @@ export abstract class MultiDispatcher implements Dispatcher {
    */
   acknowledgedUpTo(from: number, to: number): void {
     for (const consumer of this.#consumers) {
-      for (const position of positionsInRange(consumer.pending, from, to)) {
-        this.#changeUnacked(-consumer.forget(position));
-        this.released(consumer, position);
-      }
+      for (const position of positionsInRange(consumer.pending, from, to)) this.#removePending(consumer, position);
     }
     for (const position of positionsInRange(this.#counts, from, to)) this.#clearRedeliveries(position);
     this.forgetReplayRange(from, to);
@@ -161,13 +155,11 @@ export abstract class MultiDispatcher implements Dispatcher {
 
   stats(): DispatcherStats {
     return {
+      ...EMPTY_DISPATCHER_STATS,
       replay: this.replaySize,
       delayed: this.#delayed.size,
       redeliveries: this.#redeliveries,
       blocked: this.#blocked,
-      drainingHashes: this.drainingHashes,
-      retryingHashes: 0,
-      retryingPositions: 0,
     };
   }
 

@@ -71,19 +71,13 @@ export class PendingPositions {
     for (const position of positionsInRange(this.#holders, from, to)) this.remove({ position, indexes: undefined });
   }
 
-  /** Returns the transaction's pending acks in ascending order. */
-  ofTransaction(transaction: string): readonly EntryPart[] {
-    const positions = [...(this.#positions.get(transaction) ?? [])].sort((a, b) => a - b);
-    return positions.map((position) => {
-      const holders = this.#holders.get(position);
-      const indexes = holders instanceof Map ? indexesOf(holders, transaction) : undefined;
-      return { position, indexes };
-    });
-  }
-
   /** Removes and returns the transaction's pending acks in ascending order. */
   take(transaction: string): readonly EntryPart[] {
-    const parts = this.ofTransaction(transaction);
+    const positions = [...(this.#positions.get(transaction) ?? [])].sort((a, b) => a - b);
+    const parts = positions.map((position) => {
+      const holders = this.#holders.get(position);
+      return { position, indexes: holders instanceof Map ? indexesOf(holders, transaction) : undefined };
+    });
     for (const part of parts) this.remove(part);
     return parts;
   }
@@ -95,15 +89,15 @@ export class PendingPositions {
   }
 
   #removeIndexes(position: number, holders: Map<number, string>, indexes: readonly number[]): void {
-    const concerned = new Set<string>();
+    const affected = new Set<string>();
     for (const index of indexes) {
       const transaction = holders.get(index);
-      if (transaction !== undefined) concerned.add(transaction);
+      if (transaction !== undefined) affected.add(transaction);
       holders.delete(index);
     }
     if (holders.size === 0) this.#holders.delete(position);
     const left = new Set(holders.values());
-    for (const transaction of concerned) if (!left.has(transaction)) this.#forget(transaction, position);
+    for (const transaction of affected) if (!left.has(transaction)) this.#forget(transaction, position);
   }
 
   #forget(transaction: string, position: number): void {

@@ -22,9 +22,8 @@ export class RetryingHashes {
   add(position: number, slot: number): void {
     if (this.#slotOf.has(position)) return;
     this.#slotOf.set(position, slot);
-    const known = this.#positions.get(slot);
-    const positions = known ?? new MinHeap();
-    if (known === undefined) this.#positions.set(slot, positions);
+    const positions = this.#positions.get(slot) ?? new MinHeap();
+    this.#positions.set(slot, positions);
     positions.push(position, position);
   }
 

@@ -25,10 +25,6 @@ export class SharedDispatcher extends MultiDispatcher {
     return this.#replay.size + this.#chunks.size;
   }
 
-  protected get drainingHashes(): number {
-    return 0;
-  }
-
   protected consumerAdded(): void {
     // A new consumer needs no state here.
   }
@@ -92,12 +88,12 @@ export class SharedDispatcher extends MultiDispatcher {
     const entry = this.context.log.entryAt(position);
     const chunk = entry?.chunk;
     if (entry === undefined || chunk === undefined) return this.send(consumer, position);
-    const taker = this.#chunks.ownerOf(entry, chunk, consumer);
-    if (!taker.canReceive()) {
-      this.#chunks.wait(taker, position);
+    const owner = this.#chunks.ownerOf(entry, chunk, consumer);
+    if (!owner.canReceive()) {
+      this.#chunks.wait(owner, position);
       return false;
     }
-    const isSent = this.send(taker, position);
+    const isSent = this.send(owner, position);
     if (isSent) this.#chunks.sent(entry, chunk);
     return isSent;
   }

@@ -167,8 +167,11 @@ export class SingleActiveDispatcher implements Dispatcher {
     const chosen = chooseActive(this.#context.topic, this.#consumers);
     if (chosen === this.#active) return false;
     this.#active = chosen;
-    if (chosen === undefined) this.#cancelTakeover();
-    else this.#startTakeover();
+    if (chosen !== undefined) this.#startTakeover();
+    else {
+      this.#takeover?.cancel();
+      this.#takeover = undefined;
+    }
     return true;
   }
 
@@ -183,11 +186,6 @@ export class SingleActiveDispatcher implements Dispatcher {
     this.#takeover = undefined;
     this.reset();
     if (this.type === 'failover') for (const consumer of this.#consumers) this.#report(consumer);
-  }
-
-  #cancelTakeover(): void {
-    this.#takeover?.cancel();
-    this.#takeover = undefined;
   }
 
   #report(consumer: BrokerConsumer): void {

@@ -23,7 +23,10 @@ export class SplitRanges<Owner> implements KeySelector<Owner> {
       this.#ranges = [{ end: RANGE_SLOTS, owner }];
       return;
     }
-    if (size < 2) throw noRangeLeft(this.#ranges.length);
+    if (size < 2) {
+      const text = `No more range can assigned to new consumer, assigned consumers ${this.#ranges.length}`;
+      throw new TransportError('NOT_ALLOWED', text, { retriable: false });
+    }
     const lower = { end: largest.end - (size >> 1), owner };
     this.#ranges = this.#ranges.toSpliced(index, 0, lower);
   }
@@ -54,9 +57,4 @@ export class SplitRanges<Owner> implements KeySelector<Owner> {
     }
     return largest;
   }
-}
-
-function noRangeLeft(consumers: number): TransportError {
-  const text = `No more range can assigned to new consumer, assigned consumers ${consumers}`;
-  return new TransportError('NOT_ALLOWED', text, { retriable: false });
 }

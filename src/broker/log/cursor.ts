@@ -86,9 +86,9 @@ export class Cursor {
   #ackSet(position: number, batchSize: number): AckSet {
     const known = this.#batches.get(position);
     if (known !== undefined) return known;
-    const made = new AckSet(batchSize);
-    this.#batches.set(position, made);
-    return made;
+    const created = new AckSet(batchSize);
+    this.#batches.set(position, created);
+    return created;
   }
 
   #moveTo(markDelete: number): void {

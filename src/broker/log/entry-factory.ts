@@ -62,17 +62,21 @@ export class EntryFactory {
     }
     const { bytes } = message;
     this.#checkSize(bytes, topic);
-    const facts = { bytes, publishTimeMs };
-    if (isInTransaction(origin)) return new TransactionEntry(message, facts, origin, chunk);
-    return chunk === undefined ? new Entry(message, facts, origin) : new ChunkEntry(message, facts, origin, chunk);
+    const metadata = { bytes, publishTimeMs };
+    if (isInTransaction(origin)) return new TransactionEntry(message, metadata, origin, chunk);
+    return chunk === undefined
+      ? new Entry(message, metadata, origin)
+      : new ChunkEntry(message, metadata, origin, chunk);
   }
 
   /** @throws TransportError MESSAGE_TOO_LARGE. */
   batched(messages: readonly StoredMessage[], topic: string, origin: EntryOrigin): Entry {
     const bytes = messages.reduce((sum, message) => sum + message.bytes, 0);
     this.#checkSize(bytes, topic);
-    const facts = { bytes, publishTimeMs: this.#clock.now() };
-    return isInTransaction(origin) ? new TransactionEntry(messages, facts, origin) : new Entry(messages, facts, origin);
+    const metadata = { bytes, publishTimeMs: this.#clock.now() };
+    return isInTransaction(origin)
+      ? new TransactionEntry(messages, metadata, origin)
+      : new Entry(messages, metadata, origin);
   }
 
   #checkSize(bytes: number, topic: string): void {

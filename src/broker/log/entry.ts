@@ -10,6 +10,11 @@ export interface MessagePosition {
   readonly batchIndex: number;
 }
 
+export interface EntryId {
+  readonly ledgerId: number;
+  readonly entryId: number;
+}
+
 /** The producer metadata of an entry. */
 export interface EntryOrigin {
   readonly producerName: string;
@@ -33,12 +38,12 @@ export class Entry {
   /** @param content An array for a producer batch, even if it has only one message. */
   constructor(
     content: EncodedMessage | readonly EncodedMessage[],
-    facts: { readonly publishTimeMs: number; readonly bytes: number },
+    metadata: { readonly publishTimeMs: number; readonly bytes: number },
     origin: EntryOrigin,
   ) {
     this.#content = content;
-    this.publishTimeMs = facts.publishTimeMs;
-    this.bytes = facts.bytes;
+    this.publishTimeMs = metadata.publishTimeMs;
+    this.bytes = metadata.bytes;
     this.producerName = origin.producerName;
     this.sequenceId = origin.sequenceId;
   }
@@ -98,11 +103,11 @@ export class ChunkEntry extends Entry {
 
   constructor(
     part: EncodedMessage,
-    facts: { readonly publishTimeMs: number; readonly bytes: number },
+    metadata: { readonly publishTimeMs: number; readonly bytes: number },
     origin: EntryOrigin,
     { uuid, index, count, totalBytes }: ChunkOrigin,
   ) {
-    super(part, facts, origin);
+    super(part, metadata, origin);
     this.#chunk = { uuid, index, count, totalBytes };
   }
 
@@ -118,11 +123,11 @@ export class TransactionEntry extends Entry {
 
   constructor(
     content: EncodedMessage | readonly EncodedMessage[],
-    facts: { readonly publishTimeMs: number; readonly bytes: number },
+    metadata: { readonly publishTimeMs: number; readonly bytes: number },
     origin: EntryOrigin & { readonly transaction: string },
     chunk?: ChunkOrigin,
   ) {
-    super(content, facts, origin);
+    super(content, metadata, origin);
     this.#transaction = origin.transaction;
     this.#chunk = chunk && { ...chunk };
   }

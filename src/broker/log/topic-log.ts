@@ -1,7 +1,7 @@
 // The entries of one topic in ledgers. Inside the broker an entry is named by its position, counted from 0 over all
 // ledgers of the topic, so that order and distance are plain numbers; outside by ledger and entry id.
 import { firstIndex } from '../base/bisect.js';
-import type { Entry } from './entry.js';
+import type { Entry, EntryId } from './entry.js';
 
 export interface LedgerLimits {
   /** A ledger is full at this many entries, or at this many bytes. */
@@ -132,11 +132,15 @@ export class TopicLog {
     return ledger.first + entryId;
   }
 
+  /** Returns undefined if the entry was trimmed. */
+  entryIdAt(position: number): EntryId | undefined {
+    const ledger = this.ledgerOf(position);
+    return ledger && { ledgerId: ledger.id, entryId: position - ledger.first };
+  }
+
   /** Returns the id before `position`. Entry -1 precedes a ledger's first entry, and -1:-1 precedes all ledgers. */
-  entryIdBefore(position: number): { readonly ledgerId: number; readonly entryId: number } {
-    const ledger = this.ledgerOf(position - 1);
-    if (ledger === undefined) return { ledgerId: this.firstLedgerId, entryId: -1 };
-    return { ledgerId: ledger.id, entryId: position - 1 - ledger.first };
+  entryIdBefore(position: number): EntryId {
+    return this.entryIdAt(position - 1) ?? { ledgerId: this.firstLedgerId, entryId: -1 };
   }
 
   /** Returns the last position at or before this id, even if the entry was trimmed. */

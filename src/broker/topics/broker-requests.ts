@@ -1,4 +1,5 @@
 // Producer and consumer requests, with validation that reports all problems at once.
+import { checkOptions, option, type OptionTable } from '../../core/base/option-table.js';
 import { ACCESS_MODES, type AccessMode } from '../../core/message/access-mode.js';
 import { PulseworkError, describeValue } from '../../core/base/errors.js';
 import { OptionChecker } from '../../core/base/options.js';
@@ -51,53 +52,28 @@ export interface ForceOption {
   readonly force?: boolean | undefined;
 }
 
-const CONSUMER_FIELDS: readonly (keyof ConsumerRequest)[] = [
-  'topic',
-  'subscription',
-  'type',
-  'initialPosition',
-  'consumerName',
-  'priority',
-  'stickyRanges',
-  'allowOutOfOrder',
-];
+const CONSUMER_FIELDS = {
+  topic: option.checkedSeparately(),
+  subscription: option.nonEmptyString({ required: 'a non-empty string' }),
+  type: option.oneOf(SUBSCRIPTION_TYPES, { required: `one of ${SUBSCRIPTION_TYPES.join(', ')}` }),
+  initialPosition: option.oneOf(['earliest', 'latest'], { required: 'one of earliest, latest' }),
+  consumerName: option.nonEmptyString({ required: 'a non-empty string' }),
+  priority: option.satisfying('a non-negative integer', (value) => isInteger(value) && value >= 0),
+  stickyRanges: option.custom((check, _, ranges) => stickyRangeProblems(ranges).forEach((text) => check.problem(text))),
+  allowOutOfOrder: option.boolean(),
+} satisfies OptionTable<ConsumerRequest>;
 
 /** @throws ConfigurationError */
 export function checkConsumerRequest(request: Unchecked<ConsumerRequest>, sink: unknown): void {
   const check = new OptionChecker('subscribe');
   check.methods('sink', sink ?? null, ['deliver', 'activeChanged', 'disconnected'], 'a ConsumerSink');
-  if (check.object('request', request)) checkConsumerFields(request, check);
+  if (check.object('request', request)) {
+    checkOptions(CONSUMER_FIELDS, request, check);
+    const { type, stickyRanges, allowOutOfOrder } = request;
+    if (type !== 'key-shared' && (stickyRanges !== undefined || allowOutOfOrder !== undefined))
+      check.problem('"stickyRanges" and "allowOutOfOrder" require a key-shared subscription');
+  }
   check.throwIfAny();
-}
-
-function checkConsumerFields(request: Unchecked<ConsumerRequest>, check: OptionChecker): void {
-  check.unknownOptions(request, CONSUMER_FIELDS);
-  check.required(request, {
-    subscription: 'a non-empty string',
-    consumerName: 'a non-empty string',
-    type: `one of ${SUBSCRIPTION_TYPES.join(', ')}`,
-    initialPosition: 'one of earliest, latest',
-  });
-  check.nonEmptyString('subscription', request.subscription);
-  check.nonEmptyString('consumerName', request.consumerName);
-  check.oneOf('type', request.type, SUBSCRIPTION_TYPES);
-  check.oneOf('initialPosition', request.initialPosition, ['earliest', 'latest']);
-  const { priority } = request;
-  if (priority !== undefined && !(Number.isSafeInteger(priority) && Number(priority) >= 0)) {
-    check.problem(`"priority" must be a non-negative integer, got ${describeValue(priority)}`);
-  }
-  for (const problem of keySharedProblems(request)) check.problem(problem);
-}
-
-function keySharedProblems({ type, stickyRanges, allowOutOfOrder }: Unchecked<ConsumerRequest>): string[] {
-  const problems = stickyRanges === undefined ? [] : stickyRangeProblems(stickyRanges);
-  if (allowOutOfOrder !== undefined && typeof allowOutOfOrder !== 'boolean') {
-    problems.push(`"allowOutOfOrder" must be true or false, got ${describeValue(allowOutOfOrder)}`);
-  }
-  if (type !== 'key-shared' && (stickyRanges !== undefined || allowOutOfOrder !== undefined)) {
-    problems.push('"stickyRanges" and "allowOutOfOrder" require a key-shared subscription');
-  }
-  return problems;
 }
 
 /** @throws ConfigurationError */
@@ -115,10 +91,8 @@ export function checkProducerRequest(request: Unchecked<ProducerRequest>, discon
 /** @throws ConfigurationError */
 export function checkForce(call: string, options: Unchecked<ForceOption>): void {
   const check = new OptionChecker(call);
-  if (check.object('options', options)) {
-    check.unknownOptions(options, ['force']);
-    check.boolean('force', options.force);
-  }
+  check.options(options, ['force']);
+  check.boolean('force', options.force);
   check.throwIfAny();
 }
 
@@ -154,20 +128,20 @@ export function checkChunk(chunk: Unchecked<ChunkOrigin>, bytes: number): void {
     const { uuid, index, count, totalBytes } = chunk;
     check.unknownOptions(chunk, ['uuid', 'index', 'count', 'totalBytes']);
     check.nonEmptyString('uuid', uuid ?? null);
-    if (!isWhole(count) || count < 2) {
+    if (!isInteger(count) || count < 2) {
       check.problem(`"count" must be an integer of 2 or more, got ${describeValue(count)}`);
     }
-    if (!isWhole(index) || index < 0 || (isWhole(count) && index >= count)) {
+    if (!isInteger(index) || index < 0 || (isInteger(count) && index >= count)) {
       check.problem(`"index" must be an integer from 0 to "count" - 1, got ${describeValue(index)}`);
     }
-    if (!isWhole(totalBytes) || totalBytes < bytes) {
+    if (!isInteger(totalBytes) || totalBytes < bytes) {
       check.problem(`"totalBytes" must be an integer of ${bytes} or more, got ${describeValue(totalBytes)}`);
     }
   }
   check.throwIfAny();
 }
 
-function isWhole(value: unknown): value is number {
+function isInteger(value: unknown): value is number {
   return Number.isSafeInteger(value);
 }
 

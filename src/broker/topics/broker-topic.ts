@@ -4,8 +4,8 @@ import type { InitialPosition } from '../../core/message/subscription-spec.js';
 import { partitionOf } from '../../core/message/topic-name.js';
 import { notSupported, inUseError, subscriptionNotFound, topicTerminated } from '../base/broker-errors.js';
 import type { BrokerProducer } from './broker-producer.js';
-import { isDurable, type Stored } from '../log/broker-store.js';
-import type { StoredTopic } from '../../ports/broker-store.js';
+import { isDurable } from '../log/broker-store.js';
+import type { Stored, StoredTopic } from '../../ports/broker-store.js';
 import { Deduplication } from './deduplication.js';
 import type { Entry } from '../log/entry.js';
 import { gapsOf, restoreAcknowledged, restoredLedgers } from './restored-topic.js';
@@ -40,12 +40,12 @@ export class BrokerTopic {
   #messagesIn = 0;
   #terminated = false;
 
-  constructor(facts: Omit<TopicContext, 'log' | 'onLedgerConsumed' | 'isVolatile'>, nextLedgerId: () => number) {
-    const { name, clock } = facts;
+  constructor(context: Omit<TopicContext, 'log' | 'onLedgerConsumed' | 'isVolatile'>, nextLedgerId: () => number) {
+    const { name, clock } = context;
     this.name = name;
     this.partition = partitionOf(name);
     this.isVolatile = isNonPersistentName(name);
-    const options = this.isVolatile ? { ...facts.options, ...NON_PERSISTENT_OPTIONS } : facts.options;
+    const options = this.isVolatile ? { ...context.options, ...NON_PERSISTENT_OPTIONS } : context.options;
     this.log = new TopicLog({ entries: options.maxLedgerEntries, bytes: options.maxLedgerBytes }, nextLedgerId);
     this.producers = new TopicProducers(name);
     this.#deduplication = options.deduplication
@@ -53,14 +53,14 @@ export class BrokerTopic {
           this.#context.store.changed?.({ kind: 'producer-forgotten', topic: name, producerName }),
         )
       : undefined;
-    const store = this.isVolatile ? nonPersistentStore(facts.store) : facts.store;
+    const store = this.isVolatile ? nonPersistentStore(context.store) : context.store;
     const { isVolatile, log } = this;
-    this.#context = { ...facts, options, store, isVolatile, log, onLedgerConsumed: () => this.#trimIfConsumed() };
+    this.#context = { ...context, options, store, isVolatile, log, onLedgerConsumed: () => this.#trimIfConsumed() };
     const readable = (): void => this.#wake();
     const dropped = (positions: readonly number[]): void => this.#dropped(positions);
     const written = (): Stored => (isDurable(store) ? store.written() : undefined);
     const buffered = { name, log, clock, written, readable, dropped };
-    this.transactions = new TopicTransactions(buffered, isVolatile, facts.transactionBuffers);
+    this.transactions = new TopicTransactions(buffered, isVolatile, context.transactionBuffers);
   }
 
   /** Restores the stored state. Call this first. */
@@ -71,9 +71,9 @@ export class BrokerTopic {
     const gaps = gapsOf(ledgers);
     for (const stored of subscriptions) {
       const markDelete = this.log.lastPositionUpTo(stored.ledgerId, stored.entryId);
-      const made = this.#addSubscription(stored.name, markDelete);
-      restoreAcknowledged(made.cursor, this.log, stored);
-      for (const position of gaps) made.cursor.acknowledge(position);
+      const subscription = this.#addSubscription(stored.name, markDelete);
+      restoreAcknowledged(subscription.cursor, this.log, stored);
+      for (const position of gaps) subscription.cursor.acknowledge(position);
     }
     const entries = ledgers.flatMap((ledger) => ledger.entries);
     for (const entry of entries) this.#messagesIn += entry?.messages.length ?? 0;
@@ -225,10 +225,10 @@ export class BrokerTopic {
   }
 
   #addSubscription(name: string, markDelete: number): TopicSubscription {
-    const made = new TopicSubscription(name, this.#context, markDelete);
-    if (this.#terminated) made.topicTerminated();
-    this.#subscriptions.set(name, made);
-    return made;
+    const subscription = new TopicSubscription(name, this.#context, markDelete);
+    if (this.#terminated) subscription.topicTerminated();
+    this.#subscriptions.set(name, subscription);
+    return subscription;
   }
 
   /** Waits for transaction operations in progress. Open transactions stay open. */
@@ -238,7 +238,7 @@ export class BrokerTopic {
   }
 
   #notifyDisconnected(producers: readonly BrokerProducer[]): void {
-    for (const producer of producers) this.#context.turn.later(() => producer.notifyDisconnected());
+    for (const producer of producers) this.#context.scheduler.later(() => producer.notifyDisconnected());
   }
 
   /** Skips entries that the store rejected. */

@@ -24,10 +24,10 @@ export class Deduplication {
   /** The last activity of each disconnected producer, oldest first. */
   readonly #inactiveSince = new Map<string, number>();
 
-  /** @param forgotten Called with the name of a producer whose state has expired. */
-  constructor(clock: Clock, forgotten: (name: string) => void = () => undefined) {
+  /** @param onExpired Called with the name of a producer whose state has expired. */
+  constructor(clock: Clock, onExpired: (name: string) => void = () => undefined) {
     this.#clock = clock;
-    this.#onExpired = forgotten;
+    this.#onExpired = onExpired;
   }
 
   /** Restores stored sequence ids. */
@@ -60,7 +60,10 @@ export class Deduplication {
       return true;
     }
     if (sequenceId <= known.stored) return false;
-    if (sequenceId <= known.pushed) throw duplicateInFlightError();
+    if (sequenceId <= known.pushed) {
+      const text = 'Cannot determine whether the message is a duplicate at this time';
+      throw new TransportError('BROKER_ERROR', text, { retriable: true });
+    }
     known.pushed = highest;
     return true;
   }
@@ -118,9 +121,4 @@ function isBeforeLastChunk({ chunk }: Entry): boolean {
 /** Messages of a batch have consecutive ids. */
 function highestOf({ sequenceId, messageCount }: Entry): number {
   return sequenceId + messageCount - 1;
-}
-
-function duplicateInFlightError(): TransportError {
-  const text = 'Cannot determine whether the message is a duplicate at this time';
-  return new TransportError('BROKER_ERROR', text, { retriable: true });
 }

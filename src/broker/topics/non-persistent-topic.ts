@@ -1,7 +1,7 @@
 // Non-persistent topics deliver immediately to consumers with permits, or drop the message. They have no storage,
 // redelivery counts, delays, deduplication or distinct positions.
 import type { ConsumerSink } from '../dispatch/broker-consumer.js';
-import type { BrokerStore } from '../log/broker-store.js';
+import type { BrokerStore } from '../../ports/broker-store.js';
 
 /** The id of every non-persistent message, as on Pulsar. */
 export const NON_PERSISTENT_ID = { ledgerId: 0, entryId: 0 } as const;

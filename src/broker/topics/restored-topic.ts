@@ -46,10 +46,8 @@ function restoredEntry(stored: StoredEntry): Entry {
   const [only] = messages;
   if (only === undefined) throw new RangeError('a stored entry must contain at least one message');
   const content = batchSize > 0 ? messages : only;
-  const [facts, origin] = [
-    { publishTimeMs, bytes },
-    { producerName, sequenceId },
-  ];
-  if (transaction !== undefined) return new TransactionEntry(content, facts, { ...origin, transaction }, chunk);
-  return chunk === undefined ? new Entry(content, facts, origin) : new ChunkEntry(only, facts, origin, chunk);
+  const metadata = { publishTimeMs, bytes };
+  const origin = { producerName, sequenceId };
+  if (transaction !== undefined) return new TransactionEntry(content, metadata, { ...origin, transaction }, chunk);
+  return chunk === undefined ? new Entry(content, metadata, origin) : new ChunkEntry(only, metadata, origin, chunk);
 }

@@ -47,17 +47,21 @@ export class TopicProducers {
         this.#admit(producer);
         return [];
       case 'exclusive':
-        this.#checkFree();
+        if (this.#hasExclusiveProducer)
+          throw producerFenced(`topic "${this.#topic}" has an existing exclusive producer`);
+        if (this.#live.size > 0) throw producerFenced(`topic "${this.#topic}" has existing shared producers`);
         this.#admitExclusive(producer);
         return [];
       case 'wait-for-exclusive':
-        if (this.#hasExclusiveProducer || this.#live.size > 0) this.#enqueue(producer);
-        else this.#admitExclusive(producer);
+        if (this.#hasExclusiveProducer || this.#live.size > 0) {
+          producer.wait();
+          this.#waiting.push(producer);
+        } else this.#admitExclusive(producer);
         return [];
       case 'exclusive-with-fencing': {
-        const out = this.#fenceAll();
+        const disconnected = this.#fenceAll();
         this.#admitExclusive(producer);
-        return out;
+        return disconnected;
       }
     }
   }
@@ -76,19 +80,13 @@ export class TopicProducers {
 
   /** Disconnects all producers, which may then reconnect. @returns The producers, including waiting ones. */
   disconnectAll(): readonly BrokerProducer[] {
-    const all = [...this.#live.values(), ...this.#waiting];
-    this.#onLastProducerRemoved();
+    const all = this.#removeAll();
     for (const producer of all) producer.setState('disconnected');
     return all;
   }
 
   get #hasExclusiveProducer(): boolean {
     return this.#exclusive !== undefined || this.#waiting.length > 0;
-  }
-
-  #checkFree(): void {
-    if (this.#hasExclusiveProducer) throw producerFenced(`topic "${this.#topic}" has an existing exclusive producer`);
-    if (this.#live.size > 0) throw producerFenced(`topic "${this.#topic}" has existing shared producers`);
   }
 
   /** Names are reserved on admission, so a waiting producer may have the same name as the active one. */
@@ -106,25 +104,20 @@ export class TopicProducers {
     this.#exclusive = producer;
   }
 
-  #enqueue(producer: BrokerProducer): void {
-    producer.wait();
-    this.#waiting.push(producer);
-  }
-
   /**
    * Fences the owner and waiting producers permanently. As on Pulsar 4.0.7, shared producers are only disconnected, and
    * are rejected until the topic is free.
    */
   #fenceAll(): readonly BrokerProducer[] {
-    const all = [...this.#live.values(), ...this.#waiting];
-    this.#onLastProducerRemoved();
+    const all = this.#removeAll();
     for (const producer of all) producer.setState(producer.accessMode === 'shared' ? 'disconnected' : 'fenced');
     return all.filter(({ state }) => state === 'disconnected');
   }
 
-  #onLastProducerRemoved(): void {
+  #removeAll(): readonly BrokerProducer[] {
+    const all = [...this.#live.values(), ...this.#waiting.splice(0)];
     this.#live.clear();
-    this.#waiting = [];
     this.#exclusive = undefined;
+    return all;
   }
 }

@@ -124,11 +124,11 @@ export class TopicRegistry {
     if (known !== undefined) return known;
     const parent = this.#partitioned.get(withoutPartition(full));
     if (parent !== undefined && partitionOf(full) >= parent.partitions) throw topicNotFound(full);
-    const made = this.#parts.create(full);
-    this.#topics.set(full, made);
-    if (!made.isVolatile) this.#parts.changed({ kind: 'topic-created', topic: full });
+    const created = this.#parts.create(full);
+    this.#topics.set(full, created);
+    if (!created.isVolatile) this.#parts.changed({ kind: 'topic-created', topic: full });
     this.#notifyWatchers(full);
-    return made;
+    return created;
   }
 
   /** The topic, or its partitions. @throws TransportError TOPIC_NOT_FOUND. */

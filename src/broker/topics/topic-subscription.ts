@@ -5,15 +5,17 @@ import type { Clock } from '../../ports/clock.js';
 import type { BrokerConsumer } from '../dispatch/broker-consumer.js';
 import { transactionsDisabled } from '../base/broker-errors.js';
 import type { ResolvedBrokerOptions } from '../base/broker-options.js';
-import { isDurable, type BrokerStore, type Stored } from '../log/broker-store.js';
+import type { BrokerStore, Stored } from '../../ports/broker-store.js';
+import { isDurable } from '../log/broker-store.js';
 import { Cursor } from '../log/cursor.js';
 import type { DispatchContext, Dispatcher, DispatcherStats } from '../dispatch/dispatcher.js';
-import { keySelectorFor, keySharedConflict, type KeySharedSettings } from '../dispatch/key-selector.js';
+import { keySharedConflict, type KeySharedSettings } from '../dispatch/key-shared-settings.js';
 import { KeySharedDispatcher } from '../dispatch/key-shared-dispatcher.js';
 import { SharedDispatcher } from '../dispatch/shared-dispatcher.js';
 import { SingleActiveDispatcher } from '../dispatch/single-active-dispatcher.js';
 import type { TopicLog } from '../log/topic-log.js';
 import type { PendingAckStoreProvider } from '../transactions/pending-ack-store.js';
+import type { PendingAcks } from '../transactions/pending-acks.js';
 import { SubscriptionAcks, type SubscriptionSteps } from '../transactions/subscription-acks.js';
 import type { TransactionBuffers } from '../transactions/topic-transactions.js';
 import type { DispatchScheduler } from '../dispatch/dispatch-scheduler.js';
@@ -34,7 +36,7 @@ export interface TopicContext {
   readonly clock: Clock;
   readonly options: ResolvedBrokerOptions;
   readonly store: BrokerStore;
-  readonly turn: DispatchScheduler;
+  readonly scheduler: DispatchScheduler;
   /** Whether the topic is non-persistent. It drops messages that cannot be delivered immediately. */
   readonly isVolatile: boolean;
   /** Stores transactional acks. Undefined if transactions are disabled. */
@@ -51,7 +53,7 @@ export class TopicSubscription {
   readonly #topic: TopicContext;
   #dispatcher: Dispatcher | undefined;
   /** The acks of open transactions. Created on first use. */
-  #inTransactions: SubscriptionAcks | undefined;
+  #transactionAcks: SubscriptionAcks | undefined;
   /** On a non-persistent topic, drops undelivered entries after each dispatch. */
   readonly #dropUndelivered = { dispatch: () => this.#dropAll() };
   /** Whether the topic is terminated. */
@@ -97,7 +99,7 @@ export class TopicSubscription {
     const dispatcher = known?.type === type ? known : this.#newDispatcher(type, consumer.keyShared);
     dispatcher.add(consumer);
     this.#dispatcher = dispatcher;
-    this.#inTransactions?.connecting();
+    this.#transactionAcks?.connecting();
     if (this.#terminated) this.#notifyEndOfTopic();
   }
 
@@ -114,13 +116,13 @@ export class TopicSubscription {
     this.#disconnectAll();
     // A durable store keeps every ack that it confirmed.
     if (!isDurable(this.#topic.store)) this.cursor.clearBatchIndexAcks();
-    this.#inTransactions?.reopen();
+    this.#transactionAcks?.reopen();
   }
 
   /** Disconnects all consumers of the deleted subscription and discards its pending acks. */
   remove(): void {
     this.#disconnectAll();
-    this.#inTransactions?.remove();
+    this.#transactionAcks?.remove();
   }
 
   /** Consumers are notified of the end of the topic once the backlog is empty (G-13). */
@@ -169,7 +171,7 @@ export class TopicSubscription {
       ? this.cursor.acknowledgeIndex(position, place.batchIndex, batchSize)
       : this.cursor.acknowledge(position);
     if (effect === 'duplicate') return this.#record(position, single ? place.batchIndex : -1, false);
-    this.#inTransactions?.acknowledged(position, effect === 'partial' ? place.batchIndex : -1);
+    this.#transactionAcks?.current.acknowledged(position, effect === 'partial' ? place.batchIndex : -1);
     if (effect === 'partial') this.#dispatcher?.acknowledgedOne(consumer, position);
     else this.#dispatcher?.acknowledged(consumer, position);
     const stored = this.#record(position, effect === 'partial' ? place.batchIndex : -1, false);
@@ -195,22 +197,22 @@ export class TopicSubscription {
    * @throws TransportError TRANSACTION_CONFLICT, TRANSACTION_ENDED; NOT_ALLOWED if transactions are disabled.
    */
   async acknowledgeIn(transaction: string, places: readonly MessagePosition[]): Promise<void> {
-    await this.#transactional().acknowledge(transaction, places);
+    await this.#requirePendingAcks().acknowledge(transaction, places);
   }
 
   /** The cumulative form of `acknowledgeIn`. @throws TransportError as for `acknowledgeIn`. */
   async acknowledgeUpToIn(transaction: string, place: MessagePosition): Promise<void> {
-    await this.#transactional().acknowledgeUpTo(transaction, place);
+    await this.#requirePendingAcks().acknowledgeUpTo(transaction, [place]);
   }
 
   /** Waits for transactional acknowledgements in progress. Open transactions stay open. */
   async closeTransactions(): Promise<void> {
-    await this.#inTransactions?.close();
+    await this.#transactionAcks?.close();
   }
 
   /** Periodically checks for finished transactions in case a notification was missed. */
   reconcileTransactions(): void {
-    this.#inTransactions?.used();
+    this.#transactionAcks?.current.reconcileIfDue();
   }
 
   /** Disconnects consumers and starts over at this message: the broker sends it first (S-28). */
@@ -247,14 +249,14 @@ export class TopicSubscription {
   #notifyDisconnected(consumers: readonly BrokerConsumer[]): void {
     for (const consumer of consumers) {
       consumer.connected = false;
-      this.#topic.turn.later(() => consumer.sink.disconnected());
+      this.#topic.scheduler.later(() => consumer.sink.disconnected());
     }
   }
 
   #acknowledgeEntriesUpTo(position: number): Stored {
     const from = this.cursor.markDelete + 1;
     if (!this.cursor.acknowledgeUpTo(position)) return this.#record(position, -1, true);
-    this.#inTransactions?.acknowledgedRange(from, this.cursor.markDelete);
+    this.#transactionAcks?.current.acknowledgedRange(from, this.cursor.markDelete);
     this.#dispatcher?.acknowledgedUpTo(from, position);
     const stored = this.#record(position, -1, true);
     this.#trim();
@@ -267,32 +269,28 @@ export class TopicSubscription {
     this.#notifyDisconnected(disconnected);
   }
 
-  #transactional(): SubscriptionAcks {
-    const acks = this.#inTransactions ?? this.#openAcks();
+  #requirePendingAcks(): PendingAcks {
+    const acks = (this.#transactionAcks ?? this.#openAcks())?.current;
     if (acks === undefined) throw transactionsDisabled();
-    acks.used();
+    acks.reconcileIfDue();
     return acks;
   }
 
   #openAcks(): SubscriptionAcks | undefined {
     const { pendingAcks, isVolatile } = this.#topic;
     if (pendingAcks === undefined || isVolatile) return undefined;
-    this.#inTransactions = new SubscriptionAcks(this.#topic, this.#transactionSteps(), pendingAcks);
-    return this.#inTransactions;
-  }
-
-  #transactionSteps(): SubscriptionSteps {
-    const { name, cursor } = this;
-    return {
-      name,
-      cursor,
-      left: (part) => this.#dispatcher?.removeFromConsumer(part),
+    const steps: SubscriptionSteps = {
+      subscription: this.name,
+      cursor: this.cursor,
+      removeFromConsumer: (part) => this.#dispatcher?.removeFromConsumer(part),
       acknowledge: (place) => this.acknowledge(undefined, place),
       acknowledgeUpTo: (place) => this.acknowledgeUpTo(undefined, place),
       redeliver: (positions) => this.#dispatcher?.releaseAborted(positions),
       ready: () => this.wake(),
       failed: () => this.#disconnectAll(),
     };
+    this.#transactionAcks = new SubscriptionAcks(this.#topic, steps, pendingAcks);
+    return this.#transactionAcks;
   }
 
   #record(position: number, batchIndex: number, cumulative: boolean): Stored {
@@ -307,7 +305,7 @@ export class TopicSubscription {
 
   #notifyEndOfTopic(): void {
     if (this.backlog > 0) return;
-    for (const consumer of this.consumers) this.#topic.turn.later(() => consumer.sink.endOfTopic?.());
+    for (const consumer of this.consumers) this.#topic.scheduler.later(() => consumer.sink.endOfTopic?.());
   }
 
   #trim(): void {
@@ -330,7 +328,7 @@ export class TopicSubscription {
   }
 
   #newDispatcher(type: SubscriptionType, keyShared: KeySharedSettings | undefined): Dispatcher {
-    const { name: topic, log, clock, options, turn, isVolatile } = this.#topic;
+    const { name: topic, log, clock, options, scheduler, isVolatile } = this.#topic;
     const context = {
       topic,
       log,
@@ -339,20 +337,21 @@ export class TopicSubscription {
       cursor: this.cursor,
       honoursDelays: !isVolatile,
       schedule: () => this.#schedule(dispatcher),
-      later: (report: () => void) => turn.later(report),
+      later: (report: () => void) => scheduler.later(report),
       skip: (position: number) => this.skip([position]),
-      hasPendingAck: (position: number) => this.#inTransactions?.withholds(position) === true,
-      unackedOf: (position: number) => (this.#inTransactions ?? this.cursor).unackedOf(position),
+      hasPendingAck: (position: number) => this.#transactionAcks?.current.withholds(position) === true,
+      unackedOf: (position: number) => (this.#transactionAcks?.current ?? this.cursor).unackedOf(position),
     };
     const dispatcher = dispatcherFor(type, context, keyShared);
     return dispatcher;
   }
 
   #schedule(dispatcher: Dispatcher): void {
-    const { turn, isVolatile } = this.#topic;
-    if (this.#inTransactions?.isReady === false) return;
-    turn.schedule(dispatcher);
-    if (isVolatile) turn.schedule(this.#dropUndelivered);
+    const { scheduler, isVolatile } = this.#topic;
+    // Nothing may be dispatched before the pending acks are recovered.
+    if (this.#transactionAcks !== undefined && this.#transactionAcks.current.state !== 'ready') return;
+    scheduler.schedule(dispatcher);
+    if (isVolatile) scheduler.schedule(this.#dropUndelivered);
   }
 
   /** Sent entries need no acknowledgement, and unsent entries are dropped. */
@@ -376,11 +375,8 @@ function dispatcherFor(
   switch (type) {
     case 'shared':
       return new SharedDispatcher(context);
-    case 'key-shared': {
-      const isSticky = keyShared?.stickyRanges !== undefined;
-      const selector = keySelectorFor<BrokerConsumer>(isSticky, context.options.keySharedConsistentHashing);
-      return new KeySharedDispatcher(context, selector, keyShared?.allowOutOfOrder !== true);
-    }
+    case 'key-shared':
+      return new KeySharedDispatcher(context, keyShared);
     case 'exclusive':
     case 'failover':
       return new SingleActiveDispatcher(type, context);

@@ -1,5 +1,5 @@
 // Converts between acknowledged log positions, pending entry parts, and stored records keyed by ledger and entry id.
-import type { MessagePosition } from '../log/entry.js';
+import type { EntryId, MessagePosition } from '../log/entry.js';
 import type { AckedEntry } from './pending-ack-store.js';
 import type { EntryPart } from '../dispatch/pending-positions.js';
 
@@ -9,7 +9,7 @@ interface BatchSizes {
 }
 
 interface EntryIdLookup extends BatchSizes {
-  idOf(position: number): { readonly ledgerId: number; readonly entryId: number };
+  idOf(position: number): EntryId;
 }
 
 interface PositionLookup {
@@ -41,19 +41,14 @@ export function normalizePosition({ position, batchIndex }: MessagePosition, bat
   return { position, batchIndex: isInside ? batchIndex : -1 };
 }
 
-export function ackedEntries(parts: readonly EntryPart[], ids: EntryIdLookup): readonly AckedEntry[] {
-  return parts.map(({ position, indexes }) => ({
-    ...ids.idOf(position),
-    batch: indexes === undefined ? null : { size: ids.batchSizeAt(position), indexes },
-  }));
+export function ackedEntry({ position, indexes }: EntryPart, ids: EntryIdLookup): AckedEntry {
+  return { ...ids.idOf(position), batch: indexes === undefined ? null : { size: ids.batchSizeAt(position), indexes } };
 }
 
 /** Converts a cumulative ack, listing all batch indexes up to its own. @param place See `normalizePosition`. */
 export function cumulativeAckedEntry({ position, batchIndex }: MessagePosition, ids: EntryIdLookup): AckedEntry {
   const indexes = batchIndex < 0 ? undefined : Array.from({ length: batchIndex + 1 }, (_, index) => index);
-  const [entry] = ackedEntries([{ position, indexes }], ids);
-  if (entry === undefined) throw new RangeError('internal error: an acknowledgement did not resolve to an entry');
-  return entry;
+  return ackedEntry({ position, indexes }, ids);
 }
 
 /** Returns undefined if the entry was trimmed. */

@@ -5,23 +5,31 @@ import { OptionChecker } from '../../core/base/options.js';
 import type { TransactionId } from '../../core/message/transaction-id.js';
 import type { Clock } from '../../ports/clock.js';
 import type { MetadataStore } from '../../ports/metadata-store.js';
+import { removeRecordsOf } from './buffer-records.js';
 import { resolveCoordinatorOptions, type CoordinatorOptions } from './coordinator-options.js';
 import { PendingCloses } from './pending-closes.js';
-import { removeLeftovers, type ExistingTopic } from './orphaned-records.js';
 import { metadataPendingAckLogs } from './pending-ack-log.js';
 import { DispatchingPendingAckStoreProvider } from './pending-ack-providers.js';
 import type { PendingAckOwner, PendingAckStoreProvider } from './pending-ack-store.js';
 import { TransactionBuffers } from './topic-transactions.js';
 import { TransactionCoordinator, type NewTransaction, type TransactionAction } from './transaction-coordinator.js';
+import { allDone } from './transaction-ending.js';
 import { storeFailed } from './transaction-errors.js';
 import { TxnMetadataStore } from './txn-metadata-store.js';
-import { segmentKey, subscriptionKey } from './txn-paths.js';
+import { parseSegmentKey, parseSubscriptionKey, segmentKey, subscriptionKey } from './txn-paths.js';
 
 export interface BrokerTransactionOptions extends CoordinatorOptions {
   /** Stores all transaction state. The broker opens and closes this store. */
   readonly store: MetadataStore;
   /** Called with background errors. The failed operation is retried. @default errors are ignored */
   readonly onFailed?: ((error: Error) => void) | undefined;
+}
+
+/** A topic in the broker's store. */
+interface ExistingTopic {
+  /** The full name, including any partition suffix. */
+  readonly name: string;
+  readonly subscriptions: readonly { readonly name: string }[];
 }
 
 const STORE_METHODS = ['open', 'get', 'put', 'delete', 'append', 'children', 'scanIndex', 'watch', 'close'] as const;
@@ -49,10 +57,10 @@ export class BrokerTransactions {
     this.#coordinator = new TransactionCoordinator({
       ...{ store: this.#records, clock, options: coordinator, onSweepFailed: report },
     });
-    const places = { records: this.#records, report };
-    this.buffers = new TransactionBuffers(places, (topic) => this.#hasLeftovers(() => segmentKey(topic)));
+    const dependencies = { records: this.#records, report };
+    this.buffers = new TransactionBuffers(dependencies, (topic) => this.#hasLeftovers(() => segmentKey(topic)));
     this.#pendingCloses = new PendingCloses(report);
-    this.#provider = new DispatchingPendingAckStoreProvider({ ...places, logs: metadataPendingAckLogs(store) });
+    this.#provider = new DispatchingPendingAckStoreProvider({ ...dependencies, logs: metadataPendingAckLogs(store) });
     this.pendingAcks = this.#lazyProvider(this.#provider);
   }
 
@@ -64,12 +72,12 @@ export class BrokerTransactions {
   /**
    * Recovers the state left by earlier brokers. Runs automatically before the first transaction, but a durable broker
    * must call it before loading topics. Safe to call again, including after a failure.
-   * @param kept All existing topics, passed only by a broker with exclusive use of the store. Open transactions are
+   * @param existing All existing topics, passed only by a broker with exclusive use of the store. Open transactions are
    * then aborted, because their clients are gone, and records of deleted topics and subscriptions are removed.
    * @throws Any error from the store.
    */
-  open(kept?: readonly ExistingTopic[]): Promise<void> {
-    this.#opening ??= this.#open(kept).catch((error: unknown) => {
+  open(existing?: readonly ExistingTopic[]): Promise<void> {
+    this.#opening ??= this.#open(existing).catch((error: unknown) => {
       this.#opening = undefined;
       throw error;
     });
@@ -77,9 +85,9 @@ export class BrokerTransactions {
   }
 
   /** @throws TransportError from the coordinator, or any error from the store. */
-  async begin(wanted: NewTransaction): Promise<TransactionId> {
+  async begin(request: NewTransaction): Promise<TransactionId> {
     await this.open().catch(asStoreFailed);
-    return this.#coordinator.newTransaction(wanted);
+    return this.#coordinator.newTransaction(request);
   }
 
   /** @throws TransportError from the coordinator, or any error from the store. */
@@ -93,22 +101,42 @@ export class BrokerTransactions {
     await this.#opening?.catch(() => undefined);
     await this.#coordinator.close();
     await this.buffers.closed();
-    await this.#pendingCloses.allRemoved();
+    await this.#pendingCloses.waitForAll();
     await this.#options.store.close();
   }
 
-  async #open(kept: readonly ExistingTopic[] | undefined): Promise<void> {
+  async #open(existing: readonly ExistingTopic[] | undefined): Promise<void> {
     await this.#options.store.open();
     const left = [await this.#records.writtenSegments(), await this.#records.acknowledgingSubscriptions()];
     for (const key of left.flat()) this.#leftoverKeys.add(key);
     // A full disk must not prevent topics from loading. Timeouts or the next broker finish a failed cleanup.
-    if (kept !== undefined) await this.#cleanUp(kept).catch(this.#report);
+    if (existing !== undefined) await this.#cleanUp(existing).catch(this.#report);
     await this.#coordinator.start();
   }
 
-  async #cleanUp(kept: readonly ExistingTopic[]): Promise<void> {
+  /** Aborts open transactions, and removes the records that a crash during a deletion left behind. */
+  async #cleanUp(existing: readonly ExistingTopic[]): Promise<void> {
     await this.#coordinator.abortOpen();
-    await removeLeftovers({ records: this.#records, provider: this.#provider, left: this.#leftoverKeys }, kept);
+    const orphans = new Set(this.#leftoverKeys);
+    for (const { name, subscriptions } of existing) {
+      orphans.delete(segmentKey(name));
+      for (const subscription of subscriptions) orphans.delete(subscriptionKey(name, subscription.name));
+    }
+    await allDone([...orphans].map((key) => this.#removeOrphan(key)));
+  }
+
+  async #removeOrphan(key: string): Promise<void> {
+    const owner = parseSubscriptionKey(key);
+    if (owner === undefined) await removeRecordsOf(parseSegmentKey(key), this.#records);
+    else {
+      const store = await this.#provider.open(owner);
+      try {
+        await store.removeAll();
+      } finally {
+        await store.close();
+      }
+    }
+    this.#leftoverKeys.delete(key);
   }
 
   #hasLeftovers(keyOf: () => string): boolean {
@@ -122,10 +150,10 @@ export class BrokerTransactions {
       mayHaveRecords: (owner) => this.#hasLeftovers(() => keyOf(owner)),
       open: async (owner) => {
         await this.open();
-        await this.#pendingCloses.left(keyOf(owner));
+        await this.#pendingCloses.waitFor(keyOf(owner));
         return provider.open(owner);
       },
-      onSubscriptionDeleted: (owner, removed) => this.#pendingCloses.leave(keyOf(owner), removed),
+      onSubscriptionDeleted: (owner, removed) => this.#pendingCloses.add(keyOf(owner), removed),
     };
   }
 }

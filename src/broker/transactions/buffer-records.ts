@@ -1,12 +1,12 @@
 // Persists a topic's aborted transactions and its watermark of applied outcomes, so that recovery works after
 // transaction headers are deleted (T-45, T-46).
-import type { Stored } from '../log/broker-store.js';
+import type { EntryId } from '../log/entry.js';
+import type { Stored } from '../../ports/broker-store.js';
 import type { TopicLog } from '../log/topic-log.js';
 import { allDone } from './transaction-ending.js';
 import { isEnded } from './transaction-errors.js';
 import type { TxnMetadataStore } from './txn-metadata-store.js';
 import type { FinalState } from './txn-paths.js';
-import type { StoredEntryId } from './txn-records.js';
 
 export interface RecordedTopic {
   readonly name: string;
@@ -27,7 +27,7 @@ export class BufferRecords {
   readonly #records: TxnMetadataStore;
   readonly #ended = new Map<string, EndedTransaction>();
   /** The last entry of each transaction that is recorded as aborted. */
-  readonly #aborted = new Map<string, StoredEntryId>();
+  readonly #aborted = new Map<string, EntryId>();
   #watermark = -1;
   /** Serializes writes, because their order matters. */
   #writing: Promise<void> = Promise.resolve();
@@ -40,8 +40,8 @@ export class BufferRecords {
   /** Reads the stored state. The watermark is a position, or -1 if none is stored. */
   async read(): Promise<{ readonly watermark: number; readonly aborted: ReadonlySet<string> }> {
     const { name, log } = this.#topic;
-    const place = await this.#records.readWatermark(name);
-    if (place !== undefined) this.#watermark = log.lastPositionUpTo(place.ledgerId, place.entryId);
+    const id = await this.#records.readWatermark(name);
+    if (id !== undefined) this.#watermark = log.lastPositionUpTo(id.ledgerId, id.entryId);
     for (const { transaction, ledgerId, entryId } of await this.#records.abortedOn(name))
       this.#aborted.set(transaction, { ledgerId, entryId });
     const aborted = new Set(this.#aborted.keys());
@@ -75,7 +75,7 @@ export class BufferRecords {
   }
 
   /** Inherits outcomes that the previous buffer could not record. Their dropped entries are no longer in the log. */
-  takeOver(before: BufferRecords): void {
+  inherit(before: BufferRecords): void {
     for (const [transaction, ended] of before.#ended) this.#ended.set(transaction, ended);
   }
 
@@ -100,14 +100,16 @@ export class BufferRecords {
     if (this.#aborted.size === 0) return;
     const { name, log } = this.#topic;
     // Compare ledgers: if the store rejected the last entry, earlier entries may still exist.
-    const gone = [...this.#aborted].filter(([, { ledgerId }]) => log.ledgerCount === 0 || ledgerId < log.firstLedgerId);
-    for (const [transaction, place] of gone) {
+    const trimmed = [...this.#aborted].filter(
+      ([, { ledgerId }]) => log.ledgerCount === 0 || ledgerId < log.firstLedgerId,
+    );
+    for (const [transaction, id] of trimmed) {
       this.#aborted.delete(transaction);
       // Wait until the entries are deleted from storage, or the next broker would treat them as committed.
       this.#writing = this.#writing
         .then(() => this.#topic.written())
         .then(() => this.#records.deleteAborted(name, transaction))
-        .catch(() => void this.#aborted.set(transaction, place));
+        .catch(() => void this.#aborted.set(transaction, id));
     }
   }
 
@@ -122,10 +124,13 @@ export class BufferRecords {
     const ended = [...this.#ended];
     for (const [transaction, { state, last }] of ended) {
       if (state !== 'ABORTED' || last === undefined) continue;
-      const place = placeOf(this.#topic.log, last);
-      if (place !== undefined) await this.#writeAborted(transaction, place);
-      // The entry was trimmed. Until it is deleted from storage, the next broker would treat it as committed.
-      else await this.#topic.written();
+      const id = this.#topic.log.entryIdAt(last);
+      // Until a trimmed entry is deleted from storage, the next broker would treat it as committed.
+      if (id === undefined) await this.#topic.written();
+      else if (!this.#aborted.has(transaction)) {
+        await this.#records.writeAborted(this.#topic.name, { transaction, ...id });
+        this.#aborted.set(transaction, id);
+      }
     }
     await this.#moveWatermark(firstHidden());
     for (const [transaction, { state, last }] of ended) {
@@ -138,19 +143,13 @@ export class BufferRecords {
     this.trimmed();
   }
 
-  async #writeAborted(transaction: string, place: StoredEntryId): Promise<void> {
-    if (this.#aborted.has(transaction)) return;
-    await this.#records.writeAborted(this.#topic.name, { transaction, ...place });
-    this.#aborted.set(transaction, place);
-  }
-
   async #moveWatermark(firstHidden: number): Promise<void> {
     const { name, log } = this.#topic;
     const reached = Math.min(firstHidden, log.end) - 1;
     if (reached <= this.#watermark) return;
-    const place = placeOf(log, reached);
+    const id = log.entryIdAt(reached);
     // Trimmed entries need no watermark.
-    if (place !== undefined) await this.#records.writeWatermark(name, place);
+    if (id !== undefined) await this.#records.writeWatermark(name, id);
     this.#watermark = reached;
   }
 
@@ -159,12 +158,6 @@ export class BufferRecords {
     const own = ops.filter(({ op }) => op.kind === 'WRITE' && op.segment === this.#topic.name);
     await allDone(own.map(({ path }) => this.#records.deleteOp(path)));
   }
-}
-
-/** Returns undefined if the entry was trimmed. */
-function placeOf(log: TopicLog, position: number): StoredEntryId | undefined {
-  const ledger = log.ledgerOf(position);
-  return ledger && { ledgerId: ledger.id, entryId: position - ledger.first };
 }
 
 /** Removes the records of a deleted topic, given its full name. If it rejects, some records may remain. */

@@ -15,7 +15,15 @@ export class LoggedPendingAckStore implements PendingAckStore {
   /** Replays the records in order. Commit and abort marks are reapplied, since they may not have taken effect. */
   async replay(target: PendingAckTarget): Promise<void> {
     this.#checkOpen();
-    for (const record of await this.#log.read()) await this.#replayOne(record, target);
+    for (const record of await this.#log.read()) {
+      const { transaction } = record;
+      if (record.kind === 'individual') target.individual(transaction, record.entries);
+      else if (record.kind === 'cumulative') target.cumulative(transaction, record.entry);
+      else {
+        await (record.kind === 'commit' ? target.committed(transaction) : target.aborted(transaction));
+        await this.applied(transaction);
+      }
+    }
   }
 
   appendIndividual(transaction: string, entries: readonly AckedEntry[]): Promise<void> {
@@ -52,24 +60,6 @@ export class LoggedPendingAckStore implements PendingAckStore {
   close(): Promise<void> {
     this.#closing ??= this.#log.close();
     return this.#closing;
-  }
-
-  async #replayOne(record: PendingAckRecord, target: PendingAckTarget): Promise<void> {
-    const { transaction } = record;
-    switch (record.kind) {
-      case 'individual':
-        target.individual(transaction, record.entries);
-        return;
-      case 'cumulative':
-        target.cumulative(transaction, record.entry);
-        return;
-      case 'commit':
-        await target.committed(transaction);
-        return this.applied(transaction);
-      case 'abort':
-        await target.aborted(transaction);
-        return this.applied(transaction);
-    }
   }
 
   async #append(record: PendingAckRecord): Promise<void> {

@@ -4,7 +4,7 @@ import type { SequenceWatch } from '../../ports/metadata-store.js';
 import { OpenTransactions } from './open-transactions.js';
 import { pendingAckStoreClosed } from './pending-ack-errors.js';
 import type { AckedEntry, PendingAckOwner, PendingAckStore, PendingAckTarget } from './pending-ack-store.js';
-import { allDone } from './transaction-ending.js';
+import { allDone, deleteAckOps } from './transaction-ending.js';
 import { isEnded } from './transaction-errors.js';
 import type { StoredOp, TxnMetadataStore } from './txn-metadata-store.js';
 import type { FinalState } from './txn-paths.js';
@@ -60,7 +60,7 @@ export class MetadataPendingAckStore implements PendingAckStore {
 
   async applied(transaction: string): Promise<void> {
     this.#checkOpen();
-    await this.#deleteOps(transaction);
+    await deleteAckOps(this.#records, this.#owner, transaction);
     this.#open.delete(transaction);
   }
 
@@ -71,9 +71,7 @@ export class MetadataPendingAckStore implements PendingAckStore {
   async removeAll(): Promise<void> {
     this.#checkOpen();
     this.#open.clear();
-    const { topic, subscription } = this.#owner;
-    const own = await this.#records.acksOf(topic, subscription);
-    await allDone(own.map(({ path }) => this.#records.deleteOp(path)));
+    await deleteAckOps(this.#records, this.#owner);
   }
 
   async close(): Promise<void> {
@@ -90,10 +88,10 @@ export class MetadataPendingAckStore implements PendingAckStore {
     // Apply ended transactions first, because an open one may have acknowledged the same messages later.
     for (const [transaction, own] of ops) {
       const state = states.get(transaction);
-      if (state === 'COMMITTED') takeOver(target, transaction, own);
+      if (state === 'COMMITTED') restoreAcks(target, transaction, own);
       if (state !== undefined && state !== 'OPEN') await this.#open.ended(transaction, state);
     }
-    for (const [transaction, own] of ops) if (states.get(transaction) === 'OPEN') takeOver(target, transaction, own);
+    for (const [transaction, own] of ops) if (states.get(transaction) === 'OPEN') restoreAcks(target, transaction, own);
   }
 
   /** One operation per position (T-39). */
@@ -120,16 +118,7 @@ export class MetadataPendingAckStore implements PendingAckStore {
   /** Applies the outcome to the subscription, then deletes the transaction's operations (T-40). */
   async #apply(transaction: string, state: FinalState): Promise<void> {
     await (state === 'COMMITTED' ? this.#target?.committed(transaction) : this.#target?.aborted(transaction));
-    await this.#deleteOps(transaction);
-  }
-
-  async #deleteOps(transaction: string): Promise<void> {
-    const own = (await this.#records.opsOf(transaction)).filter(({ op }) => this.#isOwn(op));
-    await allDone(own.map(({ path }) => this.#records.deleteOp(path)));
-  }
-
-  #isOwn(op: StoredOp['op']): boolean {
-    return op.kind === 'ACK' && op.segment === this.#owner.topic && op.subscription === this.#owner.subscription;
+    await deleteAckOps(this.#records, this.#owner, transaction);
   }
 
   #checkOpen(): void {
@@ -137,7 +126,7 @@ export class MetadataPendingAckStore implements PendingAckStore {
   }
 }
 
-function takeOver(target: PendingAckTarget, transaction: string, ops: readonly StoredOp<AckOp>[]): void {
+function restoreAcks(target: PendingAckTarget, transaction: string, ops: readonly StoredOp<AckOp>[]): void {
   const individual = ops.filter(({ op }) => op.cumulative === null).map(({ op }) => op);
   if (individual.length > 0) target.individual(transaction, individual);
   for (const { op } of ops) if (op.cumulative !== null) target.cumulative(transaction, op);

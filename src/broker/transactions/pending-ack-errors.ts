@@ -1,4 +1,5 @@
 // Errors for transactional acknowledgements, with the wire client's error codes and Pulsar's messages.
+import type { EntryId } from '../log/entry.js';
 import { PulseworkError, TransportError } from '../../core/base/errors.js';
 import { transactionText, type TransactionId } from '../../core/message/transaction-id.js';
 import { parseTransactionKey } from './txn-paths.js';
@@ -10,12 +11,6 @@ export interface AckSubject {
   readonly subscription: string;
   /** The transaction key. */
   readonly transaction: string;
-}
-
-/** `ledger:entry`. */
-export interface EntryId {
-  readonly ledgerId: number;
-  readonly entryId: number;
 }
 
 export function alreadyAcknowledged(subject: AckSubject, id: EntryId): TransportError {

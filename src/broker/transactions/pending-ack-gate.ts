@@ -56,17 +56,17 @@ export class PendingAckGate {
     if (store !== undefined) return call(store);
     const passed = new Promise<void>((resolve, reject) => {
       const start = (): void => void this.pass(call).then(resolve, reject);
-      this.#waiting.push({ start, reject: reject });
+      this.#waiting.push({ start, reject });
     });
     containRejection(this.open());
     return passed;
   }
 
-  /** Rejects further calls. @param underWay Waits for the calls in progress before the store is closed. */
-  async close(underWay: () => Promise<unknown>): Promise<void> {
+  /** Rejects further calls. @param inProgress Waits for the calls in progress before the store is closed. */
+  async close(inProgress: () => Promise<unknown>): Promise<void> {
     this.#state = 'closed';
     this.#rejectWaiting(errors.pendingAcksClosed());
-    await underWay();
+    await inProgress();
     await this.#store?.close();
     // Wait for a running replay, so that it cannot modify the subscription after a new instance takes over.
     await this.#opening?.catch(() => undefined);

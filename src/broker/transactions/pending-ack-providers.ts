@@ -18,8 +18,8 @@ export interface PendingAckBackends {
 export class DispatchingPendingAckStoreProvider implements PendingAckStoreProvider {
   readonly #backends: PendingAckBackends;
 
-  constructor(places: PendingAckBackends) {
-    this.#backends = places;
+  constructor(backends: PendingAckBackends) {
+    this.#backends = backends;
   }
 
   async open(owner: PendingAckOwner): Promise<PendingAckStore> {

@@ -2,10 +2,10 @@
 // T-20). All operations wait for recovery.
 import type { Clock } from '../../ports/clock.js';
 import type { AckSet } from '../../core/client/ack-set.js';
-import type { Stored } from '../log/broker-store.js';
+import type { Stored } from '../../ports/broker-store.js';
 import type { MessagePosition } from '../log/entry.js';
 import {
-  ackedEntries,
+  ackedEntry,
   cumulativeAckedEntry,
   entryParts,
   normalizePosition,
@@ -14,7 +14,7 @@ import {
 } from './acked-entries.js';
 import * as errors from './pending-ack-errors.js';
 import { PendingAckGate, type PendingAcksState } from './pending-ack-gate.js';
-import type { AckedEntry, PendingAckStore, PendingAckStoreProvider, PendingAckTarget } from './pending-ack-store.js';
+import type { PendingAckStore, PendingAckStoreProvider, PendingAckTarget } from './pending-ack-store.js';
 import type { EntryPart } from '../dispatch/pending-positions.js';
 import { PendingState, type CursorView, type PendingOfTransaction } from './pending-state.js';
 import { isEnded } from './transaction-errors.js';
@@ -25,7 +25,7 @@ export interface PendingAckSubscription extends CursorView {
   /** Returns undefined if the entry was trimmed, which means that all subscriptions acknowledged it. */
   positionOf(ledgerId: number, entryId: number): number | undefined;
   /** Removes the messages from their consumer after an ack in a transaction that may still abort (T-19). */
-  left(part: EntryPart): void;
+  removeFromConsumer(part: EntryPart): void;
   /**
    * Applies a committed ack like a normal one, which also unblocks its key (K-28). Stores the ack even if it is a
    * duplicate, because the earlier write may have failed. Resolves when durable, and is retried if it rejects.
@@ -116,12 +116,12 @@ export class PendingAcks {
   acknowledge(transaction: string, places: readonly MessagePosition[]): Promise<void> {
     return this.#gate.pass(async (store) => {
       const parts = entryParts(places, this.#subscription);
-      const entries = ackedEntries(parts, this.#subscription);
+      const entries = parts.map((part) => ackedEntry(part, this.#subscription));
       await this.#record(transaction, store, {
         reserve: () => this.#pending.reserve(transaction, parts),
         append: () => store.appendIndividual(transaction, entries),
         recorded: () => {
-          for (const part of parts) this.#subscription.left(part);
+          for (const part of parts) this.#subscription.removeFromConsumer(part);
         },
         confirm: () => {
           this.#pending.confirm(transaction, parts);
@@ -182,7 +182,7 @@ export class PendingAcks {
   }
 
   /** Called on subscription activity. Periodically checks for ended transactions whose events were lost. */
-  used(): void {
+  reconcileIfDue(): void {
     const { store } = this.#gate;
     const nowMs = this.#clock.now();
     if (store === undefined || nowMs - this.#reconciledAtMs < RECONCILE_INTERVAL_MS) return;
@@ -239,9 +239,9 @@ export class PendingAcks {
   }
 
   #addPending(transaction: string, parts: readonly EntryPart[]): void {
-    const kept = this.#recorded.get(transaction);
-    if (kept === undefined) this.#recorded.set(transaction, [...parts]);
-    else kept.push(...parts);
+    const known = this.#recorded.get(transaction);
+    if (known === undefined) this.#recorded.set(transaction, [...parts]);
+    else known.push(...parts);
   }
 
   #removePending(transaction: string): PendingOfTransaction {
@@ -262,7 +262,11 @@ export class PendingAcks {
   #target(): PendingAckTarget {
     const unmarked = (): Promise<void> => Promise.resolve();
     return {
-      individual: (transaction, entries) => this.#restore(transaction, entries),
+      individual: (transaction, entries) => {
+        const parts = entries.map((entry) => partOf(entry, this.#subscription)).filter((part) => part !== undefined);
+        this.#pending.restore(transaction, parts);
+        this.#addPending(transaction, parts);
+      },
       cumulative: (transaction, entry) => {
         const place = cumulativePositionOf(entry, this.#subscription);
         if (place !== undefined) this.#pending.restoreUpTo(transaction, place);
@@ -270,12 +274,6 @@ export class PendingAcks {
       committed: (transaction) => this.#sequencer.end(transaction, () => this.#commit(transaction, unmarked)),
       aborted: (transaction) => this.#sequencer.end(transaction, () => this.#abort(transaction, unmarked)),
     };
-  }
-
-  #restore(transaction: string, entries: readonly AckedEntry[]): void {
-    const parts = entries.map((entry) => partOf(entry, this.#subscription)).filter((part) => part !== undefined);
-    this.#pending.restore(transaction, parts);
-    this.#addPending(transaction, parts);
   }
 }
 

@@ -1,7 +1,7 @@
 // Tracks closes and removals in progress by name. Reopening a name waits for them, because it uses the same records.
 
 export class PendingCloses {
-  readonly #removals = new Map<string, Promise<void>>();
+  readonly #pending = new Map<string, Promise<void>>();
   readonly #report: (error: unknown) => void;
 
   /** @param report Called when a cleanup fails. */
@@ -9,20 +9,20 @@ export class PendingCloses {
     this.#report = report;
   }
 
-  leave(name: string, end: Promise<void>): void {
-    const left = Promise.all([this.#removals.get(name), end]).then(() => undefined, this.#report);
-    this.#removals.set(name, left);
-    void left.then(() => {
-      if (this.#removals.get(name) === left) this.#removals.delete(name);
+  add(name: string, end: Promise<void>): void {
+    const settled = Promise.all([this.#pending.get(name), end]).then(() => undefined, this.#report);
+    this.#pending.set(name, settled);
+    void settled.then(() => {
+      if (this.#pending.get(name) === settled) this.#pending.delete(name);
     });
   }
 
   /** Waits for any pending cleanup of `name`. Never rejects. */
-  async left(name: string): Promise<void> {
-    await this.#removals.get(name);
+  async waitFor(name: string): Promise<void> {
+    await this.#pending.get(name);
   }
 
-  async allRemoved(): Promise<void> {
-    await Promise.all(this.#removals.values());
+  async waitForAll(): Promise<void> {
+    await Promise.all(this.#pending.values());
   }
 }

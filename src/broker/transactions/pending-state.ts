@@ -2,9 +2,8 @@
 // acknowledgement being written already causes conflicts, but takes effect only after the write.
 import { AckSet } from '../../core/client/ack-set.js';
 import type { Cursor } from '../log/cursor.js';
-import type { MessagePosition } from '../log/entry.js';
+import type { EntryId, MessagePosition } from '../log/entry.js';
 import * as errors from './pending-ack-errors.js';
-import type { AckSubject, EntryId } from './pending-ack-errors.js';
 import { PendingPositions, type EntryPart } from '../dispatch/pending-positions.js';
 
 /** The subscription and topic state that conflict checks need. */
@@ -35,13 +34,13 @@ export interface PendingOfTransaction {
 }
 
 export class PendingState {
-  readonly #facts: CursorView;
+  readonly #view: CursorView;
   readonly #pending = new PendingPositions();
   readonly #reserved = new PendingPositions();
   #cumulative: CumulativeAck | undefined;
 
-  constructor(facts: CursorView) {
-    this.#facts = facts;
+  constructor(view: CursorView) {
+    this.#view = view;
   }
 
   /** Keys of the transactions with pending acks. */
@@ -61,8 +60,8 @@ export class PendingState {
   /** Whether pending acks leave the entry with no message to dispatch. */
   withholds(position: number): boolean {
     if (!this.#hasAnyAck(position)) return false;
-    const { cursor } = this.#facts;
-    const batchSize = this.#facts.batchSizeAt(position);
+    const { cursor } = this.#view;
+    const batchSize = this.#view.batchSizeAt(position);
     const unacked = cursor.unackedOf(position);
     // A non-batched entry is always pending as a whole.
     for (let index = 0; index < batchSize; index++)
@@ -72,9 +71,9 @@ export class PendingState {
 
   /** The messages of the batch that may be sent; undefined for all. */
   unackedOf(position: number): AckSet | undefined {
-    const unacked = this.#facts.cursor.unackedOf(position);
+    const unacked = this.#view.cursor.unackedOf(position);
     if (!this.#hasAnyAck(position)) return unacked;
-    const batchSize = this.#facts.batchSizeAt(position);
+    const batchSize = this.#view.batchSizeAt(position);
     const sendable = new AckSet(batchSize);
     for (let index = 0; index < batchSize; index++)
       if (unacked?.has(index) === false || this.#isPendingAt(position, index)) sendable.clear(index);
@@ -139,7 +138,7 @@ export class PendingState {
 
   restoreUpTo(transaction: string, place: MessagePosition): void {
     const current = this.#cumulative;
-    if (place.position <= this.#facts.cursor.markDelete) return;
+    if (place.position <= this.#view.cursor.markDelete) return;
     if (current === undefined) this.#cumulative = { transaction, pending: place, reserved: place, recording: 0 };
     else if (current.transaction === transaction && (!current.pending || isAfter(place, current.pending)))
       current.pending = current.reserved = place;
@@ -148,7 +147,7 @@ export class PendingState {
   /** Removes a pending ack after a non-transactional ack (T-14). @param batchIndex -1 for the whole entry. */
   acknowledged(position: number, batchIndex: number): void {
     if (this.#pending.size === 0) return;
-    const isWhole = batchIndex < 0 || this.#facts.cursor.isAcked(position);
+    const isWhole = batchIndex < 0 || this.#view.cursor.isAcked(position);
     this.#pending.remove({ position, indexes: isWhole ? undefined : [batchIndex] });
   }
 
@@ -165,29 +164,29 @@ export class PendingState {
   }
 
   #check(transaction: string, part: EntryPart): void {
-    const { topic, subscription, cursor } = this.#facts;
+    const { topic, subscription, cursor } = this.#view;
     const subject = { topic, subscription, transaction };
     const unacked = cursor.unackedOf(part.position);
     const isAcked = cursor.isAcked(part.position) || part.indexes?.some((index) => unacked?.has(index) === false);
-    if (isAcked === true) throw errors.alreadyAcknowledged(subject, this.#facts.idOf(part.position));
+    if (isAcked === true) throw errors.alreadyAcknowledged(subject, this.#view.idOf(part.position));
     if (this.#pending.overlaps(part) || this.#reserved.overlaps(part))
-      throw errors.alreadyPending(subject, this.#facts.idOf(part.position), part.indexes !== undefined);
+      throw errors.alreadyPending(subject, this.#view.idOf(part.position), part.indexes !== undefined);
   }
 
   #checkUpTo(transaction: string, place: MessagePosition): void {
-    const { topic, subscription, cursor } = this.#facts;
-    const subject: AckSubject = { topic, subscription, transaction };
-    const id = this.#facts.idOf(place.position);
+    const { topic, subscription, cursor } = this.#view;
+    const subject = { topic, subscription, transaction };
+    const id = this.#view.idOf(place.position);
     if (place.position <= cursor.markDelete)
-      throw errors.behindMarkDelete(subject, id, this.#facts.idOf(cursor.markDelete));
+      throw errors.behindMarkDelete(subject, id, this.#view.idOf(cursor.markDelete));
     const current = this.#cumulative;
     if (current === undefined || (current.transaction === transaction && isAfter(place, current.reserved))) return;
-    throw errors.behindCumulative(subject, id, this.#facts.idOf(current.reserved.position));
+    throw errors.behindCumulative(subject, id, this.#view.idOf(current.reserved.position));
   }
 
   /** Returns the subset of `part` that the cursor has not acknowledged, or undefined if it is empty. */
   #unacked(part: EntryPart): EntryPart | undefined {
-    const { cursor } = this.#facts;
+    const { cursor } = this.#view;
     if (cursor.isAcked(part.position)) return undefined;
     const unacked = cursor.unackedOf(part.position);
     if (part.indexes === undefined || unacked === undefined) return part;

@@ -3,7 +3,7 @@
 import type { SequenceWatch } from '../../ports/metadata-store.js';
 import { OpenTransactions } from './open-transactions.js';
 import type { AckedEntry, PendingAckOwner, PendingAckStore, PendingAckTarget } from './pending-ack-store.js';
-import { allDone } from './transaction-ending.js';
+import { deleteAckOps } from './transaction-ending.js';
 import type { TxnMetadataStore } from './txn-metadata-store.js';
 import type { FinalState } from './txn-paths.js';
 
@@ -20,12 +20,12 @@ export class RegisteredPendingAckStore implements PendingAckStore {
 
   /** @param report Called with background errors. The failed operation is retried later. */
   constructor(
-    kept: PendingAckStore,
+    inner: PendingAckStore,
     records: TxnMetadataStore,
     owner: PendingAckOwner,
     report: (error: Error) => void,
   ) {
-    this.#inner = kept;
+    this.#inner = inner;
     this.#records = records;
     this.#owner = owner;
     this.#open = new OpenTransactions({ records, apply: (...end) => this.#apply(...end), report });
@@ -82,9 +82,7 @@ export class RegisteredPendingAckStore implements PendingAckStore {
   async removeAll(): Promise<void> {
     this.#open.clear();
     await this.#inner.removeAll();
-    const { topic, subscription } = this.#owner;
-    const own = await this.#records.acksOf(topic, subscription);
-    await allDone(own.map(({ path }) => this.#records.deleteOp(path)));
+    await deleteAckOps(this.#records, this.#owner);
   }
 
   async close(): Promise<void> {
@@ -120,23 +118,20 @@ export class RegisteredPendingAckStore implements PendingAckStore {
   /** Writes the mark first, so that later acks do not appear to conflict with this transaction after a restart. */
   async #apply(transaction: string, state: FinalState): Promise<void> {
     // An unregistered transaction has no records, and a mark written now would never be cleaned up.
-    const isKept = this.#registered.has(transaction);
+    const isRegistered = this.#registered.has(transaction);
     if (state === 'COMMITTED') {
-      if (isKept) await this.#inner.appendCommitMark(transaction);
+      if (isRegistered) await this.#inner.appendCommitMark(transaction);
       await this.#target?.committed(transaction);
     } else {
-      if (isKept) await this.#inner.appendAbortMark(transaction);
+      if (isRegistered) await this.#inner.appendAbortMark(transaction);
       await this.#target?.aborted(transaction);
     }
-    if (isKept) await this.#inner.applied(transaction);
+    if (isRegistered) await this.#inner.applied(transaction);
     await this.#deleteOps(transaction);
   }
 
   async #deleteOps(transaction: string): Promise<void> {
-    const { topic, subscription } = this.#owner;
-    const ops = await this.#records.opsOf(transaction);
-    const own = ops.filter(({ op }) => op.kind === 'ACK' && op.segment === topic && op.subscription === subscription);
-    await allDone(own.map(({ path }) => this.#records.deleteOp(path)));
+    await deleteAckOps(this.#records, this.#owner, transaction);
     this.#registered.delete(transaction);
   }
 }

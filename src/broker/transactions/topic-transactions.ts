@@ -1,37 +1,37 @@
 // Opens a topic's transaction buffer on the first transactional publish, and on every later load.
 import { toError } from '../../core/base/errors.js';
 import { transactionsDisabled, notSupported } from '../base/broker-errors.js';
-import type { Stored } from '../log/broker-store.js';
+import type { Stored } from '../../ports/broker-store.js';
 import { PendingCloses } from './pending-closes.js';
 import { TransactionBuffer, type BufferedTopic, type BufferDependencies } from './transaction-buffer.js';
 import { notOpenOnTopic } from './transaction-errors.js';
 
 export class TransactionBuffers {
   readonly mayHaveRecords: (topic: string) => boolean;
-  readonly #places: BufferDependencies;
+  readonly #dependencies: BufferDependencies;
   /** Delays opening a buffer until the previous buffer for that topic name is closed or removed. */
   readonly #pendingCloses: PendingCloses;
 
   /** @param mayHaveRecords Whether an earlier broker left transaction records for a topic. */
-  constructor(places: BufferDependencies, mayHaveRecords: (topic: string) => boolean) {
-    this.#places = places;
+  constructor(dependencies: BufferDependencies, mayHaveRecords: (topic: string) => boolean) {
+    this.#dependencies = dependencies;
     this.mayHaveRecords = mayHaveRecords;
-    this.#pendingCloses = new PendingCloses((error) => places.report(toError(error)));
+    this.#pendingCloses = new PendingCloses((error) => dependencies.report(toError(error)));
   }
 
   /** @param previous The topic's closed buffer, which may hold outcomes that it could not record. */
   open(topic: BufferedTopic, previous?: TransactionBuffer): TransactionBuffer {
-    return new TransactionBuffer(topic, this.#places, this.#pendingCloses.left(topic.name), previous);
+    return new TransactionBuffer(topic, this.#dependencies, this.#pendingCloses.waitFor(topic.name), previous);
   }
 
   /** @param end Settles when the buffer is closed or its records are removed. */
-  leave(topic: string, end: Promise<void>): void {
-    this.#pendingCloses.leave(topic, end);
+  closing(topic: string, end: Promise<void>): void {
+    this.#pendingCloses.add(topic, end);
   }
 
   /** Waits for the buffers that are closing. */
   closed(): Promise<void> {
-    return this.#pendingCloses.allRemoved();
+    return this.#pendingCloses.waitForAll();
   }
 }
 
@@ -81,8 +81,8 @@ export class TopicTransactions {
   }
 
   /** Called on topic activity. Periodically checks for ended transactions whose events were lost. */
-  used(): void {
-    this.#buffer?.used();
+  reconcileIfDue(): void {
+    this.#buffer?.reconcileIfDue();
   }
 
   trimmed(): void {
@@ -98,7 +98,7 @@ export class TopicTransactions {
   /** Opens the buffer for a topic that has transactional entries or records. */
   load(before?: TransactionBuffer): void {
     if (this.#buffers === undefined || this.#isVolatile) return;
-    if (before !== undefined) this.#buffers.leave(this.#topic.name, before.close());
+    if (before !== undefined) this.#buffers.closing(this.#topic.name, before.close());
     this.#buffer = this.#buffers.open(this.#topic, before);
     this.#buffer.start();
   }
@@ -107,7 +107,7 @@ export class TopicTransactions {
   remove(): void {
     const buffer = this.#buffer;
     this.#buffer = undefined;
-    if (buffer !== undefined) this.#buffers?.leave(this.#topic.name, buffer.remove());
+    if (buffer !== undefined) this.#buffers?.closing(this.#topic.name, buffer.remove());
   }
 
   async close(): Promise<void> {

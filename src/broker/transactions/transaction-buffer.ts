@@ -3,7 +3,7 @@
 import { toError } from '../../core/base/errors.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import type { SequenceWatch } from '../../ports/metadata-store.js';
-import type { Stored } from '../log/broker-store.js';
+import type { Stored } from '../../ports/broker-store.js';
 import type { TopicLog } from '../log/topic-log.js';
 import { BufferRecords } from './buffer-records.js';
 import { OpenTransactions } from './open-transactions.js';
@@ -36,11 +36,11 @@ const RECONCILE_INTERVAL_MS = 1_000;
 
 export class TransactionBuffer {
   readonly #topic: BufferedTopic;
-  readonly #txns: TxnMetadataStore;
+  readonly #metadata: TxnMetadataStore;
   readonly #records: BufferRecords;
   readonly #open: OpenTransactions;
   readonly #report: (error: Error) => void;
-  readonly #turns = new TransactionSequencer();
+  readonly #sequencer = new TransactionSequencer();
   /** Resolves when the previous buffer has stopped using this topic's entries and records. */
   readonly #previousClosed: Promise<unknown>;
   /** Transactions whose operation is recorded: entries may follow (T-44). */
@@ -62,7 +62,7 @@ export class TransactionBuffer {
     previous?: TransactionBuffer,
   ) {
     this.#topic = topic;
-    this.#txns = records;
+    this.#metadata = records;
     this.#records = new BufferRecords(topic, records);
     this.#open = new OpenTransactions({ records, apply: (...end) => this.#apply(...end), report });
     this.#report = report;
@@ -94,7 +94,7 @@ export class TransactionBuffer {
 
   /** Whether entries of the transaction may be appended now. */
   hasJoined(transaction: string): boolean {
-    return this.#joined.has(transaction) && !this.#turns.isEnding(transaction);
+    return this.#joined.has(transaction) && !this.#sequencer.isEnding(transaction);
   }
 
   /**
@@ -126,11 +126,11 @@ export class TransactionBuffer {
       this.#entries.set(transaction, [position]);
       if (this.#entries.size === 1) this.#hide();
     }
-    if (stored !== undefined) void this.#turns.record(transaction, stored).catch(() => undefined);
+    if (stored !== undefined) void this.#sequencer.record(transaction, stored).catch(() => undefined);
   }
 
   /** Called on topic activity. Periodically checks for ended transactions whose events were lost. */
-  used(): void {
+  reconcileIfDue(): void {
     const nowMs = this.#topic.clock.now();
     if (this.#open.size === 0 || nowMs - this.#reconciledAtMs < RECONCILE_INTERVAL_MS) return;
     this.#reconciledAtMs = nowMs;
@@ -148,7 +148,7 @@ export class TransactionBuffer {
     this.#watch?.close();
     await this.#open.close();
     await this.#opening?.catch(() => undefined);
-    await this.#turns.allRecorded();
+    await this.#sequencer.allRecorded();
     await this.#records.written();
   }
 
@@ -164,13 +164,13 @@ export class TransactionBuffer {
     await this.#previousClosed;
     this.#checkOpen();
     const { name } = this.#topic;
-    this.#watch ??= await this.#txns.watchSegment(name, () => void this.#open.reconcile());
+    this.#watch ??= await this.#metadata.watchSegment(name, () => void this.#open.reconcile());
     const { watermark, aborted } = await this.#records.read();
-    for (const { transaction } of await this.#txns.writesTo(name)) {
+    for (const { transaction } of await this.#metadata.writesTo(name)) {
       this.#open.add(transaction);
       this.#joined.add(transaction);
     }
-    this.#takeOver(watermark, aborted);
+    this.#classifyEntries(watermark, aborted);
     for (const transaction of this.#entries.keys()) this.#open.add(transaction);
     this.#open.recovered();
     await this.#open.reconcile();
@@ -182,14 +182,14 @@ export class TransactionBuffer {
   async #recoverAfter(previous: TransactionBuffer | undefined): Promise<void> {
     if (previous === undefined) return;
     await previous.#previousClosed;
-    this.#records.takeOver(previous.#records);
+    this.#records.inherit(previous.#records);
   }
 
   /**
    * Classifies the transactions in the log. If an operation remains, the header decides. Otherwise the header may be
    * gone, and a transaction without an abort record is committed up to the watermark and unknown beyond it (T-45).
    */
-  #takeOver(watermark: number, aborted: ReadonlySet<string>): void {
+  #classifyEntries(watermark: number, aborted: ReadonlySet<string>): void {
     for (const [transaction, positions] of this.#entries) {
       if (aborted.has(transaction)) this.#topic.dropped(positions);
       else if (this.#joined.has(transaction) || (positions.at(-1) ?? -1) > watermark) continue;
@@ -210,7 +210,7 @@ export class TransactionBuffer {
 
   /** Applies the outcome for readers, then updates the abort record, watermark and operations, in that order (T-45). */
   #apply(transaction: string, state: FinalState): Promise<void> {
-    return this.#turns.end(transaction, async () => {
+    return this.#sequencer.end(transaction, async () => {
       this.#checkOpen();
       const positions = this.#entries.get(transaction) ?? [];
       this.#joined.delete(transaction);

@@ -23,7 +23,6 @@ import { parseTransactionKey, type FinalState } from './txn-paths.js';
 import { TransactionNumbers } from './transaction-numbers.js';
 import { abortOpen, abortOverdue, collectEnded, type SweepParts } from './transaction-sweeps.js';
 import type { TxnMetadataStore } from './txn-metadata-store.js';
-import type { TxnHeader } from './txn-records.js';
 
 export type TransactionAction = 'commit' | 'abort';
 
@@ -43,6 +42,11 @@ export interface NewTransaction {
   /** The client that may end the transaction. @default any client (T-47) */
   readonly owner?: string | undefined;
 }
+
+const OUTCOMES = new Map<unknown, FinalState>([
+  ['commit', 'COMMITTED'],
+  ['abort', 'ABORTED'],
+]);
 
 /** If the store fails, methods throw a retriable TransportError BROKER_ERROR and the same call can be retried. */
 export class TransactionCoordinator {
@@ -88,9 +92,9 @@ export class TransactionCoordinator {
    * @throws ConfigurationError; TransportError BROKER_ERROR (retriable), including when too many transactions are open
    * (T-06); ALREADY_CLOSED.
    */
-  newTransaction(wanted: NewTransaction): Promise<TransactionId> {
+  newTransaction(request: NewTransaction): Promise<TransactionId> {
     return this.#runTracked(async () => {
-      const { timeoutMs, owner = null } = wanted;
+      const { timeoutMs, owner = null } = request;
       const check = new OptionChecker('transaction');
       check.required({ timeoutMs }, { timeoutMs: 'a duration in milliseconds' });
       check.durationMs('timeoutMs', timeoutMs, { minMs: 1 });
@@ -108,15 +112,18 @@ export class TransactionCoordinator {
    * Resolves when the outcome is decided. While the header is retained, repeating the call succeeds and notifies all
    * participants again (T-36). A timed-out transaction can still commit until a sweep aborts it (T-37). After
    * BROKER_ERROR the outcome is unknown, so retry the call.
-   * @param who The requesting client. @default anonymous
+   * @param client The requesting client. @default anonymous
    * @throws TransportError TRANSACTION_ENDED if the transaction is unknown or has the opposite outcome; NOT_SUPPORTED
    * for an unknown action; NOT_ALLOWED if another client owns it (T-47); BROKER_ERROR; ALREADY_CLOSED.
    */
-  end(id: TransactionId, action: TransactionAction, who: string | null = null): Promise<void> {
+  end(id: TransactionId, action: TransactionAction, client: string | null = null): Promise<void> {
     return this.#runTracked(async () => {
-      const to = outcomeOf(id, action);
+      const outcome = OUTCOMES.get(action);
+      if (outcome === undefined) throw unsupportedAction(id, action);
       try {
-        await endTransaction(this.#sweepParts, id, to, ({ owner }) => checkOwner(id, owner, who));
+        await endTransaction(this.#sweepParts, id, outcome, ({ owner }) => {
+          if (owner !== null && owner !== client) throw notTheOwner(id, client);
+        });
       } catch (error) {
         if (isEnded(error)) this.#forget(id);
         throw error;
@@ -198,20 +205,4 @@ export class TransactionCoordinator {
       this.#inFlight.delete(working);
     }
   }
-}
-
-const OUTCOMES = new Map<unknown, FinalState>([
-  ['commit', 'COMMITTED'],
-  ['abort', 'ABORTED'],
-]);
-
-function outcomeOf(id: TransactionId, action: TransactionAction): FinalState {
-  const outcome = OUTCOMES.get(action);
-  if (outcome === undefined) throw unsupportedAction(id, action);
-  return outcome;
-}
-
-/** The caller is responsible for any superuser exemption. */
-function checkOwner(id: TransactionId, owner: TxnHeader['owner'], who: string | null): void {
-  if (owner !== null && owner !== who) throw notTheOwner(id, who);
 }

@@ -1,5 +1,6 @@
 // Ends a transaction with one deciding write, then notifies the participants. Only notifications are retried.
 import type { Clock } from '../../ports/clock.js';
+import type { PendingAckOwner } from './pending-ack-store.js';
 import { invalidTransition, isVersionConflict, transactionNotFound } from './transaction-errors.js';
 import { transactionKey, type TransactionId } from '../../core/message/transaction-id.js';
 import type { StoredHeader, TxnMetadataStore } from './txn-metadata-store.js';
@@ -76,6 +77,17 @@ export async function notifyParticipants(
         : store.publishSegmentEvent(op.segment, event, clock.now()),
     ),
   );
+}
+
+/** Deletes a subscription's operations in one transaction, or in all transactions if none is given. */
+export async function deleteAckOps(
+  store: TxnMetadataStore,
+  { topic, subscription }: PendingAckOwner,
+  transaction?: string,
+): Promise<void> {
+  const ops = await (transaction === undefined ? store.acksOf(topic, subscription) : store.opsOf(transaction));
+  const own = ops.filter(({ op }) => op.kind === 'ACK' && op.segment === topic && op.subscription === subscription);
+  await allDone(own.map(({ path }) => store.deleteOp(path)));
 }
 
 /** Waits for all promises to settle, then throws the first failure, if any. */

@@ -30,8 +30,8 @@ export function unsupportedAction(id: TransactionId, action: unknown): Transport
 }
 
 /** Another client owns the transaction (T-47). */
-export function notTheOwner(id: TransactionId, who: string | null): TransportError {
-  const name = who === null ? 'an unnamed client' : `client "${who}"`;
+export function notTheOwner(id: TransactionId, client: string | null): TransportError {
+  const name = client === null ? 'an unnamed client' : `client "${client}"`;
   return permanentError('NOT_ALLOWED', `${name} is not the owner of transaction ${transactionText(id)}`);
 }
 

@@ -69,17 +69,13 @@ async function resendOutcomes(parts: SweepParts): Promise<void> {
 }
 
 /** Keeps a header as long as it has operations. Each collection notifies their participants again. */
-async function deleteHeaders(parts: SweepParts, state: FinalState, untilMs: number): Promise<void> {
+async function deleteHeaders({ store, isClosed }: SweepParts, state: FinalState, untilMs: number): Promise<void> {
   let after: StoredHeader | undefined;
   do {
-    const ended = await parts.store.ended({ state, untilMs, limit: PAGE_SIZE, after });
-    await allDone(ended.map((header) => deleteHeader(parts, header)));
+    const ended = await store.ended({ state, untilMs, limit: PAGE_SIZE, after });
+    await allDone(ended.map(async (header) => (await store.hasOps(header.transaction)) || store.deleteHeader(header)));
     after = ended.length < PAGE_SIZE ? undefined : ended.at(-1);
-  } while (after !== undefined && !parts.isClosed());
-}
-
-async function deleteHeader({ store }: SweepParts, header: StoredHeader): Promise<void> {
-  if (!(await store.hasOps(header.transaction))) await store.deleteHeader(header);
+  } while (after !== undefined && !isClosed());
 }
 
 async function deleteEvents({ store, isClosed }: SweepParts, untilMs: number): Promise<void> {

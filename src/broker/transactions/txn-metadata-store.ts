@@ -4,6 +4,7 @@
 // Transactions are identified by `transactionKey`. Segment and subscription names are encoded here. Store errors
 // propagate, and an unknown record format throws STORE_FORMAT_UNKNOWN. After STORE_FAILED a write may have succeeded,
 // so read before retrying. Appending an operation or event is not idempotent.
+import type { EntryId } from '../log/entry.js';
 import { NO_ENTRY } from '../../core/records/metadata-rules.js';
 import type { IndexKey, MetadataEntry, MetadataStore, SequenceWatch } from '../../ports/metadata-store.js';
 import { isVersionConflict } from './transaction-errors.js';
@@ -14,7 +15,6 @@ import {
   encodeRecord,
   type AbortedRecord,
   type AckOp,
-  type StoredEntryId,
   type TxnEvent,
   type TxnHeader,
   type TxnOp,
@@ -204,12 +204,12 @@ export class TxnMetadataStore {
   }
 
   /** Returns the entry up to which all outcomes are applied (T-46), or undefined if no watermark is stored. */
-  async readWatermark(segment: string): Promise<StoredEntryId | undefined> {
+  async readWatermark(segment: string): Promise<EntryId | undefined> {
     const entry = await this.#store.get(paths.watermarkPath(segment));
-    return entry && (decodeRecord(entry.path, entry.value) as StoredEntryId);
+    return entry && (decodeRecord(entry.path, entry.value) as EntryId);
   }
 
-  async writeWatermark(segment: string, { ledgerId, entryId }: StoredEntryId): Promise<void> {
+  async writeWatermark(segment: string, { ledgerId, entryId }: EntryId): Promise<void> {
     await this.#store.put(paths.watermarkPath(segment), encodeRecord({ ledgerId, entryId }));
   }
 

@@ -1,4 +1,5 @@
 // Transaction records and their versioned JSON encoding. Unknown versions are rejected.
+import type { EntryId } from '../log/entry.js';
 import { PulseworkError, describeValue } from '../../core/base/errors.js';
 import type { FinalState } from './txn-paths.js';
 
@@ -57,14 +58,8 @@ export interface TxnEvent {
   readonly decision: FinalState;
 }
 
-/** The ledger id and entry id of an entry. */
-export interface StoredEntryId {
-  readonly ledgerId: number;
-  readonly entryId: number;
-}
-
 /** Marks a transaction's messages on a segment as aborted. The ids identify its last entry (T-45). */
-export interface AbortedRecord extends StoredEntryId {
+export interface AbortedRecord extends EntryId {
   readonly transaction: string;
 }
 
@@ -77,7 +72,7 @@ export interface AuxiliaryRecord {
 }
 
 export function encodeRecord(
-  record: TxnHeader | TxnOp | TxnEvent | StoredEntryId | AbortedRecord | AuxiliaryRecord | { readonly last: string },
+  record: TxnHeader | TxnOp | TxnEvent | EntryId | AbortedRecord | AuxiliaryRecord | { readonly last: string },
 ): Uint8Array {
   return new TextEncoder().encode(JSON.stringify({ formatVersion: FORMAT_VERSION, ...record }));
 }

@@ -32,36 +32,36 @@ const NO_BYTES = new Uint8Array(0);
 const NO_MESSAGES: readonly ChunkedMessage[] = [];
 
 export class ChunkedMessages {
+  readonly acks = new ChunkedAcks();
+  readonly unreadable: UnreadableEntries;
   readonly #parts: ChunkedMessagesParts;
   readonly #partition: number;
-  readonly #acks = new ChunkedAcks();
   readonly #joiner: ChunkJoiner;
-  readonly #unreadable: UnreadableEntries;
 
   constructor(parts: ChunkedMessagesParts) {
     this.#parts = parts;
     const { topic, clock, logger, canReceive, discard, returnToBroker } = parts;
     this.#partition = partitionOf(topic);
-    this.#unreadable = new UnreadableEntries(topic, logger);
+    this.unreadable = new UnreadableEntries(topic, logger);
     this.#joiner = new ChunkJoiner({
-      ...{ limits: DEFAULT_CHUNK_LIMITS, acks: this.#acks, clock, canReceive },
-      unreadable: this.#unreadable,
+      ...{ limits: DEFAULT_CHUNK_LIMITS, acks: this.acks, clock, canReceive },
+      unreadable: this.unreadable,
       deliver: parts.deliver,
-      returnToBroker: returnToBroker && ((entries) => returnToBroker(entries.map((entry) => this.#idOf(entry)))),
-      discard: (entries) => discard(entries.map((entry) => this.#idOf(entry))),
+      returnToBroker: returnToBroker && ((entries) => returnToBroker(this.idsOf(entries))),
+      discard: (entries) => discard(this.idsOf(entries)),
     });
   }
 
   /** Adds a chunk. @returns The reassembled message once all of its chunks have arrived. */
   arrived(part: ReceivedMessage, of: ChunkOrigin): ReceivedMessage | undefined {
     const { id, producerName = '', publishTimeMs, payload } = part;
-    this.#unreadable.arrived(id);
+    this.unreadable.arrived(id);
     const bytes = payload?.length ?? 0;
     const entry = { producerName, publishTimeMs, bytes, uncompressedBytes: 0 };
     const chunk = joinableChunk(of, entry, DEFAULT_CHUNK_LIMITS.maxMessageBytes);
     if (typeof chunk === 'string') {
       if (this.#parts.deliver !== undefined) return unreadableChunk(part, of, chunk);
-      this.#unreadable.leaveUnacknowledged(id, chunk);
+      this.unreadable.leaveUnacknowledged(id, chunk);
       return undefined;
     }
     const { ledgerId, entryId, partition } = id;
@@ -74,30 +74,20 @@ export class ChunkedMessages {
     );
     if (verdict.kind === 'joined') return this.#joined(part, chunk, verdict);
     if (verdict.kind === 'discard') this.#parts.discard([id]);
-    if (verdict.kind === 'redeliver') this.#parts.redeliver(verdict.entries.map((one) => this.#idOf(one)));
+    if (verdict.kind === 'redeliver') this.#parts.redeliver(this.idsOf(verdict.entries));
     return undefined;
-  }
-
-  /** A complete message arrived. */
-  wholeMessageArrived(id: EntryPosition): void {
-    this.#unreadable.arrived(id);
-  }
-
-  /** @throws TransportError NOT_ALLOWED if acknowledging up to `id` would discard an unreadable entry. */
-  checkCumulative(id: MessageId): void {
-    this.#unreadable.checkCumulative(id);
   }
 
   /** Returns the chunked messages among `ids`. Their acks count as in flight once `entriesOf` is called. */
   chunkedAmong(ids: readonly MessageId[]): readonly ChunkedMessage[] {
-    if (!ids.some((id) => this.#acks.get(id) !== undefined)) return NO_MESSAGES;
-    return ids.map((id) => this.#acks.get(id)).filter((message) => message !== undefined);
+    if (!ids.some((id) => this.acks.get(id) !== undefined)) return NO_MESSAGES;
+    return ids.map((id) => this.acks.get(id)).filter((message) => message !== undefined);
   }
 
   /** Returns the entry ids to acknowledge, expanding chunked messages. */
   entriesOf(ids: readonly MessageId[]): readonly MessageId[] {
     return ids.flatMap((id) => {
-      const message = this.#acks.get(id);
+      const message = this.acks.get(id);
       return message === undefined ? [id] : message.entriesToAcknowledge().map((entry) => this.#idOf(entry));
     });
   }
@@ -109,36 +99,26 @@ export class ChunkedMessages {
 
   /** Call when the broker confirms the acks of these messages. */
   confirmed(messages: readonly ChunkedMessage[]): void {
-    for (const message of messages) this.#acks.confirmed(message);
-  }
-
-  /** Everything up to `id` is acknowledged. */
-  acknowledgedThrough(id: MessageId): void {
-    this.#acks.acknowledgedThrough(id);
+    for (const message of messages) this.acks.confirmed(message);
   }
 
   /** Marks the messages as returned to the broker. @returns Their entry ids. */
-  gaveBack(ids: readonly MessageId[]): readonly MessageId[] {
+  releaseForRedelivery(ids: readonly MessageId[]): readonly MessageId[] {
     if (this.chunkedAmong(ids).length === 0) return ids;
-    return this.#acks.releaseForRedelivery(ids).map((entry) => this.#idOf(entry));
+    return this.acks.releaseForRedelivery(ids).map((entry) => this.#idOf(entry));
   }
 
   /** A seek to a chunked message targets its first chunk. */
   seekTarget(to: SeekTarget): SeekTarget {
     if (typeof to !== 'object' || to instanceof Date) return to;
-    const first = to.firstChunk ?? this.#acks.get(to)?.first;
+    const first = to.firstChunk ?? this.acks.get(to)?.first;
     return first === undefined ? to : this.#idOf(first);
   }
 
   /** Discards incomplete messages. All of their chunks will be redelivered, possibly to another consumer. */
   forgetIncomplete(): void {
     this.#joiner.reset();
-    this.#unreadable.rewound();
-  }
-
-  /** Call on a new connection, after which all unacknowledged messages are redelivered. */
-  connected(): void {
-    this.#acks.registered();
+    this.unreadable.rewound();
   }
 
   #joined(
@@ -147,7 +127,7 @@ export class ChunkedMessages {
     { message: joined, requestedRedeliveries }: Extract<ChunkVerdict, { kind: 'joined' }>,
   ): ReceivedMessage {
     const { first, last, entries, payload } = joined;
-    this.#acks.joined(new ChunkedMessage({ key, publishTimeMs, first, last }, entries));
+    this.acks.joined(new ChunkedMessage({ key, publishTimeMs, first, last }, entries));
     return {
       ...part,
       id: { ...this.#idOf(last), firstChunk: first },

@@ -1,9 +1,9 @@
 // A publisher on the embedded broker: a producer for each partition, and the choice of the partition. The receipt comes when
 // the broker's store has the message.
+import { alreadyClosed } from '../../broker/base/broker-errors.js';
 import type { ResolvedBatching } from '../../core/message/producer-options.js';
 import type { KeyHash } from '../../core/message/key-hash.js';
 import type { AccessMode } from '../../core/message/access-mode.js';
-import { TransportError } from '../../core/base/errors.js';
 import type { EncodedMessage } from '../../core/message/message.js';
 import type { MessageId } from '../../core/message/message-id.js';
 import { transactionKey } from '../../core/message/transaction-id.js';
@@ -55,7 +55,7 @@ export class EmbeddedPublisher implements Publisher {
   #joining: ProducerHandle | undefined;
   #partitionRetryTimer: Timer | undefined;
   /** Serializes partition updates, so that no partition is requested twice. */
-  #isAddingPartition: Promise<void> = Promise.resolve();
+  #partitionUpdates: Promise<void> = Promise.resolve();
   /** Resolves when earlier publishes have been sent. Undefined if none is waiting. */
   #waiting: Promise<void> | undefined;
   #closed = false;
@@ -77,12 +77,12 @@ export class EmbeddedPublisher implements Publisher {
   async open(): Promise<void> {
     try {
       for (const topic of this.#source.topics()) await this.#addProducer(topic);
-      if (this.#closed) throw this.#alreadyClosed();
+      if (this.#closed) throw alreadyClosed(`publisher of "${this.topic}"`);
     } catch (error) {
       await this.close();
       throw error;
     }
-    this.#source.follow(() => this.#addNextPartition());
+    this.#source.follow(() => this.#queuePartitionUpdate());
   }
 
   /** The producer name. For a partitioned topic, the name on the first partition. */
@@ -104,7 +104,7 @@ export class EmbeddedPublisher implements Publisher {
   publish(given: EncodedMessage, sequenceId: number, options?: InTransaction): Promise<MessageId> {
     const { schema } = this.#parts;
     const message = schema === undefined ? given : { ...given, schema };
-    if (this.#closed) return Promise.reject(this.#alreadyClosed());
+    if (this.#closed) return Promise.reject(alreadyClosed(`publisher of "${this.topic}"`));
     if (options !== undefined) return this.#publishIn(options, message, sequenceId);
     const [only] = this.#producers;
     if (only !== undefined && this.#producers.length === 1 && only.isAttached && this.#waiting === undefined)
@@ -196,7 +196,7 @@ export class EmbeddedPublisher implements Publisher {
 
   /** @throws TransportError, including ALREADY_CLOSED: a producer connected after close would leak. */
   #connect(topic: string, producerName: string | undefined): ProducerHandle {
-    if (this.#closed) throw this.#alreadyClosed();
+    if (this.#closed) throw alreadyClosed(`publisher of "${this.topic}"`);
     const { broker, accessMode } = this.#parts;
     return broker.producer({ topic, producerName, accessMode }, () => this.#reconnectNow(topic));
   }
@@ -237,12 +237,12 @@ export class EmbeddedPublisher implements Publisher {
     this.#lastSequenceId = Math.max(this.#lastSequenceId, lastSequenceId);
   }
 
-  #addNextPartition(): void {
-    this.#isAddingPartition = this.#isAddingPartition.then(() => this.#grow());
+  #queuePartitionUpdate(): void {
+    this.#partitionUpdates = this.#partitionUpdates.then(() => this.#connectNewPartitions());
   }
 
   /** Keys are routed to the existing partitions until the new partitions are available. */
-  async #grow(): Promise<void> {
+  async #connectNewPartitions(): Promise<void> {
     try {
       for (const topic of this.#source.topics().slice(this.#producers.length)) {
         const producer = this.#connect(topic, this.#parts.producerName);
@@ -255,11 +255,7 @@ export class EmbeddedPublisher implements Publisher {
       if (this.#closed) return;
       const { clock } = this.#parts.broker;
       this.#partitionRetryTimer?.cancel();
-      this.#partitionRetryTimer = clock.setTimer(PARTITION_RETRY_MS, () => this.#addNextPartition());
+      this.#partitionRetryTimer = clock.setTimer(PARTITION_RETRY_MS, () => this.#queuePartitionUpdate());
     }
-  }
-
-  #alreadyClosed(): TransportError {
-    return new TransportError('ALREADY_CLOSED', `publisher of "${this.topic}" is closed`, { retriable: false });
   }
 }

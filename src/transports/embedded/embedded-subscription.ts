@@ -1,7 +1,7 @@
 // An embedded subscription over one or more topics. They share a receive queue, which permits limit to `prefetch`.
 import { PermitRationing } from '../../core/client/permit-rationing.js';
 import type { PrefetchControl } from '../../ports/prefetch-control.js';
-import { TransportError } from '../../core/base/errors.js';
+import { alreadyClosed } from '../../broker/base/broker-errors.js';
 import type { ReceivedMessage } from '../../core/message/message.js';
 import { checkMessageIdList, type MessageId } from '../../core/message/message-id.js';
 import { ReceiveQueue, signalProblem } from '../../core/client/receive-queue.js';
@@ -130,7 +130,7 @@ export class EmbeddedSubscription implements Subscription {
 
   async acknowledgeCumulative(id: MessageId): Promise<void> {
     const attachment = this.#attachmentOf(id);
-    if (!redeliversSingly(this.#spec.type)) attachment.chunks.checkCumulative(id);
+    if (!redeliversSingly(this.#spec.type)) attachment.chunks.unreadable.checkCumulative(id);
     const stored = attachment.connectedLink().acknowledgeCumulative(id);
     if (stored !== undefined) await stored;
   }
@@ -138,9 +138,9 @@ export class EmbeddedSubscription implements Subscription {
   async redeliver(ids: readonly MessageId[]): Promise<void> {
     const byAttachment = this.#byAttachment(ids);
     if (ids.length === 0) return;
-    const concerned = redeliversSingly(this.#spec.type) ? byAttachment.keys() : this.#attachments.values();
+    const affected = redeliversSingly(this.#spec.type) ? byAttachment.keys() : this.#attachments.values();
     // All or nothing: retrying after a partial failure would count some redeliveries twice.
-    for (const attachment of concerned) attachment.connectedLink();
+    for (const attachment of affected) attachment.connectedLink();
     if (redeliversSingly(this.#spec.type)) {
       for (const [attachment, own] of byAttachment) this.#redeliverIndividually(attachment, own);
     } else {
@@ -152,14 +152,14 @@ export class EmbeddedSubscription implements Subscription {
 
   /** Skip lost connections. Their messages are redelivered anyway. */
   negativeAcknowledgeOrdered(nacked: readonly MessageId[], returned: readonly MessageId[]): void {
-    const failed = this.#byAttachmentIfRead(nacked);
-    const back = this.#byAttachmentIfRead(returned);
+    const failed = this.#byAttachmentIfSubscribed(nacked);
+    const back = this.#byAttachmentIfSubscribed(returned);
     for (const attachment of new Set([...failed.keys(), ...back.keys()])) {
       const { orderedNegativeAck = false } = attachment.state;
       const own = back.get(attachment) ?? [];
       // Only ordered subscriptions send the nack to the broker (K-40).
-      const told = orderedNegativeAck ? (failed.get(attachment) ?? []) : [];
-      attachment.link?.negativeAcknowledgeOrdered(told, own);
+      const reported = orderedNegativeAck ? (failed.get(attachment) ?? []) : [];
+      attachment.link?.negativeAcknowledgeOrdered(reported, own);
       this.#dropQueuedDuplicates(attachment, own);
     }
     this.#grantAllPermits();
@@ -214,8 +214,8 @@ export class EmbeddedSubscription implements Subscription {
 
   onState(report: (state: SubscriptionState) => void): void {
     const states = [...this.#attachments.values()].map(({ state }) => state);
-    const told = states.filter(({ connection }) => connection > 0);
-    this.#listener.listen(report, told);
+    const reported = states.filter(({ connection }) => connection > 0);
+    this.#listener.listen(report, reported);
   }
 
   async close(): Promise<void> {
@@ -234,16 +234,16 @@ export class EmbeddedSubscription implements Subscription {
     const { subscription, type, consumerName, orderedNegativeAck: mode = 'disabled' } = spec;
     const { priorityLevel: priority, stickyRanges } = spec;
     const request = { topic, subscription, type, initialPosition, consumerName, priority, stickyRanges };
-    const isKept = type === 'key-shared' && broker.options.keySharedNegativeAckOrdering;
-    const facts = {
+    const keepsKeyOrder = type === 'key-shared' && broker.options.keySharedNegativeAckOrdering;
+    const settings = {
       request,
-      orderedNegativeAck: isKept && mode !== 'disabled',
+      orderedNegativeAck: keepsKeyOrder && mode !== 'disabled',
       deliverUnreadable: spec.deliverUnreadable === true,
       reports,
     };
-    const attachment = new TopicAttachment(broker, facts, {
+    const attachment = new TopicAttachment(broker, settings, {
       arrived: (to, messages) => this.#arrived(to, messages),
-      askBack: (from, ids) => this.#requestRedelivery(from, ids),
+      redeliver: (from, ids) => this.#requestRedelivery(from, ids),
       lost: ({ topic: lost }) => void this.#queue.remove(({ id }) => id.topic === lost),
       connected: (connected) => this.#grantPermits(connected),
       stateChanged: (state) => this.#listener.notify(state),
@@ -342,7 +342,7 @@ export class EmbeddedSubscription implements Subscription {
   }
 
   /** Excludes messages from topics that have since been removed. */
-  #byAttachmentIfRead(ids: readonly MessageId[]): Map<TopicAttachment, MessageId[]> {
+  #byAttachmentIfSubscribed(ids: readonly MessageId[]): Map<TopicAttachment, MessageId[]> {
     this.#checkOpen();
     checkMessageIdList(ids);
     const read = ids.filter((id) => partOf(this.#attachments, id) !== undefined);
@@ -357,9 +357,7 @@ export class EmbeddedSubscription implements Subscription {
   }
 
   #checkOpen(): void {
-    if (!this.#closed) return;
-    const text = `subscription "${this.#spec.subscription}" is closed`;
-    throw new TransportError('ALREADY_CLOSED', text, { retriable: false });
+    if (this.#closed) throw alreadyClosed(`subscription "${this.#spec.subscription}"`);
   }
 }
 

@@ -1,33 +1,10 @@
-// Client transactions on the embedded broker. Participants need no registration, and commits are idempotent (T-35,
-// T-36).
-import type { Clock } from '../../ports/clock.js';
+// A client transaction's calls to the embedded coordinator. Participants need no registration, and commits are
+// idempotent (T-35, T-36).
 import type { BrokerTransactions } from '../../broker/transactions/broker-transactions.js';
 import { ConflictingEndError, isEnded } from '../../broker/transactions/transaction-errors.js';
-import { OpenTransaction, type CoordinatorCalls } from '../../transactions/open-transaction.js';
+import type { CoordinatorCalls } from '../../transactions/open-transaction.js';
 
-export interface BeginParts {
-  readonly clock: Clock;
-  readonly timeoutMs: number;
-  /** Called once when the transaction ends. */
-  readonly forget: (ended: OpenTransaction) => void;
-}
-
-/** @throws TransportError BROKER_ERROR (retriable), ALREADY_CLOSED. */
-export async function beginOn(transactions: BrokerTransactions, parts: BeginParts): Promise<OpenTransaction> {
-  const { clock, timeoutMs } = parts;
-  // Set the deadline first, so that the transaction times out on the client before it does on the broker.
-  const deadlineMs = clock.now() + timeoutMs;
-  const id = await transactions.begin({ timeoutMs });
-  return new OpenTransaction({
-    ...parts,
-    id,
-    coordinator: coordinatorCalls(transactions),
-    place: transactions.place,
-    deadlineMs,
-  });
-}
-
-function coordinatorCalls(transactions: BrokerTransactions): CoordinatorCalls {
+export function coordinatorCalls(transactions: BrokerTransactions): CoordinatorCalls {
   return {
     addPartition: () => Promise.resolve(),
     addSubscription: () => Promise.resolve(),

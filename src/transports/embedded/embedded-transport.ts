@@ -7,7 +7,7 @@ import {
   resolveBatching,
   type ProducerOptions,
 } from '../../core/message/producer-options.js';
-import { ConfigurationError, TransportError, describeValue } from '../../core/base/errors.js';
+import { ConfigurationError, describeValue } from '../../core/base/errors.js';
 import { OptionChecker } from '../../core/base/options.js';
 import {
   SUBSCRIPTION_FIELDS,
@@ -25,17 +25,17 @@ import { keepAlive } from '../../system/keep-alive.js';
 import { safeLogger } from '../../system/safe-logger.js';
 import { systemClock } from '../../system/system-clock.js';
 import { TransportReports } from '../../system/transport-reports.js';
-import { notSupported } from '../../broker/base/broker-errors.js';
+import { alreadyClosed, notSupported } from '../../broker/base/broker-errors.js';
 import type { BrokerOptions } from '../../broker/base/broker-options.js';
-import type { BrokerStore, DurableBrokerStore } from '../../broker/log/broker-store.js';
+import type { BrokerStore, DurableBrokerStore } from '../../ports/broker-store.js';
 import { EmbeddedBroker } from '../../broker/embedded-broker.js';
 import { resolveCoordinatorOptions, type CoordinatorOptions } from '../../broker/transactions/coordinator-options.js';
 import { isNonPersistentName } from '../../broker/topics/non-persistent-topic.js';
 import { checkChunking, resolvedChunkBytes } from '../../chunks/chunk-options.js';
 import { transactionsUnavailable } from '../../transactions/transaction-errors.js';
 import { resolveTransactionOptions } from '../../transactions/transaction-options.js';
-import type { OpenTransaction } from '../../transactions/open-transaction.js';
-import { beginOn } from './embedded-transaction.js';
+import { OpenTransaction } from '../../transactions/open-transaction.js';
+import { coordinatorCalls } from './embedded-transaction.js';
 import { EmbeddedPublisher } from './embedded-publisher.js';
 import { EmbeddedSubscription } from './embedded-subscription.js';
 import { NamedTopics, PatternTopics, type TopicSource } from './topic-source.js';
@@ -121,8 +121,8 @@ function ownBroker(
   metadata: (() => MetadataStore) | undefined,
 ): EmbeddedBroker {
   const coordinator = resolveCoordinatorOptions(transactions ?? {});
-  const kept = (store as Partial<DurableBrokerStore> | null | undefined)?.metadata ?? metadata?.();
-  return new EmbeddedBroker({ ...options, store, clock, transactions: kept && { store: kept, ...coordinator } });
+  const records = (store as Partial<DurableBrokerStore> | null | undefined)?.metadata ?? metadata?.();
+  return new EmbeddedBroker({ ...options, store, clock, transactions: records && { store: records, ...coordinator } });
 }
 
 export class EmbeddedTransport implements Transport {
@@ -174,7 +174,12 @@ export class EmbeddedTransport implements Transport {
     if (transactions === undefined)
       throw transactionsUnavailable('transactions are disabled on this embedded broker; set its "transactions" option');
     const forget = (ended: OpenTransaction): void => void this.#transactions.delete(ended);
-    const transaction = await beginOn(transactions, { clock: this.clock, timeoutMs, forget });
+    const { clock } = this;
+    // Set the deadline first, so that the transaction times out on the client before it does on the broker.
+    const deadlineMs = clock.now() + timeoutMs;
+    const id = await transactions.begin({ timeoutMs });
+    const parts = { id, clock, timeoutMs, deadlineMs, forget, place: transactions.place };
+    const transaction = new OpenTransaction({ ...parts, coordinator: coordinatorCalls(transactions) });
     this.#transactions.add(transaction);
     if (this.#closed) await transaction.close();
     this.#checkOpen('newTransaction');
@@ -297,8 +302,7 @@ export class EmbeddedTransport implements Transport {
   }
 
   #checkOpen(call: string): void {
-    if (!this.#closed) return;
-    throw new TransportError('ALREADY_CLOSED', `${call}: the embedded transport is closed`, { retriable: false });
+    if (this.#closed) throw alreadyClosed(`${call}: the embedded transport`);
   }
 }
 
@@ -322,13 +326,10 @@ function checkedSource(broker: EmbeddedBroker, spec: SubscriptionSpec): TopicSou
 
 function checkedOptions(topic: string, options: EmbeddedPublisherOptions): EmbeddedPublisherOptions {
   const check = new OptionChecker('publisher');
-  const given: unknown = options;
-  if (check.object('options', given)) {
-    check.unknownOptions(options, ['initialSubscription', 'schema', ...PRODUCER_OPTION_NAMES, 'maxChunkBytes']);
-    check.nonEmptyString('initialSubscription', options.initialSubscription);
-    checkProducerFields(options, check);
-    checkChunking(topic, options, check);
-  }
+  check.options(options, ['initialSubscription', 'schema', ...PRODUCER_OPTION_NAMES, 'maxChunkBytes']);
+  check.nonEmptyString('initialSubscription', options.initialSubscription);
+  checkProducerFields(options, check);
+  checkChunking(topic, options, check);
   check.throwIfAny();
   return options;
 }

@@ -12,7 +12,7 @@ export class StorageStall {
   readonly #slot: StallSlot;
   readonly #clock: Clock;
   #watched: Stored;
-  #forget: Timer | undefined;
+  #expiry: Timer | undefined;
   #closed = false;
 
   constructor(reporter: StallReporter, clock: Clock, topic: string) {
@@ -38,12 +38,12 @@ export class StorageStall {
   #failed(error: Error): void {
     if (this.#closed || isClosed(error)) return;
     this.#slot.set(error);
-    this.#forget?.cancel();
-    this.#forget = this.#clock.setTimer(STALL_EXPIRY_MS, () => this.#clear());
+    this.#expiry?.cancel();
+    this.#expiry = this.#clock.setTimer(STALL_EXPIRY_MS, () => this.#clear());
   }
 
   #clear(): void {
-    this.#forget?.cancel();
+    this.#expiry?.cancel();
     this.#slot.clear();
   }
 }

@@ -18,7 +18,7 @@ const RECONNECT_DELAY_MS = 1_000;
 export interface AttachmentOwner {
   arrived(attachment: TopicAttachment, messages: readonly ReceivedMessage[]): void;
   /** Requests redelivery without raising redelivery counts. Exclusive and Failover redeliver everything. */
-  askBack(attachment: TopicAttachment, ids: readonly MessageId[]): void;
+  redeliver(attachment: TopicAttachment, ids: readonly MessageId[]): void;
   /** Drops queued messages, because they will not be settled on the next connection. */
   lost(attachment: TopicAttachment): void;
   connected(attachment: TopicAttachment): void;
@@ -69,7 +69,7 @@ export class TopicAttachment implements LinkOwner {
       deliver: deliverUnreadable ? (message) => this.#link?.deliverLate(message) : undefined,
       canReceive: () => this.#link?.hasPermits === true,
       discard: (ids) => this.#defer((link) => void link.acknowledge(ids)?.catch(() => undefined)),
-      redeliver: (ids) => this.#defer(() => owner.askBack(this, ids)),
+      redeliver: (ids) => this.#defer(() => owner.redeliver(this, ids)),
       returnToBroker:
         request.type === 'key-shared'
           ? (ids) => this.#defer((link) => link.negativeAcknowledgeOrdered([], ids))
@@ -105,7 +105,7 @@ export class TopicAttachment implements LinkOwner {
     link.connected(this.#broker.subscribe(this.#request, link), this.#seekTarget);
     this.#seekTarget = undefined;
     this.#link = link;
-    this.chunks.connected();
+    this.chunks.acks.registered();
     this.#connection += 1;
   }
 
@@ -137,7 +137,7 @@ export class TopicAttachment implements LinkOwner {
 
   arrived(link: TopicLink, messages: readonly ReceivedMessage[]): void {
     if (link !== this.#link) return;
-    if (messages[0] !== undefined) this.chunks.wholeMessageArrived(messages[0].id);
+    if (messages[0] !== undefined) this.chunks.unreadable.arrived(messages[0].id);
     this.#owner.arrived(this, messages);
   }
 

@@ -4,7 +4,7 @@ import type { ReceivedMessage } from '../../core/message/message.js';
 import type { MessageId } from '../../core/message/message-id.js';
 import type { ConsumerSink, DeliveredEntry } from '../../broker/dispatch/broker-consumer.js';
 import { BytePool } from '../../broker/base/byte-pool.js';
-import type { Stored } from '../../broker/log/broker-store.js';
+import type { Stored } from '../../ports/broker-store.js';
 import type { ConsumerHandle } from '../../broker/clients/consumer-handle.js';
 import type { ChunkOrigin } from '../../broker/log/entry.js';
 import { partitionOf } from '../../core/message/topic-name.js';
@@ -128,12 +128,12 @@ export class TopicLink implements ConsumerSink {
   acknowledgeCumulative(id: MessageId): Stored {
     const [completed] = this.#batches?.acknowledgeThrough(id) ?? [];
     const stored = this.handle.acknowledgeCumulative(completed ?? id);
-    this.#owner.chunks.acknowledgedThrough(id);
+    this.#owner.chunks.acks.acknowledgedThrough(id);
     return stored;
   }
 
   redeliver(ids: readonly MessageId[]): void {
-    this.handle.redeliver(this.#owner.chunks.gaveBack(ids));
+    this.handle.redeliver(this.#owner.chunks.releaseForRedelivery(ids));
   }
 
   redeliverAll(): void {
@@ -145,7 +145,7 @@ export class TopicLink implements ConsumerSink {
   negativeAcknowledgeOrdered(nacked: readonly MessageId[], returned: readonly MessageId[]): void {
     const { chunks } = this.#owner;
     const whole = nacked.filter((id) => chunks.chunkedAmong([id]).length === 0);
-    this.handle.negativeAcknowledgeOrdered(whole, chunks.gaveBack(returned));
+    this.handle.negativeAcknowledgeOrdered(whole, chunks.releaseForRedelivery(returned));
   }
 
   seek(to: SeekTarget): void {

@@ -63,31 +63,27 @@ export class ConsumerLink {
   #closing: Promise<void> | undefined;
 
   private constructor(
-    topic: string,
+    official: OfficialConnection,
+    owner: LinkOwner,
     spec: SubscriptionSpec,
-    parts: {
-      official: OfficialConnection;
-      config: OfficialConsumerConfig;
-      consumer: OfficialConsumer;
-      owner: LinkOwner;
-    },
+    { config, consumer }: { config: OfficialConsumerConfig; consumer: OfficialConsumer },
   ) {
+    const { topic, subscription } = config;
     this.topic = topic;
-    this.#official = parts.official;
-    this.#keeper = new ConsumerKeeper(parts.official, parts.config, parts.consumer, {
+    this.#official = official;
+    this.#keeper = new ConsumerKeeper(official, config, consumer, {
       arrived: (message) => this.#arrived(message),
-      failed: (error) => parts.owner.failed(error),
+      failed: (error) => owner.failed(error),
       changed: () => this.#setConnected(this.#keeper.isConnected),
     });
     this.#ordered = spec.type !== 'shared';
-    const slot = (kind: Stall['kind']): StallSlot =>
-      new StallSlot(parts.official.reports, { kind, topic, subscription: spec.subscription });
+    const slot = (kind: Stall['kind']): StallSlot => new StallSlot(official.reports, { kind, topic, subscription });
     this.#unreadable = slot('unreadable-entry');
     this.#disconnected = slot('connection');
     this.#unackedLimit = slot('unacked-limit');
-    this.#owner = parts.owner;
+    this.#owner = owner;
     this.#redeliversIndividually = redeliversSingly(spec.type);
-    this.#nacks = new NegativeAckQueue(parts.official.options.clock, (entry, id) => this.#nack(entry, id));
+    this.#nacks = new NegativeAckQueue(official.options.clock, (entry, id) => this.#nack(entry, id));
   }
 
   /**
@@ -98,7 +94,7 @@ export class ConsumerLink {
     topic: string,
     spec: SubscriptionSpec,
     queueSize: number,
-    parts: { official: OfficialConnection; owner: LinkOwner },
+    { official, owner }: { official: OfficialConnection; owner: LinkOwner },
   ): Promise<ConsumerLink> {
     const config: OfficialConsumerConfig = {
       topic,
@@ -119,7 +115,7 @@ export class ConsumerLink {
       maxPendingChunkedMessage: 1_000,
       ...consumerSettings(spec),
     };
-    return new ConsumerLink(topic, spec, { ...parts, config, consumer: await parts.official.subscribe(config) });
+    return new ConsumerLink(official, owner, spec, { config, consumer: await official.subscribe(config) });
   }
 
   get state(): SubscriptionState {
@@ -127,7 +123,7 @@ export class ConsumerLink {
   }
 
   /** Requests one message, unless a request is pending. It cannot be cancelled, so a late message is queued. */
-  ask(): void {
+  requestMessage(): void {
     if (!this.#halted) this.#keeper.requestMessage();
   }
 
@@ -263,7 +259,7 @@ export class ConsumerLink {
     if (this.#receivedDuringSeek !== undefined) return void this.#receivedDuringSeek.push(message);
     this.pollConnection();
     // A message from a lost connection is redelivered on the next one.
-    if (!this.#connected) return this.ask();
+    if (!this.#connected) return this.requestMessage();
     let received: ReceivedMessage;
     try {
       const official = message.getMessageId();
@@ -272,7 +268,7 @@ export class ConsumerLink {
       if (this.#isBeforeSeekStart(id)) {
         // Otherwise the batch would never be acknowledged completely. If this fails, the message is redelivered.
         this.#keeper.consumer.acknowledgeId(official).catch(() => undefined);
-        return this.ask();
+        return this.requestMessage();
       }
       this.#ids.received(id, official);
       // A message of a batch may have been waiting in the client's queue, so it does not show that the entry was redelivered.
@@ -301,7 +297,7 @@ export class ConsumerLink {
       notSupported(`entry ${UnsettledIds.keyOf(id)} of "${this.topic}" is encrypted and cannot be read; ${remedy}`),
     );
     this.#halted = this.#ordered;
-    this.ask();
+    this.requestMessage();
   }
 
   /** The broker sends everything again, including an unreadable entry that is still there. */

@@ -20,9 +20,9 @@ export class NegativeAckQueue {
   #lastBurstMs = -Infinity;
   #closed = false;
 
-  constructor(clock: Clock, handOver: (entry: string, id: OfficialMessageId) => void) {
+  constructor(clock: Clock, sendNack: (entry: string, id: OfficialMessageId) => void) {
     this.#clock = clock;
-    this.#sendNack = handOver;
+    this.#sendNack = sendNack;
   }
 
   /** Resolves when the client has the request, or it is no longer needed. */

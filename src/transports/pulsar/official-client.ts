@@ -145,7 +145,9 @@ const PACKAGE = 'pulsar-client';
  * @param load replaces `import` in tests.
  * @throws PulseworkError PEER_NOT_INSTALLED if the package is missing, PEER_NOT_LOADABLE if its addon is unusable.
  */
-export async function loadOfficialModule(load: () => Promise<unknown> = importPackage): Promise<OfficialModule> {
+export async function loadOfficialModule(
+  load = (): Promise<unknown> => import('pulsar-client'),
+): Promise<OfficialModule> {
   let loaded: unknown;
   try {
     loaded = await load();
@@ -159,10 +161,6 @@ export async function loadOfficialModule(load: () => Promise<unknown> = importPa
   const missing = found.map(missingInModule).sort((a, b) => a.length - b.length)[0] ?? [];
   const text = `"${PACKAGE}" was loaded, but has no ${missing.join(', ')}: install version 1.18 or a later 1.x`;
   throw new PulseworkError('PEER_NOT_LOADABLE', text);
-}
-
-function importPackage(): Promise<unknown> {
-  return import('pulsar-client');
 }
 
 function loadError(cause: Error): PulseworkError {

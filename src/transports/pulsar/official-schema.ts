@@ -1,6 +1,6 @@
 // Converts schemas for the addon.
-import { TransportError } from '../../core/base/errors.js';
 import type { SchemaInfo } from '../../core/message/schema-info.js';
+import { notSupported } from './official-errors.js';
 
 export interface OfficialSchema {
   schemaType: 'String' | 'Json' | 'Avro' | 'Protobuf' | 'ProtobufNative';
@@ -27,6 +27,5 @@ export function schemaConfig(schema: SchemaInfo | undefined): { schema?: Officia
   const schemaType = TYPES.get(schema.type);
   if (schemaType !== undefined)
     return { schema: { schemaType, schema: schema.definition, properties: { ...schema.properties } } };
-  const message = `pulsar-client does not support ${schema.type} schemas; use wire() from pulsework/wire`;
-  throw new TransportError('NOT_SUPPORTED', message, { retriable: false });
+  throw notSupported(`pulsar-client does not support ${schema.type} schemas; use wire() from pulsework/wire`);
 }

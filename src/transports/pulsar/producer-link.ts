@@ -33,7 +33,7 @@ export class ProducerLink {
     this.#producer = producer;
     this.#stall = new StallSlot(official.reports, { kind: 'publish', topic });
     const prefix = `[${topic}, ${producer.getProducerName?.() ?? ''}]`;
-    this.#stopWatching = official.log.watch(prefix, (line) => this.#logged(line));
+    this.#stopWatching = official.log.watch(prefix, (line) => this.#onLogLine(line));
   }
 
   /** @throws TransportError */
@@ -66,7 +66,7 @@ export class ProducerLink {
       this.#rejection = undefined;
       return { ...id, partition: this.#partition };
     } catch (error) {
-      throw this.#errorOf(error);
+      throw (this.#failure as TransportError | undefined) ?? publishError(this.#topic, error, this.#rejection);
     } finally {
       this.#pending -= 1;
       if (this.#pending === 0 || this.#rejection === undefined) this.#stall.clear();
@@ -81,11 +81,7 @@ export class ProducerLink {
     }
   }
 
-  #errorOf(error: unknown): TransportError {
-    return this.#failure ?? publishError(this.#topic, error, this.#rejection);
-  }
-
-  #logged(line: string): void {
+  #onLogLine(line: string): void {
     const answer = rejectedReconnect(line);
     if (answer === undefined) return;
     this.#rejection = transportError(`publishing to "${this.#topic}"`, answer);

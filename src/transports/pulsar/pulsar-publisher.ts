@@ -40,7 +40,7 @@ export class PulsarPublisher implements Publisher {
   readonly #waiting: Waiting[] = [];
   #lastSequenceId: number;
   /** Round robin for messages without a key. The start varies, so that short-lived publishers spread their load. */
-  #turn: number;
+  #roundRobinIndex: number;
   #nextPartitionCheckMs: number;
   #closing: Promise<void> | undefined;
 
@@ -52,7 +52,7 @@ export class PulsarPublisher implements Publisher {
     // A deduplicating broker drops ids that a producer of this name has used before, and the addon does not reveal the
     // last one. The time in microseconds is above it, because the addon cannot send a message per microsecond.
     this.#lastSequenceId = setup.request.producerName === undefined ? -1 : Math.floor(clock.now() * 1_000);
-    this.#turn = Math.floor(clock.now());
+    this.#roundRobinIndex = Math.floor(clock.now());
     this.#nextPartitionCheckMs = clock.elapsedMs() + PARTITION_CHECK_INTERVAL_MS;
   }
 
@@ -143,7 +143,7 @@ export class PulsarPublisher implements Publisher {
 
   #linkFor({ partitionKey }: OfficialOutgoingMessage): ProducerLink {
     const hash = KEY_HASHES[this.#setup.request.keyHash ?? this.#official.options.keyHash];
-    const position = partitionKey === undefined ? this.#turn++ : hash(partitionKey);
+    const position = partitionKey === undefined ? this.#roundRobinIndex++ : hash(partitionKey);
     const link = this.#links[position % this.#links.length];
     if (link === undefined) throw alreadyClosed(`publisher of "${this.topic}"`);
     return link;

@@ -91,11 +91,11 @@ export class PulsarSubscription implements Subscription, LinkOwner {
 
   async acknowledge(ids: readonly MessageId[]): Promise<void> {
     checkMessageIdList(ids);
-    const taken = ids.map((id) => ({ id, link: this.#linkOf(id) }));
+    const targets = ids.map((id) => ({ id, link: this.#linkOf(id) }));
     // Validate all ids before acknowledging any.
-    for (const { id, link } of taken) link.checkId(id);
-    for (const { link } of taken) link.checkConnected();
-    await Promise.all(taken.map(({ id, link }) => link.acknowledge(id)));
+    for (const { id, link } of targets) link.checkId(id);
+    for (const { link } of targets) link.checkConnected();
+    await Promise.all(targets.map(({ id, link }) => link.acknowledge(id)));
   }
 
   async acknowledgeCumulative(id: MessageId): Promise<void> {
@@ -132,7 +132,8 @@ export class PulsarSubscription implements Subscription, LinkOwner {
   }
 
   async seek(to: SeekTarget): Promise<void> {
-    const links = this.#linksToSeek(to);
+    this.#checkOpen();
+    const links = seeksMessage(to) ? [this.#linkOf(to)] : [...this.#links.values()];
     for (const link of links) link.checkConnected();
     await Promise.all(links.map((link) => link.seek(to)));
   }
@@ -222,7 +223,7 @@ export class PulsarSubscription implements Subscription, LinkOwner {
 
   #requestMessages(): void {
     if (this.#paused) return;
-    for (const link of this.#links.values()) link.ask();
+    for (const link of this.#links.values()) link.requestMessage();
   }
 
   #startChecks(): void {
@@ -250,11 +251,6 @@ export class PulsarSubscription implements Subscription, LinkOwner {
     const link = partOf(this.#links, id);
     if (link === undefined) throw foreignMessageIdError(this.#spec.subscription, id);
     return link;
-  }
-
-  #linksToSeek(to: SeekTarget): readonly ConsumerLink[] {
-    this.#checkOpen();
-    return seeksMessage(to) ? [this.#linkOf(to)] : [...this.#links.values()];
   }
 
   #checkOpen(): void {

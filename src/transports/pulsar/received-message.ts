@@ -32,7 +32,11 @@ type ReadProperties = Pick<ReceivedMessage, 'properties' | 'deliverAtMs' | 'unre
 
 function readProperties(message: OfficialMessage): ReadProperties {
   try {
-    return withDeliveryTime(copyOf(message.getProperties()));
+    const properties = copyOf(message.getProperties());
+    const deliverAt = properties[DELIVER_AT_PROPERTY];
+    if (deliverAt === undefined || !/^\d{1,15}$/.test(deliverAt)) return { properties };
+    Reflect.deleteProperty(properties, DELIVER_AT_PROPERTY);
+    return { properties, deliverAtMs: Number(deliverAt) };
   } catch (error) {
     const why = `"pulsar-client" cannot read the properties of this message: ${toError(error).message}`;
     return { properties: NO_PROPERTIES, unreadable: why };
@@ -52,13 +56,6 @@ function copyOf(given: unknown): Record<string, string> {
   // A numeric property named `length` ends up as the array's length.
   if (Array.isArray(given) && given.length !== end) copy['length'] = String(given.length);
   return copy;
-}
-
-function withDeliveryTime(properties: Record<string, string>): ReadProperties {
-  const written = properties[DELIVER_AT_PROPERTY];
-  if (written === undefined || !/^\d{1,15}$/.test(written)) return { properties };
-  Reflect.deleteProperty(properties, DELIVER_AT_PROPERTY);
-  return { properties, deliverAtMs: Number(written) };
 }
 
 /** The client cannot distinguish an empty string from a missing one. */

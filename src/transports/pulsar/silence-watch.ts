@@ -32,7 +32,11 @@ export class SilenceWatch {
     const isFlowing = this.#arrivalsSinceCheck > this.#spec.prefetch;
     this.#arrivalsSinceCheck = 0;
     if (this.#answered || isFlowing) this.#stall.clear();
-    else if (!isDisconnected) this.#stall.set(this.#silence());
+    else if (!isDisconnected) {
+      const { serviceUrl = 'the service URL' } = this.#official.options;
+      const text = `a broker at ${serviceUrl} does not answer; check the broker and the network`;
+      this.#stall.set(new TransportError('CONNECTION_LOST', text, { retriable: true }));
+    }
     if (!this.#probing && !isDisconnected) void this.#probe();
   }
 
@@ -48,11 +52,5 @@ export class SilenceWatch {
       (error: unknown) => error instanceof TransportError && error.code !== 'CONNECTION_LOST',
     );
     this.#probing = false;
-  }
-
-  #silence(): Error {
-    const { serviceUrl = 'the service URL' } = this.#official.options;
-    const text = `a broker at ${serviceUrl} does not answer; check the broker and the network`;
-    return new TransportError('CONNECTION_LOST', text, { retriable: true });
   }
 }

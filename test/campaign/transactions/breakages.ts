@@ -6,7 +6,6 @@ import { TopicSubscription } from '../../../src/broker/topics/topic-subscription
 import { BufferRecords } from '../../../src/broker/transactions/buffer-records.js';
 import { PendingAcks } from '../../../src/broker/transactions/pending-acks.js';
 import { PendingState } from '../../../src/broker/transactions/pending-state.js';
-import { SubscriptionAcks } from '../../../src/broker/transactions/subscription-acks.js';
 import { TransactionBuffer } from '../../../src/broker/transactions/transaction-buffer.js';
 import { TxnMetadataStore } from '../../../src/broker/transactions/txn-metadata-store.js';
 import type { Rule } from './observer.js';
@@ -112,8 +111,8 @@ export const BREAKAGES: readonly Breakage[] = [
     rules: ['converged', 'atomic', 'stuck'],
     make: () => {
       const mend = [
-        replaced(PendingAcks.prototype, 'used', () => () => undefined)(),
-        replaced(TransactionBuffer.prototype, 'used', () => () => undefined)(),
+        replaced(PendingAcks.prototype, 'reconcileIfDue', () => () => undefined)(),
+        replaced(TransactionBuffer.prototype, 'reconcileIfDue', () => () => undefined)(),
       ];
       return () => {
         for (const each of mend) each();
@@ -147,7 +146,7 @@ export const BREAKAGES: readonly Breakage[] = [
     what: 'messages acknowledged in an open transaction are delivered to other consumers',
     from: 19,
     rules: ['withheld'],
-    make: replaced(SubscriptionAcks.prototype, 'withholds', () => () => false),
+    make: replaced(PendingAcks.prototype, 'withholds', () => () => false),
   },
   {
     what: 'a finished transaction can end again with another outcome',

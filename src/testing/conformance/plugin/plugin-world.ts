@@ -71,11 +71,6 @@ export class PluginWorld {
     });
   }
 
-  /** The plugin hooks that were called, in order, excluding the `around*` hooks. */
-  get called(): readonly string[] {
-    return this.#watched.called;
-  }
-
   /** @param others Additional plugins to install. */
   async start(handler: HandlerUnderPlugin = {}, others: readonly Plugin[] = []): Promise<Runtime> {
     const { handle, handleBatch, concurrency = 4 } = handler;
@@ -120,7 +115,7 @@ export class PluginWorld {
 
   /**
    * Returns the result of `work`.
-   * @throws NeverEnded on timeout.
+   * @throws OperationHung on timeout.
    */
   async until<T>(work: Promise<T>, what: string): Promise<T> {
     let settled = false;
@@ -130,7 +125,7 @@ export class PluginWorld {
     return work;
   }
 
-  /** @throws NeverEnded if `look` does not return true in time. */
+  /** @throws OperationHung if `look` does not return true in time. */
   async eventually(look: () => boolean, what: string): Promise<void> {
     const begunMs = systemClock.now();
     await this.clock.advanceBy(0);
@@ -156,7 +151,7 @@ export class PluginWorld {
 
   /**
    * Closes the runtime and checks for leaks.
-   * @throws NeverEnded if a hook is still running.
+   * @throws OperationHung if a hook is still running.
    */
   async end(): Promise<void> {
     const runtime = this.#runtime;

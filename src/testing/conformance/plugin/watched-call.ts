@@ -24,8 +24,14 @@ export class WatchedCall {
     this.#calls += 1;
     try {
       const result = call();
-      if (!(result instanceof Promise)) this.#nextResult = { value: result };
-      return result instanceof Promise ? (this.#observePromise(result) as T) : result;
+      if (!(result instanceof Promise)) {
+        this.#nextResult = { value: result };
+        return result;
+      }
+      const watched = this.#watch(result);
+      // Avoid an unhandled rejection if the hook does not await the promise.
+      watched.catch(() => undefined);
+      return watched as T;
     } catch (error) {
       this.#nextResult = { error };
       throw error;
@@ -72,13 +78,6 @@ export class WatchedCall {
       this.#nextResult = { error };
       throw error;
     }
-  }
-
-  /** Avoid an unhandled rejection if the hook does not await the promise. */
-  #observePromise(result: Promise<unknown>): Promise<unknown> {
-    const seen = this.#watch(result);
-    seen.catch(() => undefined);
-    return seen;
   }
 }
 

@@ -18,8 +18,6 @@ export class WatchedPlugin {
   readonly #watch: Watch;
   /** Hooks whose calls have not ended. */
   readonly #pendingHooks: string[] = [];
-  /** Hooks in the order in which they were called. */
-  readonly called: string[] = [];
 
   constructor(plugin: Plugin, watch: Watch) {
     this.#plugin = plugin;
@@ -84,7 +82,6 @@ export class WatchedPlugin {
 
   /** The runtime contains the error, but the plugin's work is lost, so report it. */
   #runObserver(hook: string, call: () => unknown): void {
-    this.called.push(hook);
     const failed = (error: unknown): void => this.#watch.problem(`${hook} throws ${describeResult(error)}`);
     try {
       const result = call();
@@ -95,7 +92,6 @@ export class WatchedPlugin {
   }
 
   async #awaitHook(hook: string, call: () => unknown): Promise<void> {
-    this.called.push(hook);
     const ended = await this.#runHook(hook, call);
     if (!('error' in ended)) return;
     this.#watch.problem(`${hook} throws ${describeResult(ended.error)}`);

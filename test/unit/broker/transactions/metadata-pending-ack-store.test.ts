@@ -84,14 +84,14 @@ describe('pending acks without store notifications', () => {
     await acks.acknowledge(A, places(1));
     await acks.acknowledge(B, places(2));
     await world.end(A, 'COMMITTED');
-    acks.used();
+    acks.reconcileIfDue();
     await settlePromises();
     await world.end(B, 'COMMITTED');
-    acks.used();
+    acks.reconcileIfDue();
     await settlePromises();
     expect(subscription.take()).toEqual(['left 1', 'left 2', 'acknowledged 1']);
     await clock.advanceBy(1_000);
-    acks.used();
+    acks.reconcileIfDue();
     await settlePromises();
     expect(subscription.take()).toEqual(['acknowledged 2']);
   });

@@ -30,7 +30,7 @@ async function segmentHome(told: boolean): Promise<Home> {
   return {
     participant: (subscription, point) => world.participant(subscription, point.metadata(world.metadata, told)),
     decide: (_, transaction, end) => world.end(transaction, end),
-    tellAgain: async ({ acks }) => acks.used(),
+    tellAgain: async ({ acks }) => acks.reconcileIfDue(),
     recordsLeft: async () => (await world.recorded()).length,
   };
 }

@@ -64,7 +64,7 @@ export class TestSubscription implements PendingAckSubscription {
     return ledgerId === 7 ? entryId : undefined;
   }
 
-  left({ position, indexes }: EntryPart): void {
+  removeFromConsumer({ position, indexes }: EntryPart): void {
     this.happened.push(`left ${[position, ...(indexes ?? [])].join('/')}`);
   }
 

@@ -1,9 +1,5 @@
-// The interface that assigns Key_Shared hash slots to consumers: by consistent hashing, range splitting or sticky
-// ranges.
-import { HashRing } from './hash-ring.js';
-import { SplitRanges } from './split-ranges.js';
-import { StickyRanges } from './sticky-ranges.js';
-import type { KeySelector, SlotRange } from './slots.js';
+// The settings of a Key_Shared consumer, and the check that they match those of the other consumers.
+import type { SlotRange } from './slots.js';
 
 /** A Key_Shared consumer's policy. All consumers of a subscription must use the same mode and ordering (K-07). */
 export interface KeySharedSettings {
@@ -11,13 +7,6 @@ export interface KeySharedSettings {
   readonly stickyRanges: readonly SlotRange[] | undefined;
   /** A key that moves to another consumer is not drained first (K-15). */
   readonly allowOutOfOrder: boolean;
-}
-
-export function keySelectorFor<
-  Owner extends { readonly name: string; readonly keyShared: KeySharedSettings | undefined },
->(sticky: boolean, consistentHashing: boolean): KeySelector<Owner> {
-  if (sticky) return new StickyRanges((owner) => owner.keyShared?.stickyRanges ?? []);
-  return consistentHashing ? new HashRing() : new SplitRanges();
 }
 
 /** Returns Pulsar's error text if the joining consumer's policy conflicts with the active policy (K-07). */
