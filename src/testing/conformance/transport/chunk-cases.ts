@@ -4,9 +4,10 @@ import type { EncodedMessage } from '../../../core/message/message.js';
 import { sameMessageId, type MessageId } from '../../../core/message/message-id.js';
 import { poison, retry, success } from '../../../core/outcome/outcome.js';
 import { SUBSCRIPTION_TYPES, type SubscriptionType } from '../../../core/message/subscription-spec.js';
-import { forTypes, type TransportCase } from './conformance-case.js';
+import { forTypes, onNewTopic, type TransportCase } from './conformance-case.js';
 import type { ConformanceWorld } from './conformance-world.js';
 import { redeliveryCounts, expectEqual, expectTrue, payloadText, payloadTexts } from './expectations.js';
+import { expectOnly, expectRemaining } from './subscription-expectations.js';
 import { takeFromAny } from './test-subscription.js';
 import { SUBSCRIPTION, WatchedHandler, expectSettled } from './watched-handler.js';
 
@@ -42,8 +43,7 @@ const forEachType: readonly TransportCase[] = forTypes(
     releasedTitle: `${type}: a message in chunks arrives as one, with the id of its last one`,
     rules: [],
     needs: ['producer-chunks', 'statistics'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic, { type });
       const content = { key: 'k', properties: { a: 'b' }, eventTimeMs: 5 };
       const id = await publishChunked(world, topic, LARGE, content);
@@ -59,15 +59,14 @@ const forEachType: readonly TransportCase[] = forTypes(
         'the metadata of the chunked message',
       );
       await backlogIs(world, topic, CHUNKS + 1);
-    },
+    }),
   }),
   (type) => ({
     description: `${type}: acknowledging a chunked message acknowledges all its chunks`,
     releasedTitle: `${type}: acknowledging a message in chunks acknowledges every one of them`,
     rules: [],
     needs: ['producer-chunks', 'statistics'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic, { type });
       await publishChunked(world, topic, LARGE);
       await world.publish(topic, 'next');
@@ -75,18 +74,15 @@ const forEachType: readonly TransportCase[] = forTypes(
       await subscription.acknowledge(large);
       await backlogIs(world, topic, 1);
       await subscription.close();
-      const second = await world.subscribe(topic, { type });
-      await second.expectTexts('next');
-      await second.expectQuiet();
-    },
+      await expectRemaining(world, topic, ['next'], { type });
+    }),
   }),
   (type) => ({
     description: `${type}: a chunked message is redelivered whole after an unload, and one ack clears its chunks`,
     releasedTitle: `${type}: after an unload a message in chunks comes again as one, and is acknowledged as one`,
     rules: ['A-18: a lost connection does not count as a redelivery'],
     needs: ['producer-chunks', 'unload', 'statistics'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic, { type });
       await publishChunked(world, topic, LARGE);
       const first = await subscription.takeOne();
@@ -96,24 +92,22 @@ const forEachType: readonly TransportCase[] = forTypes(
       expectEqual(again[0]?.id, first.id, 'the message id');
       await subscription.acknowledge(...again);
       await backlogIs(world, topic, 0);
-    },
+    }),
   }),
   (type) => ({
     description: `${type}: a seek to a chunked message starts at its first chunk`,
     releasedTitle: `${type}: a seek to a message in chunks begins with its first one`,
     rules: ['S-28: the target of a seek is the first message that the broker sends'],
     needs: ['producer-chunks'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic, { type });
       await world.publish(topic, 'before');
       const id = await publishChunked(world, topic, LARGE);
       await world.publish(topic, 'after');
       await subscription.acknowledge(...(await subscription.expectTexts('before', LARGE, 'after')));
       await subscription.seek(id);
-      await subscription.expectTexts(LARGE, 'after');
-      await subscription.expectQuiet();
-    },
+      await expectOnly(subscription, LARGE, 'after');
+    }),
   }),
 );
 
@@ -123,8 +117,7 @@ const redelivery: readonly TransportCase[] = [
     releasedTitle: `${type}: a message in chunks is asked back as one, and counts one redelivery`,
     rules: ["A-17: each redelivery request raises the entry's redelivery count by one"],
     needs: ['producer-chunks', 'redelivery-count', 'statistics'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic, { type });
       await publishChunked(world, topic, LARGE);
       await subscription.redeliver(await subscription.takeOne());
@@ -133,31 +126,28 @@ const redelivery: readonly TransportCase[] = [
       await subscription.expectQuiet();
       await subscription.acknowledge(...again);
       await backlogIs(world, topic, 0);
-    },
+    }),
   })),
   ...forTypes(['exclusive', 'failover'], (type) => ({
     description: `${type}: a chunked message is redelivered whole when the subscription rewinds`,
     releasedTitle: `${type}: a message in chunks comes again as one when everything is asked back`,
     rules: ['S-23: on Exclusive and Failover everything that is unacknowledged is sent again'],
     needs: ['producer-chunks'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic, { type });
       await publishChunked(world, topic, LARGE);
       await world.publish(topic, 'next');
       const [large] = await subscription.expectTexts(LARGE, 'next');
       await subscription.redeliver(large);
-      await subscription.expectTexts(LARGE, 'next');
-      await subscription.expectQuiet();
-    },
+      await expectOnly(subscription, LARGE, 'next');
+    }),
   })),
   ...forTypes(['exclusive', 'failover'], (type) => ({
     description: `${type}: a cumulative acknowledgement of a chunked message covers all its chunks`,
     releasedTitle: `${type}: a cumulative acknowledgement of a message in chunks covers every one of them`,
     rules: [],
     needs: ['producer-chunks', 'cumulative-ack', 'statistics'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic, { type });
       await world.publish(topic, 'before');
       await publishChunked(world, topic, LARGE);
@@ -165,7 +155,7 @@ const redelivery: readonly TransportCase[] = [
       const [, large] = await subscription.take(3);
       await subscription.acknowledgeCumulative(large);
       await backlogIs(world, topic, 1);
-    },
+    }),
   })),
 ];
 
@@ -175,21 +165,19 @@ const shared: readonly TransportCase[] = [
     releasedTitle: 'the id of a message in chunks says where it begins, and so does its receipt',
     rules: [],
     needs: ['producer-chunks'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const id = await publishChunked(world, topic, LARGE);
       const { firstChunk, ledgerId, entryId, partition } = (await (await world.subscribe(topic)).takeOne()).id;
       expectEqual(firstChunk, { ledgerId, partition, entryId: entryId - CHUNKS + 1 }, 'the first chunk');
       expectEqual(id.firstChunk, firstChunk, 'the first chunk of the receipt');
-    },
+    }),
   },
   ...forTypes(['shared', 'key-shared'], (type) => ({
     description: `${type}: two consumers receive each chunked message whole and exactly once`,
     releasedTitle: `${type}: of two consumers one gets all chunks of a message, and each message comes once`,
     rules: ['G-10: all chunks of a message go to one consumer'],
     needs: ['producer-chunks', 'statistics'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const consumers = [await world.subscribe(topic, { type }), await world.subscribe(topic, { type })];
       const texts = Array.from({ length: 20 }, (_, index) => largeText(index));
       await Promise.all(texts.map((text, index) => publishChunked(world, topic, text, { key: `k${index}` })));
@@ -197,7 +185,7 @@ const shared: readonly TransportCase[] = [
       expectEqual(payloadTexts(taken.flat()).sort(), [...texts].sort(), 'the received messages');
       for (const [index, consumer] of consumers.entries()) await consumer.acknowledge(...(taken[index] ?? []));
       await backlogIs(world, topic, 0);
-    },
+    }),
   })),
   {
     description: 'shared: a chunk waits for the consumer that has the first chunk, and blocks newer messages',
@@ -207,8 +195,7 @@ const shared: readonly TransportCase[] = [
       'S-20: no new entries are read while redeliveries are pending',
     ],
     needs: ['producer-chunks', 'flow-pause', 'statistics'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const first = await withTwoChunks(world, topic, 'shared');
       const second = await world.subscribe(topic, { consumerName: 'second' });
       // The new permits make the broker read the last chunk. A message in the same read would not wait behind it.
@@ -222,7 +209,7 @@ const shared: readonly TransportCase[] = [
       first.port.resume();
       const [toFirst = []] = await takeFromAny(world, [first, second], 2);
       expectTrue(payloadTexts(toFirst).includes(LARGE), 'the consumer did not receive the chunked message');
-    },
+    }),
   },
   {
     description: 'key-shared: a partly delivered chunked message whose key moves waits until its first consumer leaves',
@@ -230,8 +217,7 @@ const shared: readonly TransportCase[] = [
       'key-shared: a message in chunks whose key moves between them waits until the consumer with the first leaves',
     rules: ['K-10: new messages for a reassigned hash wait until it has drained'],
     needs: ['producer-chunks', 'flow-pause', 'statistics'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const first = await withTwoChunks(world, topic, 'key-shared');
       const others = await Promise.all(Array.from({ length: 6 }, () => world.subscribe(topic, { type: 'key-shared' })));
       first.port.resume();
@@ -239,22 +225,21 @@ const shared: readonly TransportCase[] = [
       await first.close();
       const taken = await takeFromAny(world, others, 1);
       expectEqual(payloadTexts(taken.flat()), [LARGE], 'the messages received after the consumer closed');
-    },
+    }),
   },
   {
     description: "shared: a closed consumer's chunked message is redelivered whole to another consumer",
     releasedTitle: 'shared: a message in chunks that a consumer leaves behind comes to another one as a whole',
     rules: ['S-24: the unacknowledged entries of a closed consumer are redelivered with unchanged redelivery counts'],
     needs: ['producer-chunks'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const first = await world.subscribe(topic);
       await publishChunked(world, topic, LARGE);
       await first.takeOne();
       const second = await world.subscribe(topic);
       await first.close();
       expectEqual(redeliveryCounts(await second.expectTexts(LARGE)), [0], 'redelivery counts');
-    },
+    }),
   },
 ];
 
@@ -276,8 +261,7 @@ const runtimes: readonly TransportCase[] = [
     releasedTitle: `${type}: runtime: a message in chunks is one delivery, run again as one, and settled with all of them`,
     rules: [],
     needs: ['producer-chunks', 'statistics'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const handler = await WatchedHandler.start(
         world,
         topic,
@@ -290,15 +274,14 @@ const runtimes: readonly TransportCase[] = [
       await handler.drain();
       handler.expectRuns(`${LARGE}1`, `${LARGE}2`, `${LARGE}3`);
       await expectSettled(world, topic, { type });
-    },
+    }),
   })),
   {
     description: 'runtime: a chunked message becomes one unchunked dead letter',
     releasedTitle: 'runtime: the dead letter of a message in chunks is one message',
     rules: [],
     needs: ['producer-chunks', 'statistics'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const handler = await WatchedHandler.start(world, topic, {}, () => poison('burnt'));
       await publishChunked(world, topic, JSON.stringify(LARGE));
       await handler.until(`${LARGE}1`);
@@ -307,7 +290,7 @@ const runtimes: readonly TransportCase[] = [
       const letters = await world.readDeadLetters(topic, SUBSCRIPTION);
       expectEqual(letters.map(payloadText), [JSON.stringify(LARGE)], 'the dead letters');
       expectEqual(letters[0]?.id.firstChunk, undefined, 'the first chunk of the dead letter');
-    },
+    }),
   },
 ];
 

@@ -2,8 +2,9 @@
 import { retry, success } from '../../../core/outcome/outcome.js';
 import { SUBSCRIPTION_TYPES, type SubscriptionType } from '../../../core/message/subscription-spec.js';
 import type { EncodedMessage } from '../../../core/message/message.js';
-import { forTypes, type TransportCase } from './conformance-case.js';
+import { forTypes, onNewTopic, type TransportCase } from './conformance-case.js';
 import { expectEqual, expectTrue } from './expectations.js';
+import { expectRemaining } from './subscription-expectations.js';
 import { SUBSCRIPTION, WatchedHandler, expectSettled, json } from './watched-handler.js';
 
 const DELAY_MS = 1_500;
@@ -13,6 +14,10 @@ const FOREVER_MS = 600_000;
 /** Creates a message with its due time in a property, so that the client delays it instead of the broker. */
 function delayed(text: string, deliverAtMs: number, key = text): Partial<EncodedMessage> {
   return json(text, { key, properties: { 'pulsework-deliver-at': String(deliverAtMs) } });
+}
+
+function expectNotEarly(ranAtMs: number, deliverAtMs: number): void {
+  expectTrue(ranAtMs >= deliverAtMs, `the handler ran ${deliverAtMs - ranAtMs} ms early`);
 }
 
 const options = (type: SubscriptionType) => ({ type, delayedDelivery: 'client', concurrency: 4 }) as const;
@@ -26,35 +31,30 @@ const forEachType: readonly TransportCase[] = forTypes(
       'Y-20: a delayed message does not reach the handler before it is due',
       'Y-22: waiting for a delivery time does not count as an attempt, even with maxDeliveries: 1',
     ],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const limited = { ...options(type), redelivery: { maxDeliveries: 1 } };
       const handler = await WatchedHandler.start(world, topic, limited);
       const deliverAtMs = world.clock.now() + DELAY_MS;
       await world.publish(topic, delayed('late', deliverAtMs));
-      await handler.until('late1');
-      await handler.drain();
+      await handler.drainAfter('late1');
       handler.expectRuns('late1');
-      const earlyMs = deliverAtMs - handler.atMs('late1');
-      expectTrue(earlyMs <= 0, `the handler ran ${earlyMs} ms early`);
+      expectNotEarly(handler.atMs('late1'), deliverAtMs);
       expectEqual(await world.readDeadLetters(topic, 'billing'), [], 'the dead letters');
       await expectSettled(world, topic, { type });
-    },
+    }),
   }),
   (type) => ({
     description: `runtime, ${type}: the first failure after a client-side delay counts as attempt 1`,
     releasedTitle: `runtime, ${type}: a failure after a delay by the client is the first one`,
     rules: ['Y-22: redelivery requests for a delay do not count as attempts'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const handler = await WatchedHandler.start(world, topic, options(type), ({ attempt }) =>
         attempt === 1 ? retry() : success(),
       );
       await world.publish(topic, delayed('late', world.clock.now() + 500));
-      await handler.until('late2');
-      await handler.drain();
+      await handler.drainAfter('late2');
       handler.expectRuns('late1', 'late2');
-    },
+    }),
   }),
   (type) => ({
     description: `runtime, ${type}: messages with a shorter client-side delay, or none, overtake a delayed message`,
@@ -63,8 +63,7 @@ const forEachType: readonly TransportCase[] = forTypes(
       'Y-26: a message delayed by the client frees its permit, so later messages keep arriving',
       'Y-23: without ordering, later messages overtake a delayed one, even with the same key',
     ],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const handler = await WatchedHandler.start(world, topic, { ...options(type), prefetch: 1 });
       const now = world.clock.now();
       await world.publish(
@@ -73,20 +72,16 @@ const forEachType: readonly TransportCase[] = forTypes(
         json('now', { key: 'same' }),
         delayed('soon', now + DELAY_MS, 'same'),
       );
-      await handler.until('now1', 'soon1');
-      await handler.drain();
+      await handler.drainAfter('now1', 'soon1');
       expectEqual(handler.names, ['now1', 'soon1'], 'the order of the runs');
-      const next = await world.subscribe(topic, { type, subscription: SUBSCRIPTION });
-      await next.expectTexts('"never"');
-      await next.expectQuiet();
-    },
+      await expectRemaining(world, topic, ['"never"'], { type, subscription: SUBSCRIPTION });
+    }),
   }),
   (type) => ({
     description: `runtime, ${type}: a message with a client-side delay moves to the next consumer on shutdown and does not run early`,
     releasedTitle: `runtime, ${type}: a message that the client keeps goes to the next consumer at once, and waits there`,
     rules: ['Y-24: after a disconnect, the next worker waits until the same delivery time'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const first = await WatchedHandler.start(world, topic, options(type));
       await world.publish(topic, json('ready'));
       await first.until('ready1');
@@ -95,14 +90,12 @@ const forEachType: readonly TransportCase[] = forTypes(
       await world.eventually(() => first.waiting === 1, 'the message is waiting for its delay');
       await first.drain();
       const second = await WatchedHandler.start(world, topic, options(type));
-      await second.until('late1');
-      await second.drain();
+      await second.drainAfter('late1');
       first.expectRuns('ready1');
       second.expectRuns('late1');
-      const earlyMs = deliverAtMs - second.atMs('late1');
-      expectTrue(earlyMs <= 0, `the handler ran ${earlyMs} ms early`);
+      expectNotEarly(second.atMs('late1'), deliverAtMs);
       await expectSettled(world, topic, { type });
-    },
+    }),
   }),
 );
 
@@ -113,8 +106,7 @@ const singleActiveCases: readonly TransportCase[] = forTypes(['exclusive', 'fail
     'Y-02: only Shared and Key_Shared honour a delivery time',
     'Y-23: on Exclusive and Failover, the worker keeps a delayed message in memory',
   ],
-  async run(world) {
-    const topic = await world.newTopic();
+  run: onNewTopic(async (world, topic) => {
     const handler = await WatchedHandler.start(world, topic, { type });
     const deliverAtMs = world.clock.now() + DELAY_MS;
     await world.publish(
@@ -123,37 +115,30 @@ const singleActiveCases: readonly TransportCase[] = forTypes(['exclusive', 'fail
       json('now'),
       json('late', { deliverAtMs }),
     );
-    await handler.until('now1', 'late1');
-    await handler.drain();
+    await handler.drainAfter('now1', 'late1');
     expectEqual(handler.names, ['now1', 'late1'], 'the order of the runs');
-    const earlyMs = deliverAtMs - handler.atMs('late1');
-    expectTrue(earlyMs <= 0, `the handler ran ${earlyMs} ms early`);
+    expectNotEarly(handler.atMs('late1'), deliverAtMs);
     expectEqual(handler.runs[1]?.delivery.redeliveryCount, 0, "the broker's redelivery count");
-    const next = await world.subscribe(topic, { type, subscription: SUBSCRIPTION });
-    await next.expectTexts('"never"');
-    await next.expectQuiet();
-  },
+    await expectRemaining(world, topic, ['"never"'], { type, subscription: SUBSCRIPTION });
+  }),
 }));
 
 const sharedCases: readonly TransportCase[] = forTypes(['shared', 'key-shared'], (type) => ({
   description: `runtime, ${type}: a message that the broker releases early does not run before its delivery time`,
   rules: ['Y-20: a delayed message does not reach the handler before it is due'],
   needs: ['delayed-delivery'],
-  async run(world) {
-    const topic = await world.newTopic();
+  run: onNewTopic(async (world, topic) => {
     const handler = await WatchedHandler.start(world, topic, { type, redelivery: { maxDeliveries: 1 } });
     await world.publisher(topic);
     const times = [900, 1_900].map((ms) => world.clock.now() + ms);
     await world.publish(topic, ...times.map((deliverAtMs) => json(deliverAtMs, { deliverAtMs })));
-    await handler.until(...times.map((ms) => `${ms}1`));
-    await handler.drain();
+    await handler.drainAfter(...times.map((ms) => `${ms}1`));
     for (const { atMs, delivery } of handler.runs) {
-      const earlyMs = Number(delivery.payload) - atMs;
-      expectTrue(earlyMs <= 0, `the handler ran ${earlyMs} ms early`);
+      expectNotEarly(atMs, Number(delivery.payload));
       expectEqual(delivery.redeliveryCount, 0, 'the redelivery count');
     }
     await expectSettled(world, topic, { type });
-  },
+  }),
 }));
 
 export const clientDelayCases: readonly TransportCase[] = [...forEachType, ...singleActiveCases, ...sharedCases];

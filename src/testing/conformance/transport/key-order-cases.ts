@@ -1,6 +1,7 @@
 // Key_Shared edge cases: slot collisions, queued messages and look-ahead limits.
-import type { TransportCase } from './conformance-case.js';
+import { onNewTopic, type TransportCase } from './conformance-case.js';
 import { expectEqual, expectTrue, payloadTexts } from './expectations.js';
+import { expectOnly } from './subscription-expectations.js';
 import { openKeyShared, publishRounds } from './key-shared-cases.js';
 
 /** Exceeds the broker's look-ahead limit for two consumers, at 2,000 messages each. */
@@ -16,27 +17,24 @@ export const keyOrderCases: readonly TransportCase[] = [
       'K-04: the keys key-107 and key-411 have the same slot',
       'K-10: the new consumer receives nothing for a draining hash',
     ],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const c1 = await openKeyShared(world, topic, 'c1');
       await publishRounds(world, topic, ['key-107'], [0]);
       const held = await c1.expectTexts('key-107:0');
       // Once c2 joins, it owns the slot that both keys share, as well as `A`.
       const c2 = await openKeyShared(world, topic, 'c2');
       await publishRounds(world, topic, ['key-411', 'A'], [0]);
-      await c2.expectTexts('A:0');
-      await c2.expectQuiet();
+      await expectOnly(c2, 'A:0');
       await c1.acknowledge(...held);
       await c2.expectTexts('key-411:0');
       await c1.expectQuiet();
-    },
+    }),
   },
   {
     description: 'key-shared: a new message does not overtake messages of its key in the replay queue',
     releasedTitle: 'key-shared: what comes new does not pass what was put aside of its key',
     rules: ['K-11: new messages wait behind held-back messages with the same hash'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const full = await world.subscribe(topic, { type: 'key-shared', consumerName: 'c1', prefetch: 1 });
       const free = await openKeyShared(world, topic, 'c2');
       // `C` belongs to c1, `A` to c2.
@@ -44,17 +42,15 @@ export const keyOrderCases: readonly TransportCase[] = [
       await free.expectTexts('A:0', 'A:1', 'A:2', 'A:3');
       await full.expectTexts('C:0', 'C:1');
       await publishRounds(world, topic, ['C'], [4, 5]);
-      await full.expectTexts('C:2', 'C:3', 'C:4', 'C:5');
-      await full.expectQuiet();
-    },
+      await expectOnly(full, 'C:2', 'C:3', 'C:4', 'C:5');
+    }),
   },
   {
     description: "key-shared: a closed consumer's messages reach the key's next owner before newer messages",
     releasedTitle:
       'key-shared: what a consumer that left had goes first to the next one of its keys, new messages after it',
     rules: ['K-11: the redeliveries of a closed consumer hold back new messages with the same hash'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const leaving = await openKeyShared(world, topic, 'c1');
       const staying = await world.subscribe(topic, {
         type: 'key-shared',
@@ -65,9 +61,8 @@ export const keyOrderCases: readonly TransportCase[] = [
       await publishRounds(world, topic, ['C'], [0, 1, 2]);
       await leaving.expectTexts('C:0', 'C:1', 'C:2');
       await Promise.all([leaving.close(), publishRounds(world, topic, ['C'], [3, 4])]);
-      await staying.expectTexts('C:0', 'C:1', 'C:2', 'C:3', 'C:4');
-      await staying.expectQuiet();
-    },
+      await expectOnly(staying, 'C:0', 'C:1', 'C:2', 'C:3', 'C:4');
+    }),
   },
   {
     description: 'key-shared: the broker reads ahead at most 2,000 blocked messages per consumer',
@@ -75,8 +70,7 @@ export const keyOrderCases: readonly TransportCase[] = [
       'key-shared: it reads ahead of what it put aside up to 2,000 messages for each consumer, and no further',
     rules: ['K-14: the broker reads past at most 2,000 held-back entries per consumer'],
     realTime: { only: 'campaign', reason: 'publishes 4,100 messages one by one' },
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const full = await world.subscribe(topic, { type: 'key-shared', consumerName: 'c1', prefetch: 1 });
       const free = await openKeyShared(world, topic, 'c2');
       // `C` belongs to c1, `A` to c2.
@@ -92,7 +86,7 @@ export const keyOrderCases: readonly TransportCase[] = [
         passed.properties['late'] === 'yes',
         'the remaining messages must arrive once the consumer has permits',
       );
-    },
+    }),
   },
   {
     description:
@@ -104,8 +98,7 @@ export const keyOrderCases: readonly TransportCase[] = [
       'K-14: entries of a draining hash count towards the limit of 2,000 held-back entries per consumer',
     ],
     realTime: { only: 'campaign', reason: 'publishes 4,100 messages, six at a time' },
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const c1 = await openKeyShared(world, topic, 'c1');
       await publishRounds(world, topic, MOVING_KEYS, [0]);
       const held = await c1.take(MOVING_KEYS.length);
@@ -131,7 +124,7 @@ export const keyOrderCases: readonly TransportCase[] = [
         );
       }
       await c1.expectTexts('C:1');
-    },
+    }),
   },
 ];
 

@@ -1,8 +1,9 @@
 // Exclusive and Failover: redelivery is a rewind, nothing is counted, and on Failover others stand by.
 import type { SubscriptionState } from '../../../ports/transport.js';
-import { forTypes, type TransportCase } from './conformance-case.js';
+import { forTypes, onNewTopic, type TransportCase } from './conformance-case.js';
 import type { ConformanceWorld } from './conformance-world.js';
 import { redeliveryCounts, expectEqual, payloadTexts } from './expectations.js';
+import { expectOnly } from './subscription-expectations.js';
 import { takeFromAny, type TestSubscription } from './test-subscription.js';
 
 const rewinds: readonly TransportCase[] = forTypes(
@@ -14,15 +15,14 @@ const rewinds: readonly TransportCase[] = forTypes(
       'N-31: on Exclusive and Failover, a redelivery request resends all unacknowledged messages',
       'A-16: the redelivery count is always 0 on Exclusive and Failover',
     ],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       await world.publish(topic, 'a', 'b', 'c');
       const subscription = await world.subscribe(topic, { type });
       const [, , c] = await subscription.take(3);
       await subscription.redeliver(c);
       expectEqual(redeliveryCounts(await subscription.expectTexts('a', 'b', 'c')), [0, 0, 0], 'redelivery counts');
       await subscription.expectQuiet();
-    },
+    }),
   }),
   (type) => ({
     description: `${type}: a rewind skips individually acknowledged messages`,
@@ -30,32 +30,28 @@ const rewinds: readonly TransportCase[] = forTypes(
     rules: [
       'S-23: on Exclusive and Failover, redelivery rewinds the cursor and skips individually acknowledged entries',
     ],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       await world.publish(topic, 'a', 'b', 'c', 'd');
       const subscription = await world.subscribe(topic, { type });
       const [a, b, c] = await subscription.take(4);
       await subscription.acknowledge(a, c);
       await subscription.redeliver(b);
-      await subscription.expectTexts('b', 'd');
-      await subscription.expectQuiet();
-    },
+      await expectOnly(subscription, 'b', 'd');
+    }),
   }),
   (type) => ({
     description: `${type}: a rewind starts after the last cumulative acknowledgement`,
     releasedTitle: `${type}: a rewind begins after what was acknowledged cumulatively`,
     rules: ['S-23: redelivery begins after the mark-delete position'],
     needs: ['cumulative-ack'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       await world.publish(topic, 'a', 'b', 'c', 'd');
       const subscription = await world.subscribe(topic, { type });
       const [, b, c] = await subscription.take(4);
       await subscription.acknowledgeCumulative(b);
       await subscription.redeliver(c);
-      await subscription.expectTexts('c', 'd');
-      await subscription.expectQuiet();
-    },
+      await expectOnly(subscription, 'c', 'd');
+    }),
   }),
   (type) => ({
     description: `${type}: a rewind delivers prefetched messages once and in order`,
@@ -64,16 +60,14 @@ const rewinds: readonly TransportCase[] = forTypes(
       'N-33: the client drops prefetched copies before it requests redelivery',
       'G-12: the client grants a new permit for each message that it discards',
     ],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       // One read serves the whole backlog. Pulsar 4.0.7 can deliver twice if a rewind overlaps a read of new messages.
       await world.publish(topic, ...Array.from({ length: 10 }, (_, i) => String(i)));
       const subscription = await world.subscribe(topic, { type, prefetch: 10 });
       const taken = await subscription.take(4);
       await subscription.redeliver(taken[0]);
-      await subscription.expectTexts('0', '1', '2', '3', '4', '5', '6', '7', '8', '9');
-      await subscription.expectQuiet();
-    },
+      await expectOnly(subscription, '0', '1', '2', '3', '4', '5', '6', '7', '8', '9');
+    }),
   }),
   (type) => ({
     description: `${type}: rewinds in quick succession keep order and lose nothing`,
@@ -82,8 +76,7 @@ const rewinds: readonly TransportCase[] = forTypes(
       only: 'never',
       reason: 'Pulsar 4.0.7 skips entries if a rewind happens during a read; the next rewind delivers them',
     },
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const texts = Array.from({ length: 30 }, (_, i) => String(i));
       await world.publish(topic, ...texts);
       const subscription = await world.subscribe(topic, { type, prefetch: 7 });
@@ -91,16 +84,14 @@ const rewinds: readonly TransportCase[] = forTypes(
       await Promise.all([1, 2, 3].map(() => subscription.redeliver(first)));
       await subscription.take(5);
       await subscription.redeliver(first);
-      await subscription.expectTexts(...texts);
-      await subscription.expectQuiet();
-    },
+      await expectOnly(subscription, ...texts);
+    }),
   }),
   (type) => ({
     description: `${type}: messages arrive in publish order`,
     releasedTitle: `${type}: messages come in the order in which they were published`,
     rules: [],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const texts = Array.from({ length: 300 }, (_, i) => String(i));
       const subscription = await world.subscribe(topic, { type, prefetch: 16 });
       const publisher = await world.publisher(topic);
@@ -108,7 +99,7 @@ const rewinds: readonly TransportCase[] = forTypes(
       const receipts = payloads.map((message) => publisher.publish(message, publisher.nextSequenceId()));
       await world.until(Promise.all(receipts), 'the receipts');
       await subscription.expectTexts(...texts);
-    },
+    }),
   }),
 );
 
@@ -144,21 +135,19 @@ const failover: readonly TransportCase[] = [
   {
     description: 'failover: only the active consumer gets messages',
     rules: ['S-02: Failover chooses the active consumer, others stand by'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const { active, standby } = await failoverPair(world, topic);
       await world.publish(topic, 'a', 'b', 'c');
       await active.expectTexts('a', 'b', 'c');
       await standby.expectQuiet();
-    },
+    }),
   },
   {
     description:
       'failover: when the active consumer leaves, the standby gets its unacknowledged messages with a redelivery count of 0',
     releasedTitle: 'failover: when the active consumer leaves, the next one gets what was not acknowledged, uncounted',
     rules: ['S-03: a newly active consumer starts at the first unacknowledged message'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const { active, standby } = await failoverPair(world, topic);
       await world.publish(topic, 'a', 'b', 'c');
       const [a] = await active.take(3);
@@ -167,28 +156,26 @@ const failover: readonly TransportCase[] = [
       expectEqual(redeliveryCounts(await standby.expectTexts('b', 'c')), [0, 0], 'redelivery counts');
       await world.publish(topic, 'd');
       await standby.expectTexts('d');
-    },
+    }),
   },
   {
     description: 'failover: a redelivery request from a standby consumer is ignored',
     releasedTitle: 'failover: a request of a consumer that stands by changes nothing',
     rules: ['S-23: only the active consumer can request redelivery'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const { active, standby } = await failoverPair(world, topic);
       await world.publish(topic, 'a', 'b');
       const [a] = await active.take(2);
       await standby.redeliver(a);
       await active.expectQuiet();
       await standby.expectQuiet();
-    },
+    }),
   },
   {
     description: 'failover: the subscription state shows which consumer is active',
     releasedTitle: 'failover: the reported state says who is active',
     rules: ['S-02: Failover chooses the active consumer, others stand by'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const { active, standby } = await failoverPair(world, topic);
       const states: SubscriptionState['state'][] = [];
       active.port.onState(({ state }) => states.splice(0, 1, state));
@@ -196,7 +183,7 @@ const failover: readonly TransportCase[] = [
       await world.eventually(() => states[0] === 'active' && states[1] === 'standby', 'states active and standby');
       await active.close();
       await world.eventually(() => states[1] === 'active', 'the standby consumer becomes active');
-    },
+    }),
   },
   {
     description: 'failover: partitions are assigned to consumers by name and partition index',
@@ -227,8 +214,7 @@ const failover: readonly TransportCase[] = [
     description: 'failover: a joining consumer that takes over gets each unacknowledged message once',
     releasedTitle: 'failover: a consumer that joins and takes over gets everything unacknowledged once',
     rules: ['S-03: a newly active consumer starts at the first unacknowledged message'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       await world.publish(topic, 'a', 'b', 'c');
       const first = await world.subscribe(topic, { type: 'failover', consumerName: 'z' });
       const [a] = await first.take(3);
@@ -251,7 +237,7 @@ const failover: readonly TransportCase[] = [
         [toFirst, toSecond],
         'messages of the first and second consumers',
       );
-    },
+    }),
   },
 ];
 

@@ -1,7 +1,8 @@
 // Partitioned topics, several topics in one subscription, and what closing means.
 import type { SubscriptionState } from '../../../ports/transport.js';
-import type { TransportCase } from './conformance-case.js';
+import { onNewTopic, type TransportCase } from './conformance-case.js';
 import { expectEqual, expectRefused, expectTrue, payloadTexts } from './expectations.js';
+import { expectOnly, expectRemaining } from './subscription-expectations.js';
 import { takeFromAny } from './test-subscription.js';
 
 const textBytes = (text: string): Uint8Array => new TextEncoder().encode(text);
@@ -87,9 +88,7 @@ const partitioned: readonly TransportCase[] = [
       const ofA = (await first.take(4)).filter(({ key }) => key === 'a');
       await first.acknowledgeCumulative(ofA[1]);
       await first.close();
-      const second = await world.subscribe(topic, { type: 'exclusive' });
-      await second.expectTexts('b', 'b');
-      await second.expectQuiet();
+      await expectRemaining(world, topic, ['b', 'b'], { type: 'exclusive' });
     },
   },
   {
@@ -113,8 +112,7 @@ const partitioned: readonly TransportCase[] = [
       const topic = await world.newTopic(2);
       const subscription = await world.subscribe(`${topic}-partition-1`);
       await world.publish(topic, ...['a', 'b', 'c'].map(keyed));
-      await subscription.expectTexts('a', 'c');
-      await subscription.expectQuiet();
+      await expectOnly(subscription, 'a', 'c');
     },
   },
   {
@@ -168,21 +166,17 @@ const several: readonly TransportCase[] = [
       const messages = await first.take(4);
       await first.acknowledge(...messages.filter((message) => payloadTexts([message])[0] === 'a'));
       await first.close();
-      const second = await world.subscribe(topics);
-      await second.expectTexts('b', 'b');
-      await second.expectQuiet();
+      await expectRemaining(world, topics, ['b', 'b']);
     },
   },
   {
     description: 'a topic that is listed twice is subscribed to once',
     rules: [],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       await world.publish(topic, 'a');
       const subscription = await world.subscribe([topic, topic], { type: 'exclusive' });
-      await subscription.expectTexts('a');
-      await subscription.expectQuiet();
-    },
+      await expectOnly(subscription, 'a');
+    }),
   },
   {
     description: 'a subscription opens on all topics or on none',
@@ -224,8 +218,7 @@ const closing: readonly TransportCase[] = [
     description: 'a closed subscription rejects calls with ALREADY_CLOSED, and can be closed again',
     releasedTitle: 'a closed subscription says so, and may be closed again',
     rules: ['G-05: acknowledgements fail after the consumer is closed'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       await world.publish(topic, 'a');
       const subscription = await world.subscribe(topic);
       const { id } = await subscription.takeOne();
@@ -236,30 +229,27 @@ const closing: readonly TransportCase[] = [
       await expectRefused(port.redeliver([id]), 'ALREADY_CLOSED', 'redeliver after close');
       await expectRefused(port.seek('earliest'), 'ALREADY_CLOSED', 'seek after close');
       expectEqual(await port.receive(new AbortController().signal), undefined, 'receive after close');
-    },
+    }),
   },
   {
     description: 'acknowledgements in flight take effect when the subscription closes',
     releasedTitle: 'acknowledgements that are under way when the subscription closes are kept',
     rules: ['G-05: closing flushes acknowledgements'],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       await world.publish(topic, ...Array.from({ length: 20 }, (_, i) => String(i)));
       const first = await world.subscribe(topic);
       const messages = await first.take(20);
       const acknowledging = Promise.allSettled(messages.map(({ id }) => first.port.acknowledge([id])));
       await first.close();
       await world.until(acknowledging, 'the acknowledgements');
-      const second = await world.subscribe(topic);
-      await second.expectQuiet();
-    },
+      await expectRemaining(world, topic, []);
+    }),
   },
   {
     description: 'closing a transport closes its subscriptions and publishers, and rejects new ones',
     releasedTitle: 'a closed transport closes what was opened on it and opens nothing more',
     rules: [],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const transport = await world.newTransport();
       const subscription = await world.subscribe(topic, { transport });
       const publisher = await transport.publisher(topic);
@@ -271,14 +261,13 @@ const closing: readonly TransportCase[] = [
       await expectRefused(publishing, 'ALREADY_CLOSED', 'publish after close');
       await expectRefused(world.subscribe(topic, { transport }), 'ALREADY_CLOSED', 'subscribe after close');
       await expectRefused(transport.publisher(topic), 'ALREADY_CLOSED', 'publisher after close');
-    },
+    }),
   },
   {
     description: 'a closed publisher rejects publishes with ALREADY_CLOSED, and other publishers keep working',
     releasedTitle: 'a closed publisher says so, and others of its topic go on',
     rules: [],
-    async run(world) {
-      const topic = await world.newTopic();
+    run: onNewTopic(async (world, topic) => {
       const transport = await world.transport();
       const closed = await transport.publisher(topic);
       await world.until(closed.close(), 'closing a publisher');
@@ -287,7 +276,7 @@ const closing: readonly TransportCase[] = [
       await expectRefused(publishing, 'ALREADY_CLOSED', 'publish after close');
       await world.publish(topic, 'b');
       await (await world.subscribe(topic)).expectTexts('b');
-    },
+    }),
   },
 ];
 
