@@ -1,4 +1,5 @@
 // A clock that advances only when a test tells it to. Timers run in due order, and promises settle between timers.
+import { firstIndex } from '../../broker/base/bisect.js';
 import { OptionChecker, minutes } from '../../core/base/options.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import { realMillisecond, realTurn } from '../../system/real-turns.js';
@@ -44,7 +45,8 @@ export class FakeClock implements Clock {
 
   setTimer(delayMs: number, run: () => void): Timer {
     const timer = { dueMs: this.#nowMs + Math.max(0, delayMs), run };
-    this.#timers.splice(this.#firstAfter(timer.dueMs), 0, timer);
+    const index = firstIndex(this.#timers.length, (i) => (this.#timers[i]?.dueMs ?? Infinity) > timer.dueMs);
+    this.#timers.splice(index, 0, timer);
     return {
       cancel: () => {
         const at = this.#timers.indexOf(timer);
@@ -116,18 +118,6 @@ export class FakeClock implements Clock {
       await realMillisecond();
       await this.advanceBy(Math.min(stepMs, endMs - this.#nowMs));
     }
-  }
-
-  /** Index of the first timer that is due later than `dueMs`. */
-  #firstAfter(dueMs: number): number {
-    let low = 0;
-    let high = this.#timers.length;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if ((this.#timers[middle]?.dueMs ?? Infinity) <= dueMs) low = middle + 1;
-      else high = middle;
-    }
-    return low;
   }
 }
 

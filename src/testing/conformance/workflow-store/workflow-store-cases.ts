@@ -15,6 +15,7 @@ import {
   type StoreCase,
   type WorkflowStoreCase,
 } from './workflow-store-case.js';
+import { pluck } from '../transport/expectations.js';
 import { equal, expectThat, rejectsWith } from './workflow-store-expectations.js';
 import { LEASE_CASES } from './workflow-store-lease-cases.js';
 import { OPTIONAL_CASES } from './workflow-store-optional-cases.js';
@@ -54,10 +55,7 @@ const INBOX_CASES: readonly StoreCase[] = [
       await begun(store);
       for (const id of ['a', 'b', 'c']) await store.append(KEY, signal(id), KEEP);
       const all = await store.inbox(KEY, 0);
-      equal(
-        all.map(({ eventId }) => eventId),
-        ['a', 'b', 'c'],
-      );
+      equal(pluck(all, 'eventId'), ['a', 'b', 'c']);
       expectThat(
         all.every(({ seq }, i) => seq > (all[i - 1]?.seq ?? 0)),
         'sequence numbers increase',

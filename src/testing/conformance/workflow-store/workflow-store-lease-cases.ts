@@ -1,5 +1,6 @@
 // Workflow store cases for leases, wake-ups and outgoing messages.
 import { KEEP, KEY, LEASE, NEW, begun, entry, signal, writeOf, type StoreCase } from './workflow-store-case.js';
+import { pluck } from '../transport/expectations.js';
 import { equal, expectThat, rejectsWith } from './workflow-store-expectations.js';
 
 const DUE = { names: ['fulfil'], beforeMs: 0, limit: 10 };
@@ -127,10 +128,7 @@ export const LEASE_CASES: readonly StoreCase[] = [
         await store.start({ name: 'fulfil', id }, NEW, at);
       await store.start({ name: 'other', id: 'x' }, NEW, 0);
       const due = await store.due({ ...DUE, beforeMs: 10, limit: 2 });
-      equal(
-        due.map(({ id }) => id),
-        ['a', 'b'],
-      );
+      equal(pluck(due, 'id'), ['a', 'b']);
     },
   },
   {
@@ -141,23 +139,14 @@ export const LEASE_CASES: readonly StoreCase[] = [
       const outgoing = ['m1', 'm2'].map((messageId) => ({ messageId, message }));
       await store.write(KEY, writeOf(held, { outgoing }));
       const first = await store.takeOutgoing({ owner: 'one', nowMs: 0, leaseMs: 100, limit: 1 });
-      equal(
-        first.map(({ messageId }) => messageId),
-        ['m1'],
-      );
+      equal(pluck(first, 'messageId'), ['m1']);
       // The second message must not overtake the first, which is still leased.
       equal(await store.takeOutgoing({ owner: 'two', nowMs: 99, leaseMs: 100, limit: 9 }), []);
       const late = await store.takeOutgoing({ owner: 'two', nowMs: 100, leaseMs: 100, limit: 9 });
-      equal(
-        late.map(({ messageId }) => messageId),
-        ['m1', 'm2'],
-      );
+      equal(pluck(late, 'messageId'), ['m1', 'm2']);
       await store.sent(['m1', 'unknown']);
       const left = await store.takeOutgoing({ owner: 'two', nowMs: 150, leaseMs: 100, limit: 9 });
-      equal(
-        left.map(({ messageId }) => messageId),
-        ['m2'],
-      );
+      equal(pluck(left, 'messageId'), ['m2']);
     },
   },
   {
@@ -170,10 +159,7 @@ export const LEASE_CASES: readonly StoreCase[] = [
         await store.write(key, writeOf(await begun(store, key), { outgoing }));
       }
       const taken = await store.takeOutgoing({ ...LEASE, limit: 2, exceptWorkflows: [first, third] });
-      equal(
-        taken.map(({ messageId }) => messageId),
-        ['"A-2"/1', '"A-2"/2'],
-      );
+      equal(pluck(taken, 'messageId'), ['"A-2"/1', '"A-2"/2']);
       equal(await store.takeOutgoing({ ...LEASE, limit: 9, exceptWorkflows: [first, second, third] }), []);
       const all = await store.takeOutgoing({ ...LEASE, limit: 9, exceptWorkflows: [{ name: 'fulfil', id: 'A' }] });
       equal(all.length, 6);
