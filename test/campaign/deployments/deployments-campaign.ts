@@ -16,10 +16,11 @@ const KILLS = 5;
 const CASES_AT_ONCE = 12;
 const OUTAGE_MS = seconds(10);
 
+/** With transactions enabled, a broker remembers partial acknowledgements of a batch, which these cases do not expect. */
+const DIFFERS_WITH_TRANSACTIONS = /^(key-)?shared: acknowledged messages of a batch are not redelivered if/;
 /** The cases in which Pulsar 3.3 behaves differently from Pulsar 4. See docs/reference/interop.md. */
 const DIFFERS_ON_3_3 = [
   /^key-shared: .*(draining|hash ring|without a key are spread|whose key moves)/,
-  /^(key-)?shared: acknowledged messages of a batch are not redelivered if/,
   /^subscribing to a missing partition/,
   /^waiting publishers get exclusive access in arrival order/,
 ];
@@ -84,7 +85,7 @@ class DeploymentsCampaign implements Campaign {
       (one) =>
         (one.realTime ?? 'gate') === 'gate' &&
         missingFor(one, capabilities, harness) === undefined &&
-        !skipped.some((pattern) => pattern.test(one.description)),
+        ![DIFFERS_WITH_TRANSACTIONS, ...skipped].some((pattern) => pattern.test(one.description)),
     );
     const violations: string[] = [];
     const runWaiting = async (): Promise<void> => {
