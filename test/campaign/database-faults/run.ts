@@ -13,6 +13,8 @@ import { WORKERS, trueTime } from './workload.js';
 const PROGRESS_LIMIT_MS = seconds(60);
 /** For starting, and for finishing the backlog at the end. */
 const SETTLE_LIMIT_MS = minutes(3);
+const ABANDONED_TRANSACTIONS = `SELECT FROM pg_stat_activity WHERE application_name = $1
+  AND state = 'idle in transaction' AND state_change < now() - interval '60 s'`;
 
 export interface RunSettings {
   readonly faults: readonly Fault[];
@@ -86,6 +88,7 @@ export async function runFaults(settings: RunSettings, totals: Totals): Promise<
       const env = {
         PULSAR_URL: serviceUrl,
         PULSEWORK_NAMESPACE: namespace,
+        PGAPPNAME: schema,
         SCHEMA: schema,
         SETS_SCHEDULE: String(index === 0),
         SKEW_MS: String(isBehind ? -minutes(3) : 0),
@@ -109,6 +112,8 @@ export async function runFaults(settings: RunSettings, totals: Totals): Promise<
     }
     totals.orders += shop.placed;
     totals.ticks += shop.ticks.size;
+    const { rows: abandoned } = await database.query(ABANDONED_TRANSACTIONS, [schema]);
+    if (abandoned.length > 0) violations.push(`${abandoned.length} transactions of lost workers still hold locks`);
     return [...violations, ...shop.wrong(await charges())];
   } finally {
     await Promise.all(workers.map((worker) => worker.stop('SIGKILL').then(() => worker.proxy.close())));
