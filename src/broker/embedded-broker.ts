@@ -143,7 +143,7 @@ export class EmbeddedBroker {
 
   /**
    * Increases the partition count. Passing the current count does nothing. New partitions inherit the first partition's
-   * subscriptions, starting at the earliest message. Clients find them within 60 s (S-43), and keys may then route
+   * subscriptions, starting at the earliest message. Clients find them within 60 s, and keys may then route
    * differently.
    * @throws TransportError NOT_SUPPORTED for a lower count or a non-partitioned topic.
    */
@@ -200,7 +200,7 @@ export class EmbeddedBroker {
 
   /**
    * Terminates the topic. Publishes fail with TOPIC_TERMINATED, and consumers are notified once everything is
-   * acknowledged (G-13). Idempotent.
+   * acknowledged. Idempotent.
    * @returns The last message id by full partition name, or undefined for an empty partition.
    * @throws TransportError TOPIC_NOT_FOUND.
    */
@@ -211,7 +211,7 @@ export class EmbeddedBroker {
 
   /**
    * Publishes one message without creating a producer. Routes by key, or round-robin without one. The receipt is -1:-1
-   * if deduplication finds a duplicate by `origin` (S-44).
+   * if deduplication finds a duplicate by `origin`.
    * @throws ConfigurationError for an invalid message; TransportError MESSAGE_TOO_LARGE, NOT_SUPPORTED,
    * TOPIC_TERMINATED, NOT_ALLOWED, PRODUCER_BUSY if there is an exclusive producer; PulseworkError TOPIC_NAME_INVALID.
    */
@@ -225,8 +225,8 @@ export class EmbeddedBroker {
   }
 
   /**
-   * Stores a producer batch as one entry, routed and hashed by its first message (K-01). Rejects delayed messages
-   * (Y-01). The messages get consecutive sequence ids, starting at `origin.sequenceId`.
+   * Stores a producer batch as one entry, routed and hashed by its first message. Rejects delayed messages. The
+   * messages get consecutive sequence ids, starting at `origin.sequenceId`.
    */
   async publishBatch(
     topic: string,
@@ -311,7 +311,7 @@ export class EmbeddedBroker {
   }
 
   /**
-   * Expires the subscription's messages older than `olderThanMs` on every partition, including delivered ones (S-29).
+   * Expires the subscription's messages older than `olderThanMs` on every partition, including delivered ones.
    * @throws TransportError TOPIC_NOT_FOUND for an unknown topic or subscription.
    */
   expireMessages(name: string, subscription: string, olderThanMs: number): void {
@@ -322,9 +322,9 @@ export class EmbeddedBroker {
 
   /**
    * Unloads and reloads the topic or all its partitions, as load balancing does. Consumers are disconnected,
-   * unacknowledged messages are redelivered and redelivery counts reset (A-19). Entries, delivery times and
+   * unacknowledged messages are redelivered and redelivery counts reset. Entries, delivery times and
    * acknowledgements survive, except batch index acknowledgements. Producers continue, and waiting producers keep their
-   * order (G-14).
+   * order.
    * @throws TransportError TOPIC_NOT_FOUND.
    */
   unload(name: string): void {

@@ -2,7 +2,7 @@
 import type { TransactionId } from '../core/message/transaction-id.js';
 
 /**
- * Only an `open` transaction accepts operations (T-02). `timed-out` means that it expired and had no effect. `error`
+ * Only an `open` transaction accepts operations. `timed-out` means that it expired and had no effect. `error`
  * means that the result of the commit is unknown.
  */
 export type TransactionState = 'open' | 'committing' | 'aborting' | 'committed' | 'aborted' | 'error' | 'timed-out';
@@ -13,7 +13,7 @@ export interface Transaction {
   readonly state: TransactionState;
   /**
    * Waits for pending publishes and acknowledgements, then commits. Readers see the messages shortly afterwards. If any
-   * operation failed, the transaction is aborted instead (T-03).
+   * operation failed, the transaction is aborted instead.
    * @throws TransportError TRANSACTION_ABORTED or TRANSACTION_ENDED if it had no effect; TRANSACTION_OUTCOME_UNKNOWN if
    *   it may have committed. After a retriable error such as CONNECTION_LOST it may also have committed: call
    *   `commit()` again, or `abort()`.
@@ -21,7 +21,7 @@ export interface Transaction {
   commit(): Promise<void>;
   /**
    * Discards the published messages and redelivers the acknowledged ones. On Exclusive and Failover, Pulsar and the
-   * embedded broker redeliver every unacknowledged message (T-17); other transports may need `redeliver`. May be called
+   * embedded broker redeliver every unacknowledged message; other transports may need `redeliver`. May be called
    * again after a retriable error.
    * @throws TransportError TRANSACTION_ENDED after a commit, also after one that seemed to fail.
    */
@@ -32,7 +32,7 @@ export interface TransactionOptions {
   /**
    * Milliseconds from the request until the transaction is aborted. The broker enforces it too. After a crash, readers
    * of the transaction's topics stall for this long.
-   * @default 1 minute, as Java's client (T-02)
+   * @default 1 minute, as Java's client
    */
   readonly timeoutMs?: number | undefined;
 }

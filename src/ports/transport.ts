@@ -120,15 +120,15 @@ export interface Stall {
 export interface PublisherRequest extends ProducerOptions {
   /**
    * A subscription to create at the earliest position before the publisher opens, so that the broker retains the
-   * messages (D-19). An existing subscription is unchanged. A client without this feature opens and closes a consumer.
+   * messages. An existing subscription is unchanged. A client without this feature opens and closes a consumer.
    * @default none
    */
   readonly initialSubscription?: string | undefined;
   /** Registered for the topic, or rejected with SCHEMA_INCOMPATIBLE. Every message carries its version. @default none */
   readonly schema?: SchemaInfo | undefined;
   /**
-   * Must be unique among the topic's connected producers, or opening fails with PRODUCER_BUSY (S-45). A deduplicating
-   * broker drops sequence ids at or below the last one stored for this name, even after reopening (S-44).
+   * Must be unique among the topic's connected producers, or opening fails with PRODUCER_BUSY. A deduplicating
+   * broker drops sequence ids at or below the last one stored for this name, even after reopening.
    * @default assigned by the broker
    */
   readonly producerName?: string | undefined;
@@ -143,10 +143,10 @@ export interface Subscription {
   /**
    * Resolves on the broker's confirmation with 'ack-receipts', otherwise once the client has the request. An id with a
    * `batchIndex` acknowledges only that message; the entry is removed once all its messages are acknowledged. Repeating
-   * an acknowledgement is allowed (A-15).
+   * an acknowledgement is allowed.
    * @param options `{ transaction }`, with 'transactions': adds all ids to the transaction, or none. The messages are
    *   withheld while it is open, acknowledged on commit and redelivered on abort. Using a message in two transactions
-   *   is a conflict (T-10). An acknowledgement outside the transaction stands regardless of its result (T-14).
+   *   is a conflict. An acknowledgement outside the transaction stands regardless of its result.
    * @throws TransportError CONNECTION_LOST (retriable), ALREADY_CLOSED; in a transaction also TRANSACTION_CONFLICT and
    *   TRANSACTION_ENDED. In a transaction, `sent: false` means that no part of the call will reach the broker: the
    *   consumer still holds the messages, and an abort does not redeliver them.
@@ -156,14 +156,14 @@ export interface Subscription {
   acknowledgeCumulative(id: MessageId): Promise<void>;
   /**
    * Requests immediate redelivery of whole entries, which raises the broker's redelivery count. Ignores batch indexes
-   * and ids that are not pending at this consumer (S-22). Exclusive and Failover redeliver all unacknowledged messages.
+   * and ids that are not pending at this consumer. Exclusive and Failover redeliver all unacknowledged messages.
    * Resolves once the request is sent.
    * @throws TransportError CONNECTION_LOST, ALREADY_CLOSED.
    */
   redeliver(ids: readonly MessageId[]): Promise<void>;
   /**
-   * Requires Key_Shared and 'ordered-negative-ack' (PIP-493, K-21). Earlier acknowledgements reach the broker first
-   * (K-42). Ids that are not pending here are ignored. After a disconnect nothing is sent, because everything is
+   * Requires Key_Shared and 'ordered-negative-ack' (PIP-493). Earlier acknowledgements reach the broker first. Ids that
+   * are not pending here are ignored. After a disconnect nothing is sent, because everything is
    * redelivered anyway. There is no response, and the only error is ALREADY_CLOSED.
    * @param nacked failed messages. They stay pending here, and the broker withholds later messages of their keys from
    *   all consumers until they are acknowledged. Call `redeliver` when their delay ends.
@@ -177,9 +177,9 @@ export interface Subscription {
   readonly prefetchControl?: PrefetchControl | undefined;
   /** Unacknowledged messages across all consumers. Undefined if not known synchronously. */
   backlog?(): number | undefined;
-  /** Whether all topics are terminated and fully acknowledged (G-13). Omit it if the transport cannot tell. */
+  /** Whether all topics are terminated and fully acknowledged. Omit it if the transport cannot tell. */
   hasReachedEnd?(): boolean;
-  /** Moves the cursor. Delivery restarts from that position for all consumers (S-28). */
+  /** Moves the cursor. Delivery restarts from that position for all consumers. */
   seek(to: MessageId | Date | 'earliest' | 'latest'): Promise<void>;
   /** Reports the state of each topic or partition immediately and on every change. One listener per subscription. */
   onState(report: (state: SubscriptionState) => void): void;
@@ -196,7 +196,7 @@ export interface SubscriptionState {
   readonly connection: number;
   /**
    * `active` and `standby` apply to Failover. `suspended` means connected but not consuming, because
-   * `orderedNegativeAck` is 'required' and the broker does not support it (K-50).
+   * `orderedNegativeAck` is 'required' and the broker does not support it.
    */
   readonly state: 'connected' | 'lost' | 'active' | 'standby' | 'suspended';
   /** Whether this broker preserves key order after a failure. @default false */

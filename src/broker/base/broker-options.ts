@@ -25,61 +25,60 @@ export interface BrokerOptions {
    * @default 5 MiB, like Pulsar's maxMessageSize
    */
   readonly maxMessageBytes?: number | undefined;
-  /** Delay before a newly active Failover consumer receives messages, in milliseconds (S-03). @default 1 second */
+  /** Delay before a newly active Failover consumer receives messages, in milliseconds. @default 1 second */
   readonly activeConsumerFailoverDelayMs?: number | undefined;
   /**
-   * Unacknowledged message limit of a Shared or Key_Shared consumer. Delivery resumes at half the limit (S-12).
+   * Unacknowledged message limit of a Shared or Key_Shared consumer. Delivery resumes at half the limit.
    * @default 50,000
    */
   readonly maxUnackedPerConsumer?: number | undefined;
   /**
-   * Unacknowledged message limit of a Shared or Key_Shared subscription. Reading resumes at half the limit (S-12).
+   * Unacknowledged message limit of a Shared or Key_Shared subscription. Reading resumes at half the limit.
    * @default 200,000
    */
   readonly maxUnackedPerSubscription?: number | undefined;
   /**
-   * Key_Shared look-ahead limit per consumer: entries queued for consumers that cannot accept them yet (K-14). @default
+   * Key_Shared look-ahead limit per consumer: entries queued for consumers that cannot accept them yet. @default
    * 2,000
    */
   readonly keySharedLookAheadPerConsumer?: number | undefined;
   /** Key_Shared look-ahead limit per subscription. @default 20,000 */
   readonly keySharedLookAheadPerSubscription?: number | undefined;
-  /** The number of messages sent to a Shared consumer before moving to the next consumer (S-04). @default 20 */
+  /** The number of messages sent to a Shared consumer before moving to the next consumer. @default 20 */
   readonly roundRobinChunk?: number | undefined;
   /**
-   * Whether Key_Shared uses consistent hashing (K-05). If false, each new consumer takes half of the largest hash range
-   * (K-06).
+   * Whether Key_Shared uses consistent hashing. If false, each new consumer takes half of the largest hash range.
    * @default true, like Pulsar's subscriptionKeySharedUseConsistentHashing
    */
   readonly keySharedConsistentHashing?: boolean | undefined;
   /**
-   * Whether ordered Key_Shared blocks a key until its nacked message is acknowledged (PIP-493, K-24). If false, these
+   * Whether ordered Key_Shared blocks a key until its nacked message is acknowledged (PIP-493). If false, these
    * nacks are ignored, as on current brokers. @default true, as keySharedNegativeAckOrderingEnabled
    */
   readonly keySharedNegativeAckOrdering?: boolean | undefined;
   /**
    * Limit of retrying entries per Key_Shared subscription. At the limit, only entries needed to finish those retries
-   * are sent (K-31). @default 50,000, as keySharedNegativeAckMaxRetryingPositionsPerSubscription
+   * are sent. @default 50,000, as keySharedNegativeAckMaxRetryingPositionsPerSubscription
    */
   readonly keySharedMaxRetryingPositions?: number | undefined;
   /**
-   * Whether topics drop duplicates by producer name and sequence id. A duplicate gets the receipt -1:-1 (S-44).
+   * Whether topics drop duplicates by producer name and sequence id. A duplicate gets the receipt -1:-1.
    * @default false, as brokerDeduplicationEnabled
    */
   readonly deduplication?: boolean | undefined;
   /**
-   * Message TTL in milliseconds. A timer checks it every 5 minutes and keeps the process alive (S-29). 0 disables
+   * Message TTL in milliseconds. A timer checks it every 5 minutes and keeps the process alive. 0 disables
    * expiry and the timer. @default 0, as ttlDurationDefaultInSeconds
    */
   readonly messageTtlMs?: number | undefined;
   /**
-   * Maximum delivery delay in milliseconds, or 0 for no limit. Longer delays fail with NOT_ALLOWED (Y-08). @default 0,
+   * Maximum delivery delay in milliseconds, or 0 for no limit. Longer delays fail with NOT_ALLOWED. @default 0,
    * as delayedDeliveryMaxDelayInMillis
    */
   readonly maxDeliveryDelayMs?: number | undefined;
   /**
    * Whether the broker remembers acknowledgements of single messages in a producer batch. If false, the next consumer
-   * receives a partly acknowledged batch in full (A-11). Pulsar 4.0's acknowledgmentAtBatchIndexLevelEnabled is false.
+   * receives a partly acknowledged batch in full. Pulsar 4.0's acknowledgmentAtBatchIndexLevelEnabled is false.
    * @default true
    */
   readonly batchIndexAck?: boolean | undefined;

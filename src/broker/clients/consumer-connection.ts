@@ -51,7 +51,7 @@ export class ConsumerConnection implements ConsumerSink {
 
   /**
    * Suppresses duplicates of entries returned with an ordered nack until the broker redelivers them in order. The
-   * client treats a redelivery as proof that no earlier message is waiting (K-46).
+   * client treats a redelivery as proof that no earlier message is waiting.
    */
   onOrderedNack(ids: readonly EntryPosition[]): void {
     if (!this.#parts.faults.none || this.#timers.size > 0) for (const id of ids) this.#nackedEntries.add(entryKey(id));

@@ -66,7 +66,7 @@ export class ConsumerHandle {
     return { lastReadable: log.entryIdBefore(end), markDelete };
   }
 
-  /** Lets the broker send this many more messages. @throws PulseworkError CONFIGURATION_INVALID unless positive (S-13). */
+  /** Lets the broker send this many more messages. @throws PulseworkError CONFIGURATION_INVALID unless positive. */
   flow(permits: number): void {
     if (!Number.isSafeInteger(permits) || permits < 1) {
       const rule = `permits must be a positive integer, got ${describeValue(permits)}`;
@@ -81,7 +81,7 @@ export class ConsumerHandle {
     this.#subscription.wake();
   }
 
-  /** Acknowledges messages. Returns undefined if no write is pending. Ignores unknown or acknowledged ids (A-15). */
+  /** Acknowledges messages. Returns undefined if no write is pending. Ignores unknown or acknowledged ids. */
   acknowledge(ids: readonly MessageId[]): Stored {
     this.#checkConnected();
     const stored: Stored[] = [];
@@ -95,7 +95,7 @@ export class ConsumerHandle {
 
   /**
    * Acknowledges all messages or none in the transaction with this key. They are withheld while it is open,
-   * acknowledged on commit and redelivered on abort (T-10 to T-17). After a store error the result is unknown, so
+   * acknowledged on commit and redelivered on abort. After a store error the result is unknown, so
    * abort.
    * @throws TransportError TRANSACTION_CONFLICT; TRANSACTION_ENDED; NOT_ALLOWED if transactions are disabled;
    * BROKER_ERROR (retriable).
@@ -108,7 +108,7 @@ export class ConsumerHandle {
   }
 
   /**
-   * Acknowledges cumulatively in a transaction (T-12).
+   * Acknowledges cumulatively in a transaction.
    * @throws TransportError as for cumulative and transactional acknowledgements.
    */
   async acknowledgeCumulativeIn(transaction: string, id: MessageId): Promise<void> {
@@ -117,7 +117,7 @@ export class ConsumerHandle {
     await this.#connection.receipt(this.#subscription.acknowledgeUpToIn(transaction, place));
   }
 
-  /** @throws TransportError NOT_SUPPORTED on Shared and Key_Shared (A-13). */
+  /** @throws TransportError NOT_SUPPORTED on Shared and Key_Shared. */
   acknowledgeCumulative(id: MessageId): Stored {
     this.#checkCumulative();
     const place = this.#positionOf(id);
@@ -125,7 +125,7 @@ export class ConsumerHandle {
     return this.#connection.receipt(this.#subscription.acknowledgeUpTo(this.#consumer, place));
   }
 
-  /** Redelivers whole entries, ignoring ids not pending here (S-22). Exclusive and Failover redeliver everything. */
+  /** Redelivers whole entries, ignoring ids not pending here. Exclusive and Failover redeliver everything. */
   redeliver(ids: readonly MessageId[]): void {
     this.#checkConnected();
     const positions = new Set(this.#positionsOf(ids).map(({ position }) => position));
@@ -134,9 +134,9 @@ export class ConsumerHandle {
 
   /**
    * `nacked` entries stay pending, and ordered Key_Shared blocks their keys until they are acknowledged. `returned`
-   * entries are redelivered with an unchanged count (PIP-493, K-26 and K-27). Applies to whole entries and ignores ids
+   * entries are redelivered with an unchanged count (PIP-493). Applies to whole entries and ignores ids
    * not pending on this consumer.
-   * @throws PulseworkError MESSAGE_ID_INVALID for an entry in both arrays (K-22).
+   * @throws PulseworkError MESSAGE_ID_INVALID for an entry in both arrays.
    */
   negativeAcknowledgeOrdered(nacked: readonly MessageId[], returned: readonly MessageId[]): void {
     this.#checkOpen();
@@ -153,14 +153,14 @@ export class ConsumerHandle {
     this.#subscription.negativeAcknowledgeOrdered(this.#consumer, failed, given);
   }
 
-  /** Redelivers all unacknowledged messages of this consumer, including prefetched ones (A-20). */
+  /** Redelivers all unacknowledged messages of this consumer, including prefetched ones. */
   redeliverAll(): void {
     this.#checkConnected();
     this.#subscription.redeliver(this.#consumer, [...this.#consumer.pending.keys()]);
   }
 
   /**
-   * Resets the subscription to the target and disconnects consumers, including this one (S-28).
+   * Resets the subscription to the target and disconnects consumers, including this one.
    * @throws PulseworkError MESSAGE_ID_INVALID for an invalid target.
    */
   seek(to: MessageId | Date | 'earliest' | 'latest'): void {
@@ -173,7 +173,7 @@ export class ConsumerHandle {
 
   /**
    * Deletes the subscription and its backlog, and closes this consumer.
-   * @throws TransportError BROKER_ERROR, retriable, unless this is the only connected consumer (S-30).
+   * @throws TransportError BROKER_ERROR, retriable, unless this is the only connected consumer.
    */
   unsubscribe(): void {
     this.#checkConnected();

@@ -26,18 +26,18 @@ export interface FaultOptions {
   readonly subscriptions?: readonly string[] | undefined;
   /**
    * Silently drops a delivery and all later ones on its connection. After `silentMs` the connection closes and
-   * unacknowledged messages are redelivered with unchanged counts (A-18). @default silentMs 30 s, Pulsar's keep-alive
+   * unacknowledged messages are redelivered with unchanged counts. @default silentMs 30 s, Pulsar's keep-alive
    * interval
    */
   readonly drop?: number | (FaultRule & { readonly silentMs?: FaultTime | undefined }) | undefined;
   /** Delays a delivery by `ms`. Later deliveries on the connection wait behind it. @default ms 1 to 1,000 */
   readonly delay?: number | (FaultRule & { readonly ms?: FaultTime | undefined }) | undefined;
   /**
-   * Delivers a message again after `afterMs` with an unchanged count, even if acknowledged, as after a broker crash
-   * (A-18). The runtime detects duplicates within `duplicateWindowMs` and handles later ones again. @default afterMs 0
+   * Delivers a message again after `afterMs` with an unchanged count, even if acknowledged, as after a broker crash.
+   * The runtime detects duplicates within `duplicateWindowMs` and handles later ones again. @default afterMs 0
    */
   readonly duplicate?: number | (FaultRule & { readonly afterMs?: FaultTime | undefined }) | undefined;
-  /** Disconnects right after a delivery. Unacknowledged messages are redelivered with unchanged counts (A-18). */
+  /** Disconnects right after a delivery. Unacknowledged messages are redelivered with unchanged counts. */
   readonly disconnect?: number | FaultRule | undefined;
   /**
    * Fails a transport's publish with CONNECTION_LOST before or after the message is stored. Does not affect

@@ -24,7 +24,7 @@ export class ProducerHandle {
   /** Full name of the topic, with its partition. */
   readonly topic: string;
   readonly producerName: string;
-  /** The highest sequence id that deduplication has recorded for this producer name, or -1 (S-44). */
+  /** The highest sequence id that deduplication has recorded for this producer name, or -1. */
   readonly lastSequenceId: number;
   readonly #parts: ProducerHandleParts;
   readonly #producer: BrokerProducer;
@@ -58,12 +58,12 @@ export class ProducerHandle {
   }
 
   /**
-   * Publishes a message and resolves with its receipt, which is -1:-1 for a duplicate (S-44).
+   * Publishes a message and resolves with its receipt, which is -1:-1 for a duplicate.
    * @param sequenceId A non-negative integer.
-   * @param transaction A transaction key. The message becomes visible on commit (T-07). The transaction's first publish
+   * @param transaction A transaction key. The message becomes visible on commit. The transaction's first publish
    * to the topic waits for `join`.
-   * @param chunk Marks the message as a chunk. All chunks share a sequence id, and deduplication checks only the last
-   * (S-44). Consumers from `embedded()` reassemble them.
+   * @param chunk Marks the message as a chunk. All chunks share a sequence id, and deduplication checks only the last.
+   * Consumers from `embedded()` reassemble them.
    * @throws ConfigurationError for an invalid message or chunk; TransportError MESSAGE_TOO_LARGE, TOPIC_TERMINATED,
    * NOT_ALLOWED, ALREADY_CLOSED, CONNECTION_LOST after a disconnect, PRODUCER_FENCED, PRODUCER_BUSY while waiting for
    * access, TRANSACTION_ENDED.

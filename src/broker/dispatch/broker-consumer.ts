@@ -22,7 +22,7 @@ export interface ConsumerSink {
   activeChanged(active: boolean): void;
   /** The broker closed this consumer (seek, unload) without raising redelivery counts. The client may resubscribe. */
   disconnected(): void;
-  /** The topic is terminated and the subscription has no backlog (G-13). May be called more than once. */
+  /** The topic is terminated and the subscription has no backlog. May be called more than once. */
   endOfTopic?(): void;
   /** A limit on unacknowledged messages was reached or left. Unlike the others, may be called inside a client call. */
   unackedLimit?(scope: 'consumer' | 'subscription', reached: boolean): void;

@@ -1,11 +1,11 @@
 // The settings of a Key_Shared consumer, and the check that they match those of the other consumers.
 import type { SlotRange } from './slots.js';
 
-/** A Key_Shared consumer's policy. All consumers of a subscription must use the same mode and ordering (K-07). */
+/** A Key_Shared consumer's policy. All consumers of a subscription must use the same mode and ordering. */
 export interface KeySharedSettings {
   /** The consumer's hash ranges. If undefined, the broker assigns them (AUTO_SPLIT). */
   readonly stickyRanges: readonly SlotRange[] | undefined;
-  /** A key that moves to another consumer is not drained first (K-15). */
+  /** A key that moves to another consumer is not drained first. */
   readonly allowOutOfOrder: boolean;
 }
 

@@ -70,7 +70,7 @@ export class Cursor {
     return true;
   }
 
-  /** Starts over: everything up to `markDelete` counts as acknowledged, nothing beyond it (S-28). */
+  /** Starts over: everything up to `markDelete` counts as acknowledged, nothing beyond it. */
   reset(markDelete: number): void {
     this.#markDelete = markDelete;
     this.#seekTarget = markDelete + 1;

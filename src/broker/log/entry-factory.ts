@@ -36,7 +36,7 @@ export class EntryFactory {
 
   /**
    * Validates and copies the messages of a producer batch.
-   * @throws ConfigurationError; TransportError PUBLISH_REFUSED if the batch is empty or has delayed messages (Y-01).
+   * @throws ConfigurationError; TransportError PUBLISH_REFUSED if the batch is empty or has delayed messages.
    */
   batch(messages: readonly EncodedMessage[]): readonly StoredMessage[] {
     if (!isList(messages)) throw publishRefused(`a batch must be an array of messages, got ${describeValue(messages)}`);

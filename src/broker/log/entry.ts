@@ -79,13 +79,13 @@ export class Entry {
     return message;
   }
 
-  /** The delivery time on Shared and Key_Shared in epoch milliseconds, or 0. Batches are never delayed (Y-01). */
+  /** The delivery time on Shared and Key_Shared in epoch milliseconds, or 0. Batches are never delayed. */
   get deliverAtMs(): number {
     return isBatch(this.#content) ? 0 : (this.#content.deliverAtMs ?? 0);
   }
 
   /**
-   * The entry's Key_Shared hash (K-01). Uses the first message's ordering key, then its key, then the producer name and
+   * The entry's Key_Shared hash. Uses the first message's ordering key, then its key, then the producer name and
    * sequence id. An empty key counts as present.
    */
   get keyHash(): number {

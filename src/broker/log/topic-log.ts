@@ -48,7 +48,7 @@ export class TopicLog {
     return this.#confirmedEnd;
   }
 
-  /** The exclusive end of the dispatchable entries. Stops at the first entry of an open transaction (T-07). */
+  /** The exclusive end of the dispatchable entries. Stops at the first entry of an open transaction. */
   get readEnd(): number {
     return Math.min(this.#confirmedEnd, this.#hiddenFrom);
   }
@@ -148,7 +148,7 @@ export class TopicLog {
     return this.positionOf(ledgerId, entryId) ?? this.nearestPositionOf(ledgerId, entryId) - 1;
   }
 
-  /** Returns the seek position for an id, clamped to the ends of the log (S-28). */
+  /** Returns the seek position for an id, clamped to the ends of the log. */
   nearestPositionOf(ledgerId: number, entryId: number): number {
     const ledger = this.#ledgerWithId(ledgerId);
     if (ledger !== undefined) return ledger.first + Math.min(Math.max(entryId, 0), ledger.entries.length);

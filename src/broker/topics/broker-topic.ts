@@ -21,7 +21,7 @@ import {
 } from './non-persistent-topic.js';
 
 export interface Appended {
-  /** -1:-1 for a duplicate, which is not stored (S-44). */
+  /** -1:-1 for a duplicate, which is not stored. */
   readonly id: MessageId;
   readonly stored: Stored;
 }
@@ -132,7 +132,7 @@ export class BrokerTopic {
     return { id, stored: confirmed };
   }
 
-  /** The subscription of this name, created at `initialPosition` when there is none (S-27). */
+  /** The subscription of this name, created at `initialPosition` when there is none. */
   subscription(name: string, initialPosition: InitialPosition): TopicSubscription {
     const known = this.#subscriptions.get(name);
     if (known !== undefined) return known;
@@ -182,7 +182,7 @@ export class BrokerTopic {
     if (!this.producers.has(producer.name)) this.#deduplication?.producerDisconnected(producer.name);
   }
 
-  /** Stops accepting messages (G-13). Idempotent. @returns The id of the last message, if any. */
+  /** Stops accepting messages. Idempotent. @returns The id of the last message, if any. */
   terminate(): MessageId | undefined {
     if (this.isVolatile) throw notSupported(`cannot terminate non-persistent topic "${this.name}"`);
     this.#terminated = true;
@@ -192,7 +192,7 @@ export class BrokerTopic {
   }
 
   /**
-   * Acknowledges messages published before `timeMs`, on all subscriptions or on `only` (S-29).
+   * Acknowledges messages published before `timeMs`, on all subscriptions or on `only`.
    * @throws TransportError TOPIC_NOT_FOUND if the subscription does not exist.
    */
   expire(timeMs: number, only?: string): void {

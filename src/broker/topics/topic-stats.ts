@@ -43,9 +43,9 @@ export interface SubscriptionStats {
   readonly blocked: boolean;
   /** Key hashes whose old owner still holds entries (Key_Shared). */
   readonly drainingHashes: number;
-  /** Key hashes blocked by a failed entry, like Pulsar's retryingHashesCount (K-31). */
+  /** Key hashes blocked by a failed entry, like Pulsar's retryingHashesCount. */
   readonly retryingHashes: number;
-  /** The number of failed entries that block their keys, like Pulsar's retryingPositionsCount (K-31). */
+  /** The number of failed entries that block their keys, like Pulsar's retryingPositionsCount. */
   readonly retryingPositions: number;
   readonly consumers: readonly ConsumerStats[];
 }

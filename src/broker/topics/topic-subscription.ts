@@ -109,8 +109,8 @@ export class TopicSubscription {
   }
 
   /**
-   * Disconnects all consumers and keeps only the cursor (A-19). Without a durable store, batch index acks are also
-   * lost, because Pulsar 4.0.7 does not restore them from cursor metadata (A-11).
+   * Disconnects all consumers and keeps only the cursor. Without a durable store, batch index acks are also
+   * lost, because Pulsar 4.0.7 does not restore them from cursor metadata.
    */
   unload(): void {
     this.#disconnectAll();
@@ -125,13 +125,13 @@ export class TopicSubscription {
     this.#transactionAcks?.remove();
   }
 
-  /** Consumers are notified of the end of the topic once the backlog is empty (G-13). */
+  /** Consumers are notified of the end of the topic once the backlog is empty. */
   topicTerminated(): void {
     this.#terminated = true;
     this.#notifyEndOfTopic();
   }
 
-  /** Acknowledges all entries up to `position`, including those that consumers hold (S-29). */
+  /** Acknowledges all entries up to `position`, including those that consumers hold. */
   expireUpTo(position: number): void {
     void this.#acknowledgeEntriesUpTo(position);
   }
@@ -152,13 +152,13 @@ export class TopicSubscription {
     this.#dispatcher?.redeliver(consumer, positions);
   }
 
-  /** Atomic: nothing is dispatched between blocking the keys of `nacked` and requeuing `returned` (K-26). */
+  /** Atomic: nothing is dispatched between blocking the keys of `nacked` and requeuing `returned`. */
   negativeAcknowledgeOrdered(consumer: BrokerConsumer, nacked: Iterable<number>, returned: Iterable<number>): void {
     this.#dispatcher?.negativeAcknowledgeOrdered(consumer, nacked, returned);
   }
 
   /**
-   * A duplicate ack has no effect (A-15) but is stored again, because the earlier write may have failed. An index into
+   * A duplicate ack has no effect but is stored again, because the earlier write may have failed. An index into
    * a non-batched entry means the whole entry.
    * @param consumer Undefined for a transaction commit.
    */
@@ -193,7 +193,7 @@ export class TopicSubscription {
   }
 
   /**
-   * Acknowledges the messages atomically in the transaction with this key. The acks apply on commit (T-10 to T-19).
+   * Acknowledges the messages atomically in the transaction with this key. The acks apply on commit.
    * @throws TransportError TRANSACTION_CONFLICT, TRANSACTION_ENDED; NOT_ALLOWED if transactions are disabled.
    */
   async acknowledgeIn(transaction: string, places: readonly MessagePosition[]): Promise<void> {
@@ -215,7 +215,7 @@ export class TopicSubscription {
     this.#transactionAcks?.current.reconcileIfDue();
   }
 
-  /** Disconnects consumers and starts over at this message: the broker sends it first (S-28). */
+  /** Disconnects consumers and starts over at this message: the broker sends it first. */
   seek({ position, batchIndex }: MessagePosition): void {
     const { log } = this.#topic;
     const disconnected = this.#dispatcher?.removeForSeek() ?? [];

@@ -11,18 +11,18 @@ import { OptionChecker, minutes } from '../../core/base/options.js';
 
 export interface CoordinatorOptions {
   /**
-   * Milliseconds between sweeps that abort timed-out transactions. A transaction can outlive its timeout by this much
-   * (T-37). @default 1 minute, as Pulsar's transactionCoordinatorScalableTopicsTimeoutSweepIntervalSeconds
+   * Milliseconds between sweeps that abort timed-out transactions. A transaction can outlive its timeout by this much.
+   * @default 1 minute, as Pulsar's transactionCoordinatorScalableTopicsTimeoutSweepIntervalSeconds
    */
   readonly sweepIntervalMs?: number | undefined;
-  /** Milliseconds between garbage collections of ended transactions (T-37). @default 5 minutes, as in Pulsar */
+  /** Milliseconds between garbage collections of ended transactions. @default 5 minutes, as in Pulsar */
   readonly collectionIntervalMs?: number | undefined;
   /**
-   * Minimum retention of finished transactions in milliseconds (T-37). A commit can be retried during this time.
+   * Minimum retention of finished transactions in milliseconds. A commit can be retried during this time.
    * @default 15 minutes, as Pulsar
    */
   readonly retentionMs?: number | undefined;
-  /** Maximum open transactions per coordinator, or 0 for no limit (T-06). @default 0, as Pulsar */
+  /** Maximum open transactions per coordinator, or 0 for no limit. @default 0, as Pulsar */
   readonly maxActiveTransactions?: number | undefined;
 }
 

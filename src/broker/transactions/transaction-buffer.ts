@@ -99,7 +99,7 @@ export class TransactionBuffer {
 
   /**
    * Must precede a transaction's first entry. Checks the header, then records an operation so that the topic is
-   * notified of the outcome (T-44).
+   * notified of the outcome.
    * @throws TransportError TRANSACTION_ENDED, or a store error, after which the call can be retried.
    */
   join(transaction: string): Promise<void> {

@@ -39,7 +39,7 @@ export interface CoordinatorParts {
 export interface NewTransaction {
   /** Milliseconds from now. The first sweep after the timeout aborts the transaction if it is still open. */
   readonly timeoutMs: number;
-  /** The client that may end the transaction. @default any client (T-47) */
+  /** The client that may end the transaction. @default any client */
   readonly owner?: string | undefined;
 }
 

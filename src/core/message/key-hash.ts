@@ -22,9 +22,7 @@ export function javaStringHash(text: string): number {
   return hash & 0x7fffffff;
 }
 
-/**
- * Murmur3 x86 32-bit with seed 0, cut to 31 bits as Pulsar cuts it (K-02). @returns 0 to 2^31-1; text is hashed as UTF-8.
- */
+/** Murmur3 x86 32-bit with seed 0, cut to 31 bits as Pulsar cuts it. @returns 0 to 2^31-1; text is hashed as UTF-8. */
 export function murmur3(key: string | Uint8Array): number {
   if (typeof key !== 'string') return hashBytes(key, key.length);
   if (key.length * 3 > scratch.length) return murmur3(encoder.encode(key));

@@ -1,7 +1,7 @@
 // Normalizes string and binary keys for ordering.
 import type { EncodedMessage, MessageKey } from './message.js';
 
-/** Returns the ordering key, else the key, else undefined. An empty key counts as a key (K-43). */
+/** Returns the ordering key, else the key, else undefined. An empty key counts as a key. */
 export function orderKeyOf({ orderingKey, key }: Pick<EncodedMessage, 'orderingKey' | 'key'>): string | undefined {
   const given = orderingKey ?? key;
   return given === undefined ? undefined : bytesText(given);

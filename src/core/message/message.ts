@@ -15,7 +15,7 @@ export interface MessageOptions {
   readonly properties?: Readonly<Record<string, string>> | undefined;
   /** When the event occurred. @default none */
   readonly eventTime?: Date | undefined;
-  /** The earliest delivery time. Brokers honour it only on Shared and Key_Shared (Y-02). @default no delay */
+  /** The earliest delivery time. Brokers honour it only on Shared and Key_Shared. @default no delay */
   readonly deliverAt?: Date | undefined;
   /** Like `deliverAt`, in milliseconds after publishing. @default no delay */
   readonly deliverAfterMs?: number | undefined;
@@ -51,7 +51,7 @@ export interface ReceivedMessage extends EncodedMessage {
   readonly schemaVersion?: string | undefined;
   /** The publish time set by the producer or broker, in epoch milliseconds. */
   readonly publishTimeMs: number;
-  /** The broker's count: redelivery requests it saw for the entry (A-16 to A-19). 0 on the first delivery. */
+  /** The broker's count: redelivery requests it saw for the entry. 0 on the first delivery. */
   readonly redeliveryCount: number;
   readonly producerName?: string | undefined;
   /**

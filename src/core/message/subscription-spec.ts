@@ -16,21 +16,21 @@ export const SUBSCRIPTION_TYPES: readonly SubscriptionType[] = ['exclusive', 'fa
 export type Ordering = 'none' | 'key' | 'partition';
 
 /**
- * Whether the broker withholds a key's later messages after a failure (PIP-493, K-50). `best-effort` uses the feature
+ * Whether the broker withholds a key's later messages after a failure (PIP-493). `best-effort` uses the feature
  * if available. With `required`, subscribing fails on a broker without it, and a topic that moves to such a broker is
  * suspended.
  */
 export type OrderedNegativeAckMode = 'disabled' | 'best-effort' | 'required';
 export const ORDERED_NEGATIVE_ACK_MODES: readonly OrderedNegativeAckMode[] = ['disabled', 'best-effort', 'required'];
 
-/** Where a new subscription starts. Ignored for an existing subscription (S-27). */
+/** Where a new subscription starts. Ignored for an existing subscription. */
 export type InitialPosition = 'earliest' | 'latest';
 
 export interface SubscriptionSpec extends ConsumerOptions {
   /** Full topic names, at least one; none with `pattern`. A partitioned topic is named without its partitions. */
   readonly topics: readonly string[];
   /**
-   * Subscribes to matching current and future topics in one namespace, instead of `topics` (S-42). Requires
+   * Subscribes to matching current and future topics in one namespace, instead of `topics`. Requires
    * `pattern-subscriptions`. The pattern includes its namespace; see `topicPattern`.
    * @default none
    */
@@ -85,7 +85,7 @@ export function sourceText({ topics, pattern }: Pick<SubscriptionSpec, 'topics' 
   return pattern === undefined ? topics.join(', ') : `pattern ${String(pattern)}`;
 }
 
-/** Whether the type supports individual redelivery. Other types resend all unacknowledged messages (N-31). */
+/** Whether the type supports individual redelivery. Other types resend all unacknowledged messages. */
 export function redeliversSingly(type: SubscriptionType): boolean {
   return type === 'shared' || type === 'key-shared';
 }

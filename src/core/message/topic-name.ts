@@ -6,11 +6,11 @@ import type { Topic } from './topic.js';
 export const DEFAULT_NAMESPACE = 'public/default';
 
 const DOMAINS = ['persistent', 'non-persistent'];
-/** `-partition-0`, `-partition-12`; not `-partition-01` or `-partition--1` (S-40). */
+/** `-partition-0`, `-partition-12`; not `-partition-01` or `-partition--1`. */
 const PARTITION_SUFFIX = /-partition-(0|[1-9]\d*)$/;
 
 /**
- * The full name `persistent://tenant/namespace/topic` of a topic (S-41: `t` and `tenant/ns/t` are short forms).
+ * The full name `persistent://tenant/namespace/topic` of a topic (`t` and `tenant/ns/t` are short forms).
  * @param namespace where a name without a tenant belongs, `tenant/namespace`.
  * @throws PulseworkError TOPIC_NAME_INVALID
  */
@@ -44,7 +44,7 @@ export function withoutPartition(topic: string): string {
   return topic.replace(PARTITION_SUFFIX, '');
 }
 
-/** The name of partition `index`; a name that already ends in a partition stays as it is (S-40). */
+/** The name of partition `index`; a name that already ends in a partition stays as it is. */
 export function partitionName(topic: string, index: number): string {
   return PARTITION_SUFFIX.test(topic) ? topic : `${topic}-partition-${index}`;
 }
@@ -55,14 +55,14 @@ export function localName(topic: string): string {
 }
 
 /**
- * Returns `<topic>-<subscription>-DLQ` without a partition suffix, like the Java client (D-08).
+ * Returns `<topic>-<subscription>-DLQ` without a partition suffix, like the Java client.
  * @param topic a name or a `topic()`. A short name produces a short result.
  */
 export function deadLetterTopicName(topic: string | Topic<never>, subscription: string): string {
   return `${letterPrefix(topic)}-${subscription}-DLQ`;
 }
 
-/** Returns `<topic>-<subscription>-RETRY`, like the Java client (D-08). @param topic a name or a `topic()`. */
+/** Returns `<topic>-<subscription>-RETRY`, like the Java client. @param topic a name or a `topic()`. */
 export function retryTopicName(topic: string | Topic<never>, subscription: string): string {
   return `${letterPrefix(topic)}-${subscription}-RETRY`;
 }

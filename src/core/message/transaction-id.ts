@@ -1,6 +1,6 @@
 // Transaction ids and their string formats.
 
-/** A transaction id: two 64-bit integers, as in Pulsar's protocol (T-06). */
+/** A transaction id: two 64-bit integers, as in Pulsar's protocol. */
 export interface TransactionId {
   /** The coordinator id. */
   readonly mostBits: bigint;
@@ -8,7 +8,7 @@ export interface TransactionId {
   readonly leastBits: bigint;
 }
 
-/** `<most>_<least>`, unsigned, as used in records and by participants (T-32). Equal ids have equal keys. */
+/** `<most>_<least>`, unsigned, as used in records and by participants. Equal ids have equal keys. */
 export function transactionKey({ mostBits, leastBits }: TransactionId): string {
   return `${BigInt.asUintN(64, mostBits)}_${BigInt.asUintN(64, leastBits)}`;
 }

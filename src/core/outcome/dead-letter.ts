@@ -20,7 +20,7 @@ import { VERSION } from '../base/version.js';
 export interface DeadLetterFacts {
   /** Full name of the original topic, without a partition. */
   readonly originTopic: string;
-  /** The original message id, in the Java client's format (D-12). */
+  /** The original message id, in the Java client's format. */
   readonly originId: string;
   readonly cause: DeadLetterCause;
   readonly failure: Failure;

@@ -45,13 +45,11 @@ export interface ConformanceHarness {
   readonly terminate?: ((topic: string) => Promise<MessageId>) | undefined;
   /** Adds partitions to a partitioned topic. Provides 'grow'. */
   readonly grow?: ((topic: string, partitions: number) => Promise<void>) | undefined;
-  /**
-   * Enables deduplication on a non-partitioned topic (S-44). May leave harness messages on it. Provides 'deduplicate'.
-   */
+  /** Enables deduplication on a non-partitioned topic. May leave harness messages on it. Provides 'deduplicate'. */
   readonly deduplicate?: ((topic: string) => Promise<void>) | undefined;
-  /** Expires the subscription's messages older than the given age, in whole seconds (S-29). Provides 'expire'. */
+  /** Expires the subscription's messages older than the given age, in whole seconds. Provides 'expire'. */
   readonly expire?: ((topic: string, subscription: string, olderThanMs: number) => Promise<void>) | undefined;
-  /** Deletes the subscription, or returns false if consumers are connected (S-30). Provides 'delete-subscription'. */
+  /** Deletes the subscription, or returns false if consumers are connected. Provides 'delete-subscription'. */
   readonly deleteSubscription?: ((topic: string, subscription: string) => Promise<boolean>) | undefined;
   /** Deletes the topic even if clients are connected. Provides 'delete-topic'. */
   readonly deleteTopic?: ((topic: string) => Promise<void>) | undefined;
@@ -69,7 +67,7 @@ export interface SubscriptionFigures {
   readonly backlog: number;
   /** Messages that consumers hold unacknowledged. */
   readonly unacknowledged: number;
-  /** Messages that it may still send, by consumer. Below zero after a batch (S-11). */
+  /** Messages that it may still send, by consumer. Below zero after a batch. */
   readonly permits: Readonly<Record<string, number>>;
 }
 

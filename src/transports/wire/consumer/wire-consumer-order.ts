@@ -38,8 +38,8 @@ export class ConsumerOrder implements MessageWatch {
   }
 
   /**
-   * Reports a failed message to the broker and returns the queued messages behind it (K-41). Its redelivery is
-   * requested at `dueMs`. A message without a key, or nacked by id, blocks nothing (K-43, K-48).
+   * Reports a failed message to the broker and returns the queued messages behind it. Its redelivery is
+   * requested at `dueMs`. A message without a key, or nacked by id, blocks nothing.
    */
   failed(message: KeyedMessage, dueMs: number): void {
     const { id } = message;
@@ -56,7 +56,7 @@ export class ConsumerOrder implements MessageWatch {
     this.#parts.redelivery.redeliveryRequested(behind);
   }
 
-  /** Call just before delivery. @returns true if the message was returned to the broker instead (K-44). */
+  /** Call just before delivery. @returns true if the message was returned to the broker instead. */
   returnIfKeyBlocked(message: ReceivedMessage): boolean {
     if (!this.#guards.turnsBack(message)) return false;
     this.#admission?.wentBack(message.id);

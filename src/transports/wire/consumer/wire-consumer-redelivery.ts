@@ -89,7 +89,7 @@ export class ConsumerRedelivery {
   }
 
   /**
-   * Ignores a message whose connection was lost, because the broker redelivers it anyway (N-29, N-32).
+   * Ignores a message whose connection was lost, because the broker redelivers it anyway.
    * @returns the redelivery time in epoch milliseconds, or undefined if the message was ignored.
    */
   negativeAcknowledge(message: NackedArrival): number | undefined {
@@ -104,7 +104,7 @@ export class ConsumerRedelivery {
     this.#timeouts?.remove(id);
   }
 
-  /** Cancels the delays and timeouts of acknowledged messages (N-27). */
+  /** Cancels the delays and timeouts of acknowledged messages. */
   acknowledged(ids: readonly MessageId[]): void {
     for (const id of ids) {
       this.#nacks.acknowledge(id);
@@ -113,7 +113,7 @@ export class ConsumerRedelivery {
     }
   }
 
-  /** Like `acknowledged`, for all messages up to `id` (N-28). */
+  /** Like `acknowledged`, for all messages up to `id`. */
   acknowledgedThrough(id: MessageId): void {
     this.#nacks.acknowledgeCumulative(id);
     this.#timeouts?.removeThrough(id);
@@ -126,7 +126,7 @@ export class ConsumerRedelivery {
     this.acknowledged(ids.map((id) => ({ ...id, batchIndex: -1 })));
   }
 
-  /** On disconnect or standby, the broker takes back unacknowledged messages without counting it (N-16, N-29). */
+  /** On disconnect or standby, the broker takes back unacknowledged messages without counting it. */
   stateChanged({ topic, connection, state }: SubscriptionState): void {
     if (state !== 'lost' && state !== 'standby') {
       this.#connections.set(topic, connection);
