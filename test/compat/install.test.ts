@@ -11,6 +11,8 @@ import { releaseFile } from './stored-data.js';
 const timeout = 600_000;
 const TSC = join(ROOT, 'node_modules/typescript/bin/tsc');
 const PNPM = join(ROOT, 'node_modules/pnpm/bin/pnpm.cjs');
+/** The packages that released programs import besides Pulsework. */
+const PEERS = ['@opentelemetry', '@types/pg', 'avsc', 'inversify', 'libsql', 'pg', 'reflect-metadata', 'tsx', 'vitest'];
 // `npm test` exports this project's settings, which a user's shell does not have.
 const env = {
   ...process.env,
@@ -138,18 +140,7 @@ it.for([
     await run(project, 'npm', 'install', tarball);
     await run(ROOT, 'git', 'archive', '-o', join(project, 'examples.tar'), release, 'examples');
     await run(project, 'tar', 'xf', 'examples.tar');
-    await compile(
-      project,
-      '@opentelemetry',
-      '@types/pg',
-      'avsc',
-      'inversify',
-      'libsql',
-      'pg',
-      'reflect-metadata',
-      'tsx',
-      'vitest',
-    );
+    await compile(project, ...PEERS);
 
     const examples = readdirSync(join(project, 'examples')).filter(
       (name) => /^\d/.test(name) && !name.includes('postgres'),
@@ -158,3 +149,26 @@ it.for([
     for (const name of examples) expect(await run(project, 'node', `examples/${name}/main.js`), name).not.toBe('');
   },
 );
+
+it('the samples in the manual of 76e3c06c compile and print their documented output', { timeout }, async ({ skip }) => {
+  const git = (...args: string[]) => run(ROOT, 'git', ...args);
+  await git('cat-file', '-e', '76e3c06c').catch(() => skip('this clone does not contain commit 76e3c06c'));
+  const project = newProject();
+  await run(project, 'npm', 'install', tarball);
+  const outputs = new Map<string, string>();
+  for (const page of (await git('ls-tree', '-r', '--name-only', '76e3c06c', 'README.md', 'docs')).match(/.*\.md$/gm)!) {
+    const text = await git('show', `76e3c06c:${page}`);
+    const samples = text.matchAll(/^```ts\n(.*?)^```$(?:\n\nIt prints:\n\n^```text\n(.*?)^```$)?/gms);
+    for (const [at, [, code = '', prints]] of [...samples].entries()) {
+      // A sample that begins with a file name can be imported by the others on its page.
+      const name = join(page.replace(/\.md$/, ''), /^\/\/ ([\w-]+)\.ts\n/.exec(code)?.[1] ?? String(at));
+      mkdirSync(dirname(join(project, name)), { recursive: true });
+      writeFileSync(join(project, `${name}.ts`), code);
+      if (prints !== undefined) outputs.set(`${name}.js`, prints.trim());
+    }
+  }
+  await compile(project, ...PEERS, '@nestjs', 'knex', 'pino');
+
+  expect(outputs.size).toBeGreaterThan(20);
+  for (const [program, prints] of outputs) expect(await run(project, 'node', program), program).toBe(prints);
+});
