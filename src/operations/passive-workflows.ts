@@ -16,7 +16,7 @@ export class PassiveWorkflows extends WorkflowClient implements Pick<Workflows, 
   static async open(options: WorkflowsOptions): Promise<PassiveWorkflows> {
     const { runtime, store, unbound, redact } = resolveWorkflowsOptions(options);
     const host = await connectClientHost(runtime, store.name === 'memory' ? unreachableStore() : store, unbound);
-    const { clock, random, names, capabilities } = host;
+    const { clock, idRandom: random, names, capabilities } = host;
     return new PassiveWorkflows(runtime, host, async (key, name) => {
       // Only a query resolves the workflow's class, so that its dependencies need not be available otherwise.
       const versions = unbound.filter((workflow) => workflow.name === key.name);

@@ -6,6 +6,8 @@ export interface Environment {
   readonly processId: number;
   /** A number in [0, 1). */
   readonly random: () => number;
+  /** Like `random`, but never constant. */
+  readonly idRandom: () => number;
   /** The value of an environment variable; undefined when it is absent or empty. */
   variable(name: string): string | undefined;
 }
@@ -14,8 +16,21 @@ export const systemEnvironment: Environment = {
   host: hostname(),
   processId: process.pid,
   random: () => Math.random(),
+  idRandom: () => Math.random(),
   variable: (name) => {
     const value = process.env[name];
     return value === '' ? undefined : value;
   },
 };
+
+/** A constant `random` turns off jitter, but must not make all ids equal. Ids therefore skip a repeated value. */
+export function environmentWith(random: () => number): Environment {
+  let previous: number | undefined;
+  const idRandom = (): number => {
+    const value = random();
+    if (value === previous) return Math.random();
+    previous = value;
+    return value;
+  };
+  return { ...systemEnvironment, random, idRandom };
+}

@@ -16,7 +16,9 @@ import { ProgressFeed } from './worker/progress-feed.js';
 import { WorkflowTelemetry } from './worker/workflow-telemetry.js';
 import { DEFAULT_WORKFLOWS_OPTIONS } from './workflows-options.js';
 
-export interface ClientHost extends IntakeParts, Pick<ActivationParts, 'names' | 'random' | 'changes'> {
+export interface ClientHost extends IntakeParts, Pick<ActivationParts, 'names' | 'changes'> {
+  /** The source of ids and seeds. */
+  readonly idRandom: () => number;
   readonly capabilities: WorkflowStoreCapabilities;
   readonly ends: EndWatchers;
   readonly directEvents: DirectEvents;
@@ -49,7 +51,7 @@ export class ClientMachine implements ClientHost, RuntimeExtension {
   readonly clock: ClientHost['clock'];
   readonly logger: ClientHost['logger'];
   readonly changes: ClientHost['changes'];
-  readonly random: () => number;
+  readonly idRandom: () => number;
   readonly names: readonly string[];
   readonly storeName: string;
   readonly capabilities: WorkflowStoreCapabilities;
@@ -69,7 +71,7 @@ export class ClientMachine implements ClientHost, RuntimeExtension {
     this.clock = clock;
     this.logger = logger;
     this.changes = store.changes;
-    this.random = environment.random;
+    this.idRandom = environment.idRandom;
     this.names = [...new Set(declared.map(({ name }) => name))];
     this.storeName = store.name;
     this.capabilities = store.capabilities ?? {};
@@ -117,7 +119,7 @@ export class ClientMachine implements ClientHost, RuntimeExtension {
   }
 
   newSeed(): string {
-    return randomSeed(this.random);
+    return randomSeed(this.idRandom);
   }
 
   wake(key: WorkflowKey): void {

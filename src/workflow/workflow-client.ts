@@ -75,6 +75,9 @@ export type Query = (key: WorkflowKey, name: string) => Promise<unknown>;
 
 export type ListOptions = Partial<WorkflowFilter>;
 
+/** How long `delete` waits for a worker to apply a termination. */
+const TERMINATION_WAIT_MS = 10_000;
+
 /** Default page size of `list`. */
 const DEFAULT_LIMIT = 100;
 
@@ -266,19 +269,32 @@ export class WorkflowClient {
   }
 
   /**
-   * Deletes an ended workflow and its history, but not its children. Returns false if it does not exist.
+   * Deletes an ended workflow and its history, but not its children. Returns false if it does not exist. Waits up to
+   * 10 s for a pending termination.
    * @throws WorkflowError ILLEGAL_STATE if it has not ended
    */
   async delete(workflow: WorkflowReference, id: string): Promise<boolean> {
     const key = checkedKey(this.#host, workflow, id);
     const record = await this.describe(workflow, id);
     if (record === undefined) return false;
-    if (!hasEnded(record.status))
-      throw wrongState(key, `is ${record.status}; cancel or terminate it before you delete it`);
+    if (!hasEnded(record.status)) await this.#awaitTermination(key);
     const isDeleted = await this.#host.storeOnce('deleting a workflow', async (store) => store.delete?.(key));
     if (isDeleted === undefined) throw unsupportedByStore(this.#host.storeName, 'deletion', 'delete');
     this.#host.telemetry.contextOf({}, { workflow: key.name, id, kind: 'delete' });
     return isDeleted;
+  }
+
+  /** `terminate` resolves once its event is stored, and a worker ends the workflow afterwards. */
+  async #awaitTermination(key: WorkflowKey): Promise<void> {
+    const inbox = await this.#host.storeOnce('reading workflow events', (store) => store.inbox(key, 0));
+    const isTerminating = inbox.some(({ kind }) => kind === 'terminate');
+    if (isTerminating) await resultOf(this.#host, key, { timeoutMs: TERMINATION_WAIT_MS }).catch(() => undefined);
+    const record = await this.describe(key.name, key.id);
+    if (record === undefined || hasEnded(record.status)) return;
+    const remedy = isTerminating
+      ? 'no worker has applied its termination yet'
+      : 'cancel or terminate it, and wait for it to end, before you delete it';
+    throw wrongState(key, `is ${record.status}; ${remedy}`);
   }
 
   /**
@@ -289,7 +305,7 @@ export class WorkflowClient {
     return this.#sendControlEvent(workflow, id, 'cancel');
   }
 
-  /** Ends the workflow immediately, without compensation. Its children keep running. */
+  /** Makes a worker end the workflow at once, without compensation. Its children keep running. */
   async terminate(workflow: WorkflowReference, id: string): Promise<void> {
     return this.#sendControlEvent(workflow, id, 'terminate');
   }
@@ -409,7 +425,7 @@ export class WorkflowClient {
   }
 
   #newId(): string {
-    return uuidOf(() => Math.floor(this.#host.random() * 2 ** 32));
+    return uuidOf(() => Math.floor(this.#host.idRandom() * 2 ** 32));
   }
 }
 

@@ -43,6 +43,7 @@ export class WorkflowMachine implements ActivationParts, IntakeParts, RuntimeExt
   readonly promiseScope: ActivationParts['promiseScope'];
   readonly redact: ActivationParts['redact'];
   readonly random: () => number;
+  readonly idRandom: () => number;
   readonly owner: string;
   readonly leaseMs: number;
   readonly heartbeatMs: number;
@@ -87,6 +88,7 @@ export class WorkflowMachine implements ActivationParts, IntakeParts, RuntimeExt
     const { audience } = context.publishers;
     this.outgoing = { clock, audience, fullName: context.fullName, maxMessageBytes: () => transport.maxMessageBytes };
     this.random = options.random ?? environment.random;
+    this.idRandom = options.random ?? environment.idRandom;
     // The heartbeat also detects events that other workers append to an active workflow's inbox.
     this.heartbeatMs = Math.min(leaseMs / BEATS_PER_LEASE, scanIntervalMs);
     this.owner = `${environment.host}:${environment.processId}-${this.newSeed()}`;
@@ -247,7 +249,7 @@ export class WorkflowMachine implements ActivationParts, IntakeParts, RuntimeExt
   }
 
   newSeed(): string {
-    return randomSeed(this.random);
+    return randomSeed(this.idRandom);
   }
 
   stubFor(workflow: WorkflowKey, command: Command): ((context: RunningStep) => unknown) | undefined {

@@ -83,7 +83,7 @@ export const GLOBAL_GUARD: unique symbol = Symbol('pulsework.global-guard');
 export const STEP_STUBS: unique symbol = Symbol('pulsework.step-stubs');
 /** Test hook that sets the minimum journal length for caching a waiting workflow. */
 export const MIN_CACHED_ENTRIES: unique symbol = Symbol('pulsework.min-cached-entries');
-/** Test hook that replaces the runtime's `random`. A constant would give all events the same id. */
+/** Test hook that replaces the runtime's `random`. A constant would make ids differ from one test run to the next. */
 export const RANDOM: unique symbol = Symbol('pulsework.random');
 
 export interface ResolvedWorkflowsOptions extends WithDefaults<WorkflowsOptions, typeof WORKFLOWS_OPTIONS> {

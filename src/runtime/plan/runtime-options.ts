@@ -18,7 +18,7 @@ import type { Plugin } from '../../ports/plugin.js';
 import type { Telemetry } from '../../ports/telemetry.js';
 import type { Transport } from '../../ports/transport.js';
 import { consoleLogger } from '../../system/console-logger.js';
-import { systemEnvironment, type Environment } from '../../system/environment.js';
+import { environmentWith, systemEnvironment, type Environment } from '../../system/environment.js';
 import { OutageLogger } from '../../system/outage-logger.js';
 import { safeLogger } from '../../system/safe-logger.js';
 import { systemClock } from '../../system/system-clock.js';
@@ -155,7 +155,7 @@ export function resolveRuntimeOptions(given: RuntimeOptions): ResolvedRuntimeOpt
     ...options,
     logger: options.maxLogRepeats === Infinity ? logger : new OutageLogger(logger, clock),
     clock,
-    environment: random === undefined ? systemEnvironment : { ...systemEnvironment, random },
+    environment: random === undefined ? systemEnvironment : environmentWith(random),
   };
 }
 

@@ -82,7 +82,8 @@ function attachedSignal({ id, signal }: StartEvent): Exclude<EventMessage, Start
 export function deadLetterReason(name: string, { id }: EventMessage, result: Intake): Error | undefined {
   if (result.kind === 'invalid') return result.error;
   if (result.kind !== 'stored' || result.ignored !== 'ended') return undefined;
-  return wrongState({ name, id }, 'has ended, so the signal was not delivered; delete the workflow or use another id');
+  const remedy = 'a redrive delivers it only if the workflow is retried or deleted first';
+  return wrongState({ name, id }, `has ended, so the signal was not delivered; ${remedy}`);
 }
 
 /** Distinguishes an outage from an event that cannot be stored, by writing a signal that expires immediately. */
@@ -259,7 +260,7 @@ async function appendEvent(
   const item = answer === 'ended' || answer === 'of another parent' ? decodeEvent(event) : undefined;
   const about = { workflow: key.name, id: key.id, event: kind, name, answer };
   if (item?.kind === 'signal')
-    parts.logger.warn('workflow signal dropped: the workflow has ended', { ...about, eventId });
+    parts.logger.warn('workflow signal not delivered: the workflow has ended', { ...about, eventId });
   else if (item !== undefined && item.kind !== 'marker') parts.logger.info('workflow event ignored', about);
   return answer === 'ended' ? { kind: 'stored', ignored: 'ended' } : STORED;
 }
