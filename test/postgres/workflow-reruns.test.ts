@@ -104,11 +104,7 @@ inVirtualTime('flow.run is 1 in a child that starts over', async (fleet) => {
   expect((await handle.describe())?.result).toEqual([2, 2]);
 });
 
-for (const [original, undone] of [
-  ['running', ['ship B', 'ship B']],
-  ['completed', ['ship B', 'ship B']],
-  ['terminated', ['ship B', 'charge A', 'ship B', 'charge B']],
-] as const)
+for (const original of ['running', 'completed', 'terminated'])
   inVirtualTime(`a failed fork of a ${original} workflow undoes only the steps that it owns`, async (fleet) => {
     const ledger: string[] = [];
     const order = define('order', async (flow) => {
@@ -126,5 +122,5 @@ for (const [original, undone] of [
     await fleet.advanceBy(100);
 
     expect([(await handle.describe())?.status, (await fork.describe())?.status]).toEqual([original, 'failed']);
-    expect(ledger).toEqual(undone);
+    expect(ledger).toEqual(['ship B', 'ship B']);
   });

@@ -94,8 +94,10 @@ export type JournalEntry =
       readonly timedOut?: true | undefined;
       /** Set if the result was kept from an earlier run: when it was first recorded. */
       readonly keptMs?: number | undefined;
-      /** A fork copied the result from a workflow that relies on it, so the fork does not compensate the step. */
+      /** A fork copied the result from another workflow, so the fork does not compensate the step. */
       readonly shared?: true | undefined;
+      /** The id of that workflow, if it could still compensate the step when it was forked. */
+      readonly compensableBy?: string | undefined;
     }
   /** A command failed permanently. */
   | {

@@ -1,5 +1,6 @@
 // Decides what a retry or fork keeps of a journal. It needs no workflow code, so a client can do it.
 import {
+  hasEnded,
   noteEntry,
   noteOf,
   originOf,
@@ -63,15 +64,18 @@ function unreadSignals({ journal, inbox }: Source): readonly WorkflowEvent[] {
 
 export function forkedWorkflow(source: Source, next: NextRun): RestoredWorkflow {
   const origin = plannedOrigin(source, next.from);
-  // A terminated workflow neither completes nor compensates its steps, so the fork takes them over.
-  const results = source.record.status === 'terminated' ? origin.results : origin.results.map(markedAsShared);
+  const results = origin.results.map((result) => markedAsShared(result, source.record));
   const journal = [noteEntry({ ...origin, results, children: [] }, next.nowMs)];
   return { record: { ...newRecord(source, next), ...next.changes }, journal };
 }
 
-function markedAsShared(result: RunOrigin['results'][number]): RunOrigin['results'][number] {
+/** Forks do not know of each other, so only the workflow that ran a step may compensate it. */
+function markedAsShared(result: RunOrigin['results'][number], { id, status }: WorkflowRecord): typeof result {
   if (!('place' in result) || result.command !== 'step' || result.entry?.kind !== 'completed') return result;
-  return { ...result, entry: { ...result.entry, shared: true } };
+  if (result.entry.shared === true) return result;
+  // A terminated workflow compensates its steps if it is retried and then fails.
+  const mayCompensate = !hasEnded(status) || status === 'terminated';
+  return { ...result, entry: { ...result.entry, shared: true, ...(mayCompensate && { compensableBy: id }) } };
 }
 
 function newRecord({ record, journal }: Source, { seed, nowMs }: NextRun): RestoredWorkflow['record'] {

@@ -28,6 +28,26 @@ export class ActivationLog {
     this.#write(level, what, { step: commandText(command), at, attempt, reason: entry.error.message });
   }
 
+  /** Warns if a result that a retry or fork reuses may depend on a compensated step. */
+  reused(command: Command, entry: JournalEntry, commands: readonly Command[]): void {
+    if (entry.kind !== 'completed' || command.isWait) return;
+    const step = commandText(command);
+    if (entry.compensableBy !== undefined && command.step?.compensate !== undefined) {
+      const what =
+        'workflow fork reuses a step that only its original compensates: the original can still undo the step, and the fork never will';
+      this.#write('warn', what, { step, original: entry.compensableBy });
+    }
+    const repeated = commands.find(({ at, attempts, state }) => at < command.at && attempts > 0 && state === 'settled');
+    if (repeated !== undefined) {
+      const what =
+        command.kind === 'publish'
+          ? 'workflow publish skipped after a step ran again: subscribers have only the message of the earlier run'
+          : 'workflow result reused after a step ran again: it may depend on the earlier result of that step';
+      this.#write('warn', what, { step, ranAgain: repeated.name });
+    } else if (command.kind === 'publish')
+      this.#write('info', 'workflow publish skipped: the earlier run published the message', { step });
+  }
+
   backingOff(command: Command): void {
     const { attempts, nextMs: untilMs } = command;
     const what = 'workflow is backing off: a step was interrupted repeatedly and may be crashing its workers';
@@ -71,7 +91,7 @@ export class ActivationLog {
     this.#write('warn', 'events arrived while the workflow ended, and reading them failed', { error });
   }
 
-  #write(level: 'warn' | 'error', what: string, fields: LogFields): void {
+  #write(level: 'info' | 'warn' | 'error', what: string, fields: LogFields): void {
     this.#logger[level](what, { workflow: this.#key.name, id: this.#key.id, ...fields });
   }
 }

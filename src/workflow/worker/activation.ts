@@ -342,7 +342,8 @@ export class Activation {
 
   #add(entry: JournalEntry): void {
     const command = 'at' in entry ? this.#execution.commands[entry.at] : undefined;
-    if (command?.step !== undefined && !('keptMs' in entry)) this.#log.stepEnded(command, entry);
+    if (command !== undefined && 'keptMs' in entry) this.#log.reused(command, entry, this.#execution.commands);
+    else if (command?.step !== undefined) this.#log.stepEnded(command, entry);
     this.#batch.entries.push(...this.#markersBefore(entry));
     this.#batch.add(entry, this.#reporter.progressFor(entry, command));
   }
