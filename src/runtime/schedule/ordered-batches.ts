@@ -147,6 +147,8 @@ async function awaitTurn(member: Member, running: RunResult | Promise<RunResult>
     // A member that did not reach the handler must not wait, because its predecessor may be waiting for it to finish.
     if (position.call === undefined) return 'postponed';
     if (!(await (onlyAcknowledges ? previous.isAcknowledging : previous.isSettled).promise)) return 'postponed';
+    // The predecessor was dead-lettered, so the handler may have stopped there without trying this message.
+    if (!previous.position.isHandled && result.kind.startsWith('retry')) return 'postponed';
   }
   if (onlyAcknowledges) member.isAcknowledging.resolve(true);
   return result;

@@ -85,6 +85,16 @@ describe.each<HandlerOptions>([BY_PARTITION, BY_KEY])('with maxMessagesPerKey an
     expect(world.settled).toEqual(['success#1', 'poison#1', 'success#1', 'success#1']);
   });
 
+  it('untried messages do not use an attempt when the message before them is dead-lettered', async () => {
+    const stopAtA2 = (all: Orders) => {
+      const failed = all.findIndex(({ payload }) => payload === 'a2');
+      return all.map((_, index) => (failed >= 0 && index >= failed ? retry() : success()));
+    };
+    const [first, ...later] = await run(stopAtA2, { maxDeliveries: 1 });
+    expect([first, later.join(' ')]).toEqual(['a1#1 a2#1 a3#1 a4#1', 'a3#1 a4#1']);
+    expect(world.settled).toEqual(['success#1', 'retry#1', 'success#1', 'success#1']);
+  });
+
   it('a blocked key keeps the later messages unacknowledged', async () => {
     await run((all) => all.map(({ payload }) => (payload === 'a2' ? poison('bad') : success())), {
       onDeadLetter: 'block-key',
