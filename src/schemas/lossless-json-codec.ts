@@ -1,5 +1,5 @@
 // JSON with integers of any size.
-import { isSafeNumber, parse } from 'lossless-json';
+import { compareNumber, parse } from 'lossless-json';
 import { jsonCodec, textCodec, type Codec } from '../core/message/codec.js';
 
 /** Like `jsonCodec`, but reads integers beyond 2^53 as bigint and writes a bigint as a JSON number. */
@@ -60,7 +60,13 @@ export function withoutNumberTexts(value: unknown): unknown {
 
 /** Java sometimes writes a double with an exponent and up to 17 digits, although fewer would identify it. */
 function numberOrDigits(text: string): number | string {
-  return isSafeNumber(text) || /^-?\d\.\d{1,16}E-?\d+$/.test(text) ? Number(text) : text;
+  return fitsDouble(text) || /^-?\d\.\d{1,16}E-?\d+$/.test(text) ? Number(text) : text;
+}
+
+/** Whether the nearest double prints as the same number. Unlike `isSafeNumber`, this accepts 1e22. */
+function fitsDouble(text: string): boolean {
+  const value = Number(text);
+  return Number.isFinite(value) && compareNumber(text, String(value)) === 0;
 }
 
 function mapJson(value: unknown, change: (scalar: unknown) => unknown, rename = (key: string) => key): unknown {
@@ -73,7 +79,7 @@ function mapJson(value: unknown, change: (scalar: unknown) => unknown, rename = 
 /** Keeps the digits of a decimal that a double would round. */
 export function quoteLongFractions(text: string): string {
   return text.replace(/"[^"\\]*(?:\\.[^"\\]*)*"|(-?\d+\.\d+(?:e[+-]?\d+)?)/gi, (token, number?: string) =>
-    number === undefined || isSafeNumber(number) ? token : `"${number}"`,
+    number === undefined || fitsDouble(number) ? token : `"${number}"`,
   );
 }
 

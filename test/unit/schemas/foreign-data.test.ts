@@ -74,6 +74,13 @@ it.each([
   expect(avroCodec(record('R', { a: { ...DECIMAL, scale } })).decode(Buffer.from([4, 7, 198]))).toEqual({ a });
 });
 
+it.each(['1e16', '1e+22', '6.02e23', '1.50'])('an edit of Avro accepts the double %s', (text) => {
+  const codec = avroCodec(record('R', { a: 'double' }));
+  const payload = edited(codec, codec.encode({ a: 1 }), () => parseLossless(`{"a":${text}}`, true));
+
+  expect(codec.decode(payload)).toEqual({ a: Number(text) });
+});
+
 describe('an edit of JSON', () => {
   const edit = (type: unknown, stored: string, json: string): string =>
     edited(storedJsonFormat(jsonSchema(type))!, Buffer.from(`{"a":${stored}}`), () =>
