@@ -34,7 +34,8 @@ export const BATCH_OPTIONS = {
   maxMessagesPerKey: option.positiveInteger(),
 } satisfies OptionTable<BatchOptions>;
 
-export type BatchLimits = WithDefaults<BatchOptions, typeof BATCH_OPTIONS>;
+export type BatchLimits = Omit<WithDefaults<BatchOptions, typeof BATCH_OPTIONS>, 'maxMessagesPerKey'> &
+  Pick<BatchOptions, 'maxMessagesPerKey'>;
 
 /** One outcome for the whole batch, or an array with one outcome per delivery, in order. */
 export type BatchOutcome = Outcome | readonly Outcome[];

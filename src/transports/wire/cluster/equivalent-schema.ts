@@ -35,17 +35,17 @@ const FILE = messageType('FileDescriptorProto', {
 });
 const FILE_SET = messageType('FileDescriptorSet', { files: repeated(1, FILE) });
 
-/** @param fetch returns a version of the topic's schema, by default the latest. */
+/** @param readSchema returns a version of the topic's schema, by default the latest. */
 export async function findEquivalentSchema(
   schema: unknown,
-  fetch: (version?: string) => Promise<TopicSchema | undefined>,
+  readSchema: (version?: string) => Promise<TopicSchema | undefined>,
 ): Promise<SchemaInfo | undefined> {
   const wanted = isSchemaInfo(schema) ? structureOf(schema) : undefined;
-  const latest = wanted === undefined ? undefined : await fetch();
+  const latest = wanted === undefined ? undefined : await readSchema();
   if (latest?.version.length !== 8) return undefined;
   const newest = Number(Buffer.from(latest.version).readBigInt64BE());
   for (let version = newest; version >= 0 && newest - version < MAX_VERSIONS; version--) {
-    const candidate = version === newest ? latest : await fetch(version.toString(16).padStart(16, '0'));
+    const candidate = version === newest ? latest : await readSchema(version.toString(16).padStart(16, '0'));
     if (candidate !== undefined && isDeepStrictEqual(structureOf(candidate), wanted)) return candidate;
   }
   return undefined;
