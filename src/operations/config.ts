@@ -34,6 +34,16 @@ export const CONFIG_OPTION_NAMES: readonly string[] = [
   ...APPLICATION_OPTIONS,
 ];
 
+/** An enumerable key, so that `{ ...config }` still tells the config's own parts from their overrides. */
+const DECLARED: unique symbol = Symbol.for('pulsework.declared-config');
+type DeclaredParts = Pick<PulseworkConfig, 'handlers' | 'outbox' | 'attemptStore'>;
+
+/** The parts that have stores, as the config declared them. Undefined for plain options of `Runtime.start`. */
+export function declaredParts(options: PulseworkConfig): DeclaredParts | undefined {
+  const declared = (options as { readonly [DECLARED]?: DeclaredParts })[DECLARED];
+  return declared ?? (APPLICATION_OPTIONS.some((name) => name in options) ? options : undefined);
+}
+
 /**
  * Types the default export of `pulsework.config.ts`.
  * @throws ConfigurationError if an option is unknown or has the wrong shape. Startup validates the rest.
@@ -58,6 +68,7 @@ export function defineConfig(config: PulseworkConfig): PulseworkConfig {
   const problem = namespaceProblem(namespace);
   if (problem !== undefined) check.problem(problem);
   check.throwIfAny();
+  Reflect.set(config, DECLARED, { handlers, outbox: config.outbox, attemptStore: config.attemptStore });
   return config;
 }
 

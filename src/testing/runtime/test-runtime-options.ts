@@ -11,12 +11,18 @@ import { planStart, type StartPlan } from '../../runtime/plan/start-checks.js';
 import { memoryWorkflowStore } from '../../stores/memory/memory-workflow-store.js';
 import { SeededValues } from '../../workflow/replay/seeded-values.js';
 import { RANDOM } from '../../workflow/workflows-options.js';
+import { withoutRealStores } from './real-stores.js';
 
 /** A config, as for `pulsework run`. By default nothing is logged and `random` returns 0.5. */
 export interface TestRuntimeOptions
   extends Omit<PulseworkConfig, 'clock' | 'handlers'>, Pick<RuntimeOptions, 'handlers'> {
   /** Replaces the store of `workflows`, because real I/O does not follow virtual time. @default a new memory store */
   readonly workflowStore?: WorkflowStore | undefined;
+  /**
+   * Lets the test use the config's outbox, attempt store and handler stores although they are not in memory. The test
+   * deletes the outbox messages that it relays, so use a test database. @default false
+   */
+  readonly realStores?: boolean | undefined;
   /**
    * Partition counts for topics that handlers subscribe to or list in `publishes`. Create other partitioned topics with
    * `kit.broker.createPartitionedTopic`. @default none
@@ -44,7 +50,7 @@ export function planTest(given: unknown, kit: Omit<RuntimeOptions, 'handlers' | 
   const check = new OptionChecker('testRuntime');
   const options = givenOptions(given, check);
   const known = CONFIG_OPTION_NAMES.filter((name) => !RESERVED_OPTIONS.includes(name));
-  const accepted = [...known, 'partitions', 'workflowStore'];
+  const accepted = [...known, 'partitions', 'workflowStore', 'realStores'];
   check.unknownOptions(options, [...accepted, ...RESERVED_OPTIONS], '', accepted);
   for (const name of RESERVED_OPTIONS)
     if (options[name] !== undefined) check.problem(`"${name}" is set by testRuntime; remove it`);
@@ -55,6 +61,9 @@ export function planTest(given: unknown, kit: Omit<RuntimeOptions, 'handlers' | 
   if (config.workflows === undefined && config.outbox === undefined)
     check.required(config, { handlers: 'an array of handlers' });
   const plan = tryPlan(config, transport, check);
+  check.boolean('realStores', options['realStores']);
+  const isGuarded = plan !== undefined && options['realStores'] !== true;
+  const replaced = isGuarded ? withoutRealStores(options, plan.plans, check) : {};
   const store = (options['workflowStore'] as WorkflowStore | undefined) ?? memoryWorkflowStore();
   const workflows = config.workflows && {
     ...testWorkflowDefaults(),
@@ -64,7 +73,7 @@ export function planTest(given: unknown, kit: Omit<RuntimeOptions, 'handlers' | 
   };
   const partitions = resolvedPartitions(options['partitions'], plan, check);
   if (plan === undefined || check.problems.length > 0) throw new ConfigurationError(check.problems);
-  return { ...plan, config: { ...config, workflows }, partitions };
+  return { ...plan, config: { ...config, ...replaced, workflows }, partitions };
 }
 
 /** Work that is due between scans has its own timer. Rare scans keep long sleeps fast. */

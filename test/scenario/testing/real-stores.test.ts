@@ -1,0 +1,74 @@
+import { expect, test, vi } from 'vitest';
+import { defineHandler, effects, idempotent, memoryIdempotencyStore, success, topic } from '../../../src/index.js';
+import { defineConfig } from '../../../src/operations.js';
+import { memoryAttemptStore, memoryOutbox, testRuntime } from '../../../src/testing.js';
+
+const orders = topic<string>('orders');
+const handler = { name: 'billing', source: orders, subscription: 'billing', handle: () => success() };
+
+/** The kit treats every store as real unless it is named `memory`. */
+function real<Store extends object>(store: Store): Store {
+  return Object.assign(store, { name: 'production' });
+}
+
+async function outboxWithMessage(): Promise<ReturnType<typeof memoryOutbox>> {
+  const outbox = memoryOutbox();
+  real(outbox.store);
+  await outbox.open();
+  const tx = outbox.begin();
+  outbox.add(tx, orders.message('A-1'));
+  tx.commit();
+  return outbox;
+}
+
+async function relayed(options: Parameters<typeof testRuntime>[0]): Promise<unknown[]> {
+  await using kit = await testRuntime(options);
+  await kit.advanceBy(5_000);
+  return kit.published(orders).map(({ payload }) => payload);
+}
+
+test('testRuntime rejects the real outbox of a config and leaves its messages until realStores is set', async () => {
+  const outbox = await outboxWithMessage();
+  const config = defineConfig({ outbox });
+
+  for (const given of [config, { ...config, partitions: {} }, { outbox, onStop: () => undefined }])
+    await expect(testRuntime(given)).rejects.toThrow(/"outbox" uses the store "production".*realStores: true/);
+  expect(await relayed({ ...config, realStores: true })).toEqual(['A-1']);
+});
+
+test('testRuntime relays a real outbox that the test passes itself', async () => {
+  const config = defineConfig({ outbox: await outboxWithMessage() });
+
+  expect(await relayed({ ...config, outbox: await outboxWithMessage() })).toEqual(['A-1']);
+  expect(await relayed({ handlers: [], outbox: config.outbox })).toEqual(['A-1']);
+});
+
+test.each([
+  ['effects', { effects: effects({ store: real(memoryOutbox().effects()), ttlMs: 60_000 }) }],
+  [
+    'idempotent',
+    { idempotent: idempotent({ store: real(memoryIdempotencyStore()), key: () => 'A-1', ttlMs: 60_000 }) },
+  ],
+])('testRuntime rejects a real %s store only in a config', async (name, option) => {
+  const handlers = [defineHandler({ ...handler, ...option })];
+
+  await expect(testRuntime(defineConfig({ handlers }))).rejects.toThrow(`"${name}" of handler "billing" uses`);
+  await using kit = await testRuntime(handlers);
+  await kit.publish(orders, 'A-1');
+  await kit.settled();
+  expect(kit.outcomes()).toMatchObject([{ outcome: 'success' }]);
+});
+
+test('testRuntime accepts the memory stores of a config and replaces its real attempt store', async () => {
+  const attemptStore = real(memoryAttemptStore());
+  const open = vi.spyOn(attemptStore, 'open');
+  const outbox = memoryOutbox();
+  const handlers = [defineHandler({ ...handler, effects: effects({ store: outbox.effects(), ttlMs: 60_000 }) })];
+
+  await using kit = await testRuntime(defineConfig({ handlers, outbox, attemptStore }));
+  await kit.publish(orders, 'A-1');
+  await kit.settled();
+
+  expect(kit.outcomes()).toMatchObject([{ outcome: 'success' }]);
+  expect(open).not.toHaveBeenCalled();
+});
