@@ -3,6 +3,7 @@ import type { Transport } from '../ports/transport.js';
 import { startFailed } from '../runtime/base/lifecycle.js';
 import { RuntimeRef } from '../runtime/runtime-ref.js';
 import { Runtime, type ApplicationSteps } from '../runtime/runtime.js';
+import { systemClock } from '../system/system-clock.js';
 import { WorkflowsRef } from '../workflow/workflows-ref.js';
 import { Workflows } from '../workflow/workflows.js';
 import { defineConfig, runtimeOptionsOf, type PulseworkConfig } from './config.js';
@@ -23,7 +24,11 @@ export interface RunningApplication {
  */
 export async function startApplication(config: PulseworkConfig, transport: Transport): Promise<RunningApplication> {
   const { resolve } = defineConfig(config);
-  const references = { runtime: new RuntimeRef(), workflows: new WorkflowsRef() };
+  // The explicit clock keeps the virtual time of another test from failing this startup.
+  const references = {
+    runtime: new RuntimeRef({ clock: systemClock }),
+    workflows: new WorkflowsRef({ clock: systemClock }),
+  };
   let workflows: Workflows | undefined;
   let stop: (() => Promise<void>) | undefined;
   let isClosed = false;

@@ -15,15 +15,37 @@ export interface ReferenceSource<T> {
   readonly isFallback: boolean;
 }
 
+interface VirtualTime {
+  readonly clock: Clock;
+  /** Each function fails one waiting call. */
+  readonly waits: Set<() => void>;
+}
+
+/** The open test runtimes. A reference that a test forgot to list has no other link to that test's clock. */
+const virtualTimes: Set<VirtualTime> = new Set();
+
+/**
+ * Makes references without a clock of their own also time out on `clock`, until a newer call replaces it.
+ * @returns a function that ends this and fails the calls that still wait.
+ */
+export function timeOutReferencesOn(clock: Clock): () => void {
+  const time: VirtualTime = { clock, waits: new Set() };
+  virtualTimes.add(time);
+  return () => {
+    virtualTimes.delete(time);
+    for (const fail of time.waits) fail();
+  };
+}
+
 export class LateReference<T extends object> {
   readonly #name: string;
-  readonly #clock: Clock;
+  readonly #clock: Clock | undefined;
   readonly #waiting = new Set<(target: T | Promise<T>) => void>();
   #target: T | undefined;
   /** In order of preference. */
   #sources: readonly ReferenceSource<T>[] = [];
 
-  constructor(name: string, clock: Clock = systemClock) {
+  constructor(name: string, clock?: Clock) {
     this.#name = name;
     this.#clock = clock;
   }
@@ -48,17 +70,24 @@ export class LateReference<T extends object> {
     return new Promise((resolve, reject) => {
       const source = this.#sources.find((each) => !each.isClosed()) ?? this.#sources[0];
       if (source !== undefined) return void source.get().then(resolve, reject);
-      const resume = (target: T | Promise<T>): void => {
+      const virtual = this.#clock === undefined ? [...virtualTimes].at(-1) : undefined;
+      const stopWaiting = (): void => {
         this.#waiting.delete(resume);
-        timer.cancel();
+        virtual?.waits.delete(fail);
+        for (const timer of timers) timer?.cancel();
+      };
+      const resume = (target: T | Promise<T>): void => {
+        stopWaiting();
         if (target instanceof Promise) target.then(resolve, reject);
         else resolve(target);
       };
-      const timer = this.#clock.setTimer(WAIT_MS, () => {
-        this.#waiting.delete(resume);
+      const fail = (): void => {
+        stopWaiting();
         const message = `${this.#name} was not set within ${WAIT_MS} ms; list it in "references" of the config or call set() after startup, and do not await it in a hook that startup waits for, such as onStart, @postConstruct or onModuleInit`;
         reject(new PulseworkError('ILLEGAL_STATE', message));
-      });
+      };
+      const timers = [this.#clock ?? systemClock, virtual?.clock].map((clock) => clock?.setTimer(WAIT_MS, fail));
+      virtual?.waits.add(fail);
       this.#waiting.add(resume);
     });
   }

@@ -10,6 +10,7 @@ import { withoutPartition } from '../../core/message/topic-name.js';
 import { startApplication } from '../../operations/start-application.js';
 import type { Plugin } from '../../ports/plugin.js';
 import type { SettlementReport } from '../../ports/telemetry.js';
+import { timeOutReferencesOn } from '../../runtime/base/late-reference.js';
 import { encodeMessage } from '../../runtime/base/message-encoder.js';
 import type { RuntimeOptions } from '../../runtime/plan/runtime-options.js';
 import type { Runtime } from '../../runtime/runtime.js';
@@ -56,7 +57,7 @@ export async function testRuntime(given: RuntimeOptions['handlers'] | TestConfig
   const { callTimeoutMs } = options;
   return new TestRuntime(
     { clock, broker, runtime },
-    { reading, reports, fullName, activity, callTimeoutMs, workflows },
+    { reading, reports, fullName, activity, callTimeoutMs, workflows, endReferenceWaits: timeOutReferencesOn(clock) },
   );
 }
 
@@ -68,6 +69,7 @@ interface TestRuntimeParts {
   readonly activity: () => number;
   readonly callTimeoutMs: number;
   readonly workflows: Workflows | undefined;
+  readonly endReferenceWaits: () => void;
 }
 
 export class TestRuntime implements AsyncDisposable {
@@ -154,10 +156,10 @@ export class TestRuntime implements AsyncDisposable {
   async close(): Promise<void> {
     let closed = false;
     const closing = this.runtime.close().finally(() => (closed = true));
-    const { callTimeoutMs } = this.#parts;
+    const { callTimeoutMs, endReferenceWaits } = this.#parts;
     const stepMs = Math.max(seconds(1), callTimeoutMs / STEPS_PER_CALL);
     const maxMs = Math.min(MAX_DURATION_MS, hours(1) + callTimeoutMs * MAX_CLOSE_CALLS);
-    await this.clock.advanceUntil(() => closed, { stepMs, maxMs });
+    await this.clock.advanceUntil(() => closed, { stepMs, maxMs }).finally(endReferenceWaits);
     await closing;
   }
 
