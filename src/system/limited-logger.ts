@@ -27,6 +27,8 @@ export interface LimitedLoggerOptions {
 /** Lines of one kind since `startMs`. */
 interface Repeats {
   readonly startMs: number;
+  /** The first line, which stands for the others in the summary. */
+  readonly example: string;
   written: number;
   notWritten: number;
   timer: Timer | undefined;
@@ -76,14 +78,15 @@ export class LimitedLogger implements Logger {
     if (!this.isEnabled(level)) return;
     const { kindOf = (text) => text } = this.#options;
     // The message, error class and code identify a fault without its variable details.
-    const kind = `${level} ${kindOf(message)} ${faultOf(fields?.['error'])}`;
-    if (this.#closed || this.#admit(kind)) this.#options.logger[level](message, fields);
+    const fault = faultOf(fields?.['error']);
+    const kind = `${level} ${kindOf(message)} ${fault}`;
+    if (this.#closed || this.#admit(kind, `${level} ${message} ${fault}`)) this.#options.logger[level](message, fields);
   }
 
-  #admit(kind: string): boolean {
+  #admit(kind: string, line: string): boolean {
     const { clock, maxRepeats } = this.#options;
     let repeats = this.#kinds.get(kind);
-    if (repeats === undefined || clock.now() >= repeats.startMs + this.#windowMs) repeats = this.#newWindow(kind);
+    if (repeats === undefined || clock.now() >= repeats.startMs + this.#windowMs) repeats = this.#newWindow(kind, line);
     if (repeats.written < maxRepeats) {
       repeats.written++;
       return true;
@@ -94,9 +97,9 @@ export class LimitedLogger implements Logger {
     return false;
   }
 
-  #newWindow(kind: string): Repeats {
+  #newWindow(kind: string, example: string): Repeats {
     this.#endWindow(kind);
-    const repeats = { startMs: this.#options.clock.now(), written: 0, notWritten: 0, timer: undefined };
+    const repeats = { startMs: this.#options.clock.now(), example, written: 0, notWritten: 0, timer: undefined };
     this.#kinds.set(kind, repeats);
     evictOldest(this.#kinds, MAX_KINDS, (oldest) => this.#endWindow(oldest));
     return repeats;
@@ -109,8 +112,8 @@ export class LimitedLogger implements Logger {
     repeats.timer?.cancel();
     if (repeats.notWritten === 0) return;
     const { logger, fields } = this.#options;
-    const { notWritten } = repeats;
-    logger.warn('suppressed repeated log lines', { ...fields, line: kind.trim(), notWritten });
+    const { example, notWritten } = repeats;
+    logger.warn('suppressed repeated log lines', { ...fields, line: example.trim(), notWritten });
   }
 }
 

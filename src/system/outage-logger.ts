@@ -26,8 +26,8 @@ export class OutageLogger implements Logger {
   readonly #clock: Clock;
   /** When each cause last occurred. */
   readonly #causes: Map<string, number> = new Map();
-  /** The repeats since the last summary, by message. */
-  readonly #repeats: Map<string, number> = new Map();
+  /** The repeats since the last summary, by kind of message, each with its latest message as an example. */
+  readonly #repeats: Map<string, readonly [example: string, count: number]> = new Map();
   #summaryDueMs = 0;
 
   constructor(logger: Logger, clock: Clock) {
@@ -62,12 +62,12 @@ export class OutageLogger implements Logger {
     if (!isRepeat) return this.#logger.warn(message, fields);
 
     this.#logger.debug(message, fields);
-    const line = withoutDetails(message);
-    this.#repeats.set(line, (this.#repeats.get(line) ?? 0) + 1);
+    const kind = withoutDetails(message);
+    this.#repeats.set(kind, [message, (this.#repeats.get(kind)?.[1] ?? 0) + 1]);
     evictOldest(this.#repeats, MAX_MESSAGES);
     if (nowMs < this.#summaryDueMs) return;
     const reason = (fields?.['error'] as Error | undefined)?.message;
-    this.#logger.warn('calls are still failing', { failures: Object.fromEntries(this.#repeats), reason });
+    this.#logger.warn('calls are still failing', { failures: Object.fromEntries(this.#repeats.values()), reason });
     this.#repeats.clear();
     this.#summaryDueMs = nowMs + SUMMARY_INTERVAL_MS;
   }

@@ -23,7 +23,12 @@ it('a broker outage under a hundred subscriptions logs each cause once and count
     'calls are still failing',
   ]);
   const failures = lines.find(({ message }) => message === 'calls are still failing')?.fields?.['failures'];
-  expect((failures as Record<string, number>)['subscription # on # reconnect failed']).toBeGreaterThanOrEqual(100);
+  const counts = Object.entries(failures as Record<string, number>);
+  const reconnects = counts.filter(([line]) =>
+    /^subscription "?s-topic-\d+"? on \S*topic-\d+.* reconnect failed$/.test(line),
+  );
+  expect(reconnects).toHaveLength(1);
+  expect(reconnects[0]?.[1]).toBeGreaterThanOrEqual(100);
   await client.close();
   expect(clock.pendingTimers.length).toBe(0);
 });
