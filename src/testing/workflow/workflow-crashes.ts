@@ -2,6 +2,7 @@
 import { jsonCodec } from '../../core/message/codec.js';
 import { describeValue } from '../../core/base/errors.js';
 import { OptionChecker, minutes, seconds } from '../../core/base/options.js';
+import { deferred } from '../../core/base/waits.js';
 import { WORKFLOW_STORE_METHODS, type WorkflowRecord, type WorkflowStore } from '../../ports/workflow-store.js';
 import type { HandlerResolver } from '../../runtime/plan/handler-classes.js';
 import type { RuntimeOptions } from '../../runtime/plan/runtime-options.js';
@@ -31,7 +32,7 @@ export type CrashEvent = { readonly afterMs: number; readonly workflow: Workflow
 /** A scenario to test. Create it anew for each run, so that side effects do not carry over. */
 export interface CrashScenario {
   readonly definitions: readonly GivenDefinition[];
-  /** Creates the resolver for each simulated process. @default `new WorkflowClass()` */
+  /** Creates the resolver of workflow and handler classes for each simulated process. @default `new Class()` */
   readonly resolve?: (() => HandlerResolver) | undefined;
   readonly steps?: WorkflowStepStubs | undefined;
   /** Handlers to run alongside the workflows, such as step workers. Created for each process. @default none */
@@ -117,10 +118,12 @@ async function runWith(
     const { definitions, handlers = [] } = scenario;
     const store = wrap<WorkflowStore>(kept, WORKFLOW_STORE_METHODS);
     const given = { store, definitions, resolve: scenario.resolve?.(), scanIntervalMs: SCAN_MS };
-    const runtime = await Runtime.start({ transport, handlers, logger, random });
+    const running = deferred<Runtime>();
     const workflows = new WorkflowsRef();
-    const targets = { runtime: async () => runtime, workflows: () => workflows.get() };
+    const targets = { runtime: () => running.promise, workflows: () => workflows.get() };
     await connectReferences({ workflows: given }, { ...targets, isClosed: () => false, isFallback: false });
+    const runtime = await Runtime.start({ transport, handlers, resolve: given.resolve, logger, random });
+    running.resolve(runtime);
     // Startup never resolves if the process crashes during it.
     void Workflows.start(stubbedOptions({ ...given, runtime }, scenario.steps, ledger)).then(
       (started) => workflows.set(started),
