@@ -231,7 +231,7 @@ class Doctor {
         'topics',
         'warning',
         `the source topic ${topic} does not exist yet`,
-        'check its name; the worker creates it at startup',
+        'check its name; the worker creates it at startup, or run "pulsework provision" to create it now',
       );
     if (policies.createsSubscriptions !== false || subscription === undefined) return;
     const create = `pulsar-admin topics create-subscription --subscription ${subscription} ${topic}`;
