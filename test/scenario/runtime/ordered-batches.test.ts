@@ -90,7 +90,7 @@ describe.each<HandlerOptions>([BY_PARTITION, BY_KEY])('with maxMessagesPerKey an
       const failed = all.findIndex(({ payload }) => payload === 'a2');
       return all.map((_, index) => (failed >= 0 && index >= failed ? retry() : success()));
     };
-    const [first, ...later] = await run(stopAtA2, { maxDeliveries: 1 });
+    const [first, ...later] = await run(stopAtA2, { redelivery: { maxDeliveries: 1 } });
     expect([first, later.join(' ')]).toEqual(['a1#1 a2#1 a3#1 a4#1', 'a3#1 a4#1']);
     expect(world.settled).toEqual(['success#1', 'retry#1', 'success#1', 'success#1']);
   });
