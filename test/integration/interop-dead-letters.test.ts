@@ -54,7 +54,7 @@ const WHY = {
   'pulsework-error-message': 'the soup is burnt',
   'pulsework-error-name': 'Burnt',
   'pulsework-handler': 'kitchen',
-  'pulsework-reason': 'the soup is burnt',
+  'pulsework-reason': 'the soup is burnt: the stove is on',
   'pulsework-subscription': 's',
 };
 const SHAPES: Readonly<Record<string, RegExp>> = {
