@@ -1,5 +1,6 @@
 // The workflow test kit, with an embedded broker, an in-memory store and virtual time. Tests can skip long sleeps, stub
 // steps, and crash and restart the worker with different code.
+import { withHandlerFallback } from './handler-fallback.js';
 import { EmbeddedBroker } from '../../broker/embedded-broker.js';
 import { PulseworkError } from '../../core/base/errors.js';
 import { OptionChecker, days, hours, minutes, seconds } from '../../core/base/options.js';
@@ -365,7 +366,13 @@ export class WorkflowTest implements AsyncDisposable {
       [GLOBAL_GUARD]: guard,
     };
     const given = { ...shared, scanIntervalMs: SCAN_MS };
-    const config = { handlers, resolve, logger, telemetry, random: this.#random };
+    const config = {
+      handlers,
+      resolve: withHandlerFallback(resolve, handlers),
+      logger,
+      telemetry,
+      random: this.#random,
+    };
     const { runtime, workflows } = await this.#advanceUntilSettled(
       startApplication({ ...config, workflows: stubbedOptions(given, steps, this.#ledger) }, transport),
     );

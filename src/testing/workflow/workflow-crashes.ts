@@ -1,4 +1,5 @@
 // Tests workflow recovery by injecting each fault, including a crash, at each broker and store call in turn.
+import { withHandlerFallback } from './handler-fallback.js';
 import { jsonCodec } from '../../core/message/codec.js';
 import { describeValue } from '../../core/base/errors.js';
 import { OptionChecker, minutes, seconds } from '../../core/base/options.js';
@@ -122,7 +123,8 @@ async function runWith(
     const workflows = new WorkflowsRef();
     const targets = { runtime: () => running.promise, workflows: () => workflows.get() };
     await connectReferences({ workflows: given }, { ...targets, isClosed: () => false, isFallback: false });
-    const runtime = await Runtime.start({ transport, handlers, resolve: given.resolve, logger, random });
+    const resolve = withHandlerFallback(given.resolve, handlers);
+    const runtime = await Runtime.start({ transport, handlers, resolve, logger, random });
     running.resolve(runtime);
     // Startup never resolves if the process crashes during it.
     void Workflows.start(stubbedOptions({ ...given, runtime }, scenario.steps, ledger)).then(

@@ -41,3 +41,24 @@ test('workflowCrashes creates handler classes with the resolver of the scenario'
 
   expect(sent).toEqual(['A-1']);
 });
+
+test.each<[string, () => object]>([
+  ['returns another object', () => ({})],
+  ['throws', () => Promise.reject(new Error('no binding'))],
+])('a handler class without parameters still runs if the resolver %s', async (_, resolve) => {
+  const sent: string[] = [];
+  @Handler({ subscription: 'mail' })
+  class PlainMail {
+    @Subscribe(receipts)
+    send({ payload }: Delivery<string>): Outcome {
+      sent.push(payload);
+      return success();
+    }
+  }
+  const events = [{ afterMs: 0, workflow: order, id: 'o-1', start: 'A-1' }];
+  const scenario = { definitions: [order], handlers: [PlainMail], resolve: () => resolve, events };
+
+  for await (const { run } of workflowCrashes(() => scenario, { faults: [] })) expect(run.violations).toEqual([]);
+
+  expect(sent).toEqual(['A-1']);
+});
