@@ -157,13 +157,12 @@ describe.concurrent('the adapter on the real addon', () => {
     const held = await other.client.publisher(`${topic}-s-DLQ`, { accessMode: 'exclusive' });
     let refused: (error: unknown) => void = () => undefined;
     const isRefused = new Promise<unknown>((resolve) => (refused = resolve));
-    const error = (_: string, fields: { readonly error?: unknown } = {}): void => {
-      // Lines of the client itself have no error field.
-      if (fields.error !== undefined) refused(fields.error);
+    const warn = (line: string, fields: { readonly error?: unknown } = {}): void => {
+      if (line === 'dead letter not published') refused(fields.error);
     };
     const runtime = await Runtime.start({
       transport,
-      logger: { ...SILENT, error },
+      logger: { ...SILENT, warn },
       handlers: [defineHandler({ name: 'h', source: topic, subscription: 's', handle: () => success() })],
     });
     await (await other.publisher(topic)).publish(message('no JSON'), 0);
