@@ -158,7 +158,7 @@ describe.concurrent('the adapter on the real addon', () => {
     let refused: (error: unknown) => void = () => undefined;
     const isRefused = new Promise<unknown>((resolve) => (refused = resolve));
     const warn = (line: string, fields: { readonly error?: unknown } = {}): void => {
-      if (line === 'dead letter not published') refused(fields.error);
+      if (line.startsWith('dead letter not published')) refused(fields.error);
     };
     const runtime = await Runtime.start({
       transport,
