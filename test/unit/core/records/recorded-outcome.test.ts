@@ -73,7 +73,7 @@ describe('a recorded outcome', () => {
     const error = new CardDeclined('declined', { cause: new TypeError('no limit', { cause: 'a text' }) });
     const outcome = throughJson(poison(error));
 
-    expect(outcome).toMatchObject({ kind: 'poison', cause: 'poison', failure: { reason: 'declined' } });
+    expect(outcome).toMatchObject({ kind: 'poison', cause: 'poison', failure: { reason: 'declined: no limit' } });
     const { failure } = outcome as { failure: { error: Error } };
     expect([failure.error.name, failure.error.message, failure.error.stack]).toEqual([
       'CardDeclined',
