@@ -5,8 +5,11 @@ import { LongestFirst } from './scripts/longest-first.js';
 
 const at = (path: string): string => fileURLToPath(new URL(path, import.meta.url));
 
+/** `npm test` runs these files of test/unit, but `test:unit` does not. */
+const SLOW_UNIT = '*crashes|*kill|*kills|*model|*fuzz|*processes|*programs|*scale|*limits|check-plugin|idle-checks';
+
 // Tests are grouped by what they need. Every file that no list names needs only Node.
-const UNIT = ['test/unit/**/*.test.ts'];
+const UNIT = [`test/unit/**/!(${SLOW_UNIT}).test.ts`];
 /** Tests that need Chromium or install packages. */
 const TOOLCHAIN = ['test/browser/**/*.test.ts', 'test/consumer/*.test.ts', 'test/compat/install.test.ts'];
 const POSTGRES = ['test/postgres/**/*.test.ts'];
