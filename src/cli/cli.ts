@@ -1,12 +1,11 @@
-// The context of one invocation: common options, the application, the connection, prompts and cleanup.
+// The context of one invocation: common options, the application, the connection, prompts and cleanup. Large
+// modules are imported where they are used, so that a command pays only for what it needs.
 import { createInterface } from 'node:readline';
 import type { Command } from 'commander';
 import { toError } from '../core/base/errors.js';
 import { seconds, withoutAbsent } from '../core/base/options.js';
-import { defineConfig, deployedTopic, type PulseworkConfig } from '../operations/config.js';
-import { runStartHook } from '../operations/start-application.js';
+import type { PulseworkConfig } from '../operations/config.js';
 import { systemClock } from '../system/system-clock.js';
-import { wireFromEnv } from '../transports/wire/wire-from-env.js';
 import type { WireOptions } from '../transports/wire/network/wire-options.js';
 import type { WireTransport } from '../transports/wire/wire-transport.js';
 import { runningDevUrl } from './dev-address.js';
@@ -113,6 +112,7 @@ export class Cli {
 
   /** Runs the config's `onStart` now and its `onStop` after all other cleanup. For commands that may run handlers. */
   async runHooks(): Promise<void> {
+    const { runStartHook } = await import('../operations/start-application.js');
     this.#cleanups.push(await runStartHook(await this.config()));
   }
 
@@ -125,6 +125,7 @@ export class Cli {
 
   /** The full name of a topic that the user typed. A full name is not mapped by the `topics` option. */
   async topic(name: string): Promise<string> {
+    const { deployedTopic } = await import('../operations/config.js');
     return deployedTopic(name.includes('://') ? {} : await this.config(), name);
   }
 
@@ -149,6 +150,7 @@ export class Cli {
     if (devUrl !== undefined && devUrl !== serviceUrl && this.#options.url === undefined)
       this.out.note(`Using PULSAR_URL (${serviceUrl}). To use "pulsework dev" instead, pass --url ${devUrl}`);
     const options = { ...defaults, ...withoutAbsent(connection), serviceUrl };
+    const { wireFromEnv } = await import('../transports/wire/wire-from-env.js');
     // The credentials and the admin address of a cluster do not apply to the development broker.
     const transport =
       serviceUrl === devUrl
@@ -193,6 +195,7 @@ export class Cli {
     const file = findConfig(this.host, this.#options.config);
     const config = file === undefined ? {} : await loadConfig(this.host, file);
     const namespace = this.#options.namespace ?? (this.host.env['PULSEWORK_NAMESPACE'] || config.namespace);
+    const { defineConfig } = await import('../operations/config.js');
     return defineConfig({ ...config, namespace });
   }
 }

@@ -8,7 +8,7 @@ import {
   type HandlerClassDefinition,
   type HandlerDefinition,
 } from '../core/handler/handler-definition.js';
-import { defineConfig, type PulseworkConfig } from '../operations/config.js';
+import type { PulseworkConfig } from '../operations/config.js';
 import { detectEncoding } from '../system/text-file.js';
 import { CliError, EXIT } from './exit-codes.js';
 import type { Host } from './host.js';
@@ -27,6 +27,7 @@ export async function loadConfig(host: Host, file: string): Promise<PulseworkCon
   if (exported === undefined)
     throw new CliError(`${file} has no default export; add: export default defineConfig({ handlers })`, EXIT.usage);
   const config: unknown = await (typeof exported === 'function' ? (exported as () => unknown)() : exported);
+  const { defineConfig } = await import('../operations/config.js');
   return defineConfig(config as PulseworkConfig);
 }
 

@@ -9,8 +9,8 @@ import { loadedFormats, type SchemaFormat } from '../schemas/schema-codec.js';
 export async function installedAutoCodec(): Promise<AutoCodec> {
   return autoCodec(
     storedJsonFormat,
-    await formatOf('avro', '../schemas/avro-codec.js', 'avsc'),
-    await formatOf('protobuf-native', '../schemas/protobuf-codec.js', '@bufbuild/protobuf'),
+    await formatOf('avro', '../avro.js', 'avsc'),
+    await formatOf('protobuf-native', '../protobuf.js', '@bufbuild/protobuf'),
   );
 }
 
@@ -27,7 +27,8 @@ export function writesJsonSchema(declared: Codec): boolean {
 
 /**
  * The path is a variable, because a bundler would follow a literal and fail on a package that is not installed. A bundle
- * therefore has only the formats whose codecs the application uses.
+ * therefore has only the formats whose codecs the application uses. The path is also valid in the package, whose shared
+ * chunks are one folder below the entry points, as this file is.
  */
 async function formatOf(type: string, path: string, packageName: string): Promise<SchemaFormat> {
   let cause: unknown;

@@ -2,14 +2,15 @@
 import { readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
 import { Cli } from '../../src/cli/cli.js';
+import { loadCommands } from '../../src/cli/command-loaders.js';
 import { createProgram } from '../../src/cli/main.js';
 import { commandLines } from './command-line.js';
 import { releaseFile } from './stored-data.js';
 
-it('the CLI accepts every command, argument and flag of 76e3c06c, and requires no new one', () => {
+it('the CLI accepts every command, argument and flag of 76e3c06c, and requires no new one', async () => {
   const file = releaseFile('76e3c06c', 'command-line.json');
   const released = JSON.parse(readFileSync(file, 'utf8')) as Record<string, string[]>;
-  const current = commandLines(createProgram(new Cli(process as never)));
+  const current = commandLines(createProgram(new Cli(process as never), await loadCommands()));
 
   const breaks = Object.entries(released).flatMap(([line, before]) => {
     const now = current[line];

@@ -5,6 +5,7 @@ import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import type * as Context from '../../src/cli/cli.js';
+import type * as Loaders from '../../src/cli/command-loaders.js';
 import type * as Main from '../../src/cli/main.js';
 import { bundledProgram } from '../support/process/bundled-program.js';
 import { PostgresServer } from '../support/servers/postgres/postgres-server.js';
@@ -22,7 +23,10 @@ writeFileSync(releaseFile(release, 'api.json'), JSON.stringify(apiMembers(checko
 if (existsSync(join(checkout, 'src/cli'))) {
   const { createProgram } = (await import(join(checkout, 'src/cli/main.ts'))) as typeof Main;
   const { Cli } = (await import(join(checkout, 'src/cli/cli.ts'))) as typeof Context;
-  const lines = commandLines(createProgram(new Cli(process as never)));
+  // In 76e3c06c, createProgram knows the commands itself.
+  const loaders = join(checkout, 'src/cli/command-loaders.ts');
+  const commands = existsSync(loaders) ? await ((await import(loaders)) as typeof Loaders).loadCommands() : undefined;
+  const lines = commandLines(createProgram(new Cli(process as never), commands as never));
   writeFileSync(releaseFile(release, 'command-line.json'), JSON.stringify(lines, undefined, 2));
 }
 

@@ -7,7 +7,7 @@ import { avroCodec } from 'pulsework/avro';
 import { defineWorkflow, memoryWorkflowStore } from 'pulsework/workflow';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { z } from 'zod';
-import type { AddCommand } from '../../../src/cli/main.js';
+import type { AddCommand } from '../../../src/cli/command-loaders.js';
 import { watchSources } from '../../../src/cli/watch-sources.js';
 import { ROOT, textOf } from '../../architecture/source-files.js';
 import { closedAfterTest } from '../../support/closed-after-test.js';

@@ -1,0 +1,29 @@
+// The commands, in the order of `--help`. A command's code is loaded only when it is needed.
+import type { Command } from 'commander';
+import type { Cli } from './cli.js';
+
+export type AddCommand = (program: Command, cli: Cli) => void;
+
+const LOADERS: Readonly<Record<string, () => Promise<AddCommand>>> = {
+  init: async () => (await import('./commands/init.js')).addInitCommand,
+  dev: async () => (await import('./commands/dev.js')).addDevCommand,
+  run: async () => (await import('./commands/run.js')).addRunCommand,
+  dashboard: async () => (await import('./commands/dashboard.js')).addDashboardCommand,
+  publish: async () => (await import('./commands/publish.js')).addPublishCommand,
+  tail: async () => (await import('./commands/tail.js')).addTailCommand,
+  explain: async () => (await import('./commands/explain.js')).addExplainCommand,
+  doctor: async () => (await import('./commands/doctor.js')).addDoctorCommand,
+  provision: async () => (await import('./commands/provision.js')).addProvisionCommand,
+  migrate: async () => (await import('./commands/migrate.js')).addMigrateCommand,
+  'dead-letters': async () => (await import('./commands/dead-letters.js')).addDeadLettersCommand,
+  workflows: async () => (await import('./commands/workflows.js')).addWorkflowsCommand,
+  schedules: async () => (await import('./commands/schedules.js')).addSchedulesCommand,
+};
+
+/** Loads the command that the first argument names. Help and spelling suggestions need all of them. */
+export function loadCommands(firstArgument = ''): Promise<readonly AddCommand[]> {
+  if (firstArgument === '--version' || firstArgument === '-V') return Promise.resolve([]);
+  const loaders = Object.entries(LOADERS);
+  const named = loaders.filter(([name]) => name === firstArgument);
+  return Promise.all((named.length > 0 ? named : loaders).map(([, load]) => load()));
+}
