@@ -25,7 +25,7 @@ export type Samples = ReadonlyMap<string, readonly Measurement[]>;
 
 export function rowsOf(benchmark: Benchmark, samples: Samples): Row[] {
   const rows: Row[] = [];
-  for (const { name: variant, baseline, secondBaseline, lessBaseline = false } of benchmark.variants) {
+  for (const { name: variant, baseline, otherBaselines = [], lessBaseline = false } of benchmark.variants) {
     const own = samples.get(variant) ?? [];
     const compared = samples.get(baseline ?? '') ?? [];
     for (const unit of Object.keys(own[0] ?? {})) {
@@ -40,7 +40,8 @@ export function rowsOf(benchmark: Benchmark, samples: Samples): Row[] {
         ...(comparable ? comparedWith(baseline, pairedRatios(values, baselineValues)) : NOT_COMPARED),
       };
       rows.push(row);
-      if (unit.startsWith('ns/')) rows.push(perSecond(row), ...rateAgainst(secondBaseline, row, samples));
+      if (unit.startsWith('ns/'))
+        rows.push(perSecond(row), ...otherBaselines.flatMap((other) => rateAgainst(other, row, samples)));
       if (!comparable || !lessBaseline) continue;
       const less = values.map((value, round) => value - (baselineValues[round] ?? NaN));
       const difference = { name: benchmark.name, variant: `${variant}, less ${baseline}`, unit };
@@ -51,8 +52,8 @@ export function rowsOf(benchmark: Benchmark, samples: Samples): Row[] {
 }
 
 /** The rate of `row` relative to another baseline, if that was measured. */
-function rateAgainst(baseline: string | undefined, row: Row, samples: Samples): Row[] {
-  if (baseline === undefined || !samples.has(baseline)) return [];
+function rateAgainst(baseline: string, row: Row, samples: Samples): Row[] {
+  if (!samples.has(baseline)) return [];
   const values = (variant: string): number[] => valuesOf(samples.get(variant) ?? [], row.unit);
   return [perSecond({ ...row, ...comparedWith(baseline, pairedRatios(values(row.variant), values(baseline))) })];
 }

@@ -11,8 +11,8 @@ export interface Variant {
   readonly measure: () => Promise<Measurement>;
   /** The name of the variant that this one is compared with. */
   readonly baseline?: string | undefined;
-  /** Another variant to compare the rate with. */
-  readonly secondBaseline?: string | undefined;
+  /** Other variants to compare the rate with. */
+  readonly otherBaselines?: readonly string[] | undefined;
   /** Runs in the parent. Returns the reason why this variant must be skipped, if any. */
   readonly unavailable?: (() => string | undefined) | undefined;
   /** Report what it takes beyond its baseline, too. */

@@ -1,16 +1,12 @@
 // Rows per second while the relay drains a backlog from PostgreSQL to a real broker. To compare with another version,
 // set PULSEWORK_BENCH_OTHER_BUILD to a built checkout of it.
 import { randomBytes } from 'node:crypto';
-import { resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { pathToFileURL } from 'node:url';
 import pg from 'pg';
-import type * as Core from '../../src/index.js';
-import type * as Postgres from '../../src/postgres.js';
-import type * as Wire from '../../src/wire.js';
 import type * as Server from '../../test/support/servers/postgres/postgres-server.js';
+import { loadEntryPoint, otherBuildProblem, type Build } from '../harness/builds.js';
 import type { Benchmark, Measurement } from '../harness/variant.js';
-import { prepareBroker, requiredVariable } from '../wire/wire-broker.js';
+import { requiredVariable } from '../wire/wire-broker.js';
 import { newTopic } from '../wire/wire-load.js';
 import { QUIET, prepareLink, serviceUrlOf } from '../worker/setup.js';
 
@@ -18,7 +14,6 @@ const ROWS = 50_000;
 const KEYS = 1_000;
 /** A round ends after this long, or when the backlog is empty. */
 const ROUND_MS = 5_000;
-const BASELINE = 'PULSEWORK_BENCH_OTHER_BUILD';
 const DATABASE = 'PULSEWORK_BENCH_OUTBOX_DATABASE';
 const SERVER_MODULE = '../../test/support/servers/postgres/postgres-server.js';
 
@@ -26,19 +21,15 @@ export const relayBenchmarks: readonly Benchmark[] = [0, 1].map((eachWayMs) => (
   name: `outbox/${eachWayMs}ms`,
   processes: 1,
   rounds: 3,
-  prepare: async () => {
-    const missing = (await prepareDatabase()) ?? (await prepareBroker());
-    if (missing === undefined) await prepareLink(eachWayMs);
-    return missing;
-  },
+  prepare: async () => (await prepareDatabase()) ?? prepareLink(eachWayMs),
   variants: [
     {
-      name: 'baseline',
+      name: 'other build',
       warmUpRounds: 1,
-      unavailable: () => (process.env[BASELINE] === undefined ? `${BASELINE} is not set` : undefined),
-      measure: () => drainBacklog(pathToFileURL(resolve(requiredVariable(BASELINE), 'dist/src')).href, eachWayMs),
+      unavailable: otherBuildProblem,
+      measure: () => drainBacklog('other build', eachWayMs),
     },
-    { name: 'relay', warmUpRounds: 3, baseline: 'baseline', measure: () => drainBacklog('../../src', eachWayMs) },
+    { name: 'relay', warmUpRounds: 3, baseline: 'other build', measure: () => drainBacklog('this build', eachWayMs) },
   ],
 }));
 
@@ -50,11 +41,10 @@ async function prepareDatabase(): Promise<string | undefined> {
   return missing;
 }
 
-/** @param source the folder with the entry points of the version to measure */
-async function drainBacklog(source: string, eachWayMs: number): Promise<Measurement> {
-  const { Runtime, topic } = (await import(`${source}/index.js`)) as typeof Core;
-  const { postgresOutbox } = (await import(`${source}/postgres.js`)) as typeof Postgres;
-  const { wire } = (await import(`${source}/wire.js`)) as typeof Wire;
+async function drainBacklog(build: Build, eachWayMs: number): Promise<Measurement> {
+  const { Runtime, topic } = await loadEntryPoint('index', build);
+  const { postgresOutbox } = await loadEntryPoint('postgres', build);
+  const { wire } = await loadEntryPoint('wire', build);
   const pool = new pg.Pool({ connectionString: requiredVariable(DATABASE) });
   const schema = `bench_${randomBytes(6).toString('hex')}`;
   const outbox = postgresOutbox({ pool, schema });

@@ -41,10 +41,10 @@ let tracing: TracerProvider | undefined;
 let reader: AskedReader | undefined;
 
 /** Once in a process, however often it is called. */
-export function registerTracing(): void {
+export function registerTracing(sampledShare = SAMPLED_SHARE): void {
   if (tracing !== undefined) return;
   tracing = new TracerProvider({
-    sampler: new ParentBasedSampler({ root: new TraceIdRatioBasedSampler(SAMPLED_SHARE) }),
+    sampler: new ParentBasedSampler({ root: new TraceIdRatioBasedSampler(sampledShare) }),
     spanProcessors: [new BatchSpanProcessor({ exporter: NOWHERE })],
   });
   trace.setGlobalTracerProvider(tracing);

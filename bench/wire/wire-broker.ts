@@ -8,23 +8,31 @@ const SUPPORT = '../../test/support/servers/real-pulsar';
 /** The broker of the tests has 192: gigabytes of messages in a few minutes end it. */
 const BROKER_MEMORY_MB = 1_024;
 
-let prepared: Promise<string | undefined> | undefined;
+let javaPrepared: Promise<string | undefined> | undefined;
 
-/**
- * Why the benchmarks of the wire cannot run; undefined when they can, and their variants know where: at `PULSAR_URL`, or
- * on a broker of their own, which ends with this process.
- */
-export function prepareBroker(): Promise<string | undefined> {
-  return (prepared ??= prepareOnce());
+/** Uses the broker at `PULSAR_URL`, or starts one that ends with this process. Returns the reason if that is impossible. */
+export async function prepareBroker(): Promise<string | undefined> {
+  const missing = await (javaPrepared ??= prepareJava());
+  if (missing === undefined) process.env['PULSEWORK_BENCH_URL'] ??= process.env['PULSAR_URL'] ?? (await ownBroker());
+  return missing;
 }
 
-async function prepareOnce(): Promise<string | undefined> {
+/**
+ * Like `prepareBroker`, for a broker with transactions and batch index acknowledgement. Set
+ * `PULSEWORK_BENCH_TRANSACTIONS_URL` to use an existing one.
+ */
+export async function prepareTransactionalBroker(): Promise<string | undefined> {
+  const missing = await (javaPrepared ??= prepareJava());
+  if (missing === undefined) process.env['PULSEWORK_BENCH_TRANSACTIONS_URL'] ??= await ownBroker(true);
+  return missing;
+}
+
+async function prepareJava(): Promise<string | undefined> {
   // Loaded here: the compiled code has no such files, and its processes do not prepare.
   const { missingTools, brokerClassPath, javaPrograms } = (await import(`${SUPPORT}/artifacts.js`)) as typeof Artifacts;
   const missing = await missingTools();
   if (missing !== undefined) return missing;
   const classPath = await brokerClassPath();
-  process.env['PULSEWORK_BENCH_URL'] = process.env['PULSAR_URL'] ?? (await ownBroker());
   process.env['PULSEWORK_BENCH_CLASS_PATH'] = `${await javaPrograms(classPath)}:${classPath}`;
   process.env['PULSEWORK_BENCH_JAVA_LOG'] = fileURLToPath(new URL(`${SUPPORT}/log4j2-peer.xml`, import.meta.url));
   return undefined;
@@ -32,17 +40,9 @@ async function prepareOnce(): Promise<string | undefined> {
 
 async function ownBroker(transactions = false): Promise<string> {
   const { startPulsar } = (await import(`${SUPPORT}/real-pulsar.js`)) as typeof RealPulsar;
-  console.error('starting a broker for the benchmarks of the wire');
-  return (await startPulsar({ memoryMb: BROKER_MEMORY_MB, proxies: 0, transactions })).serviceUrl;
-}
-
-/** The same with transactions, which the others need not pay for: always a broker of its own. */
-export async function prepareTransactionalBroker(): Promise<string | undefined> {
-  const { missingTools } = (await import(`${SUPPORT}/artifacts.js`)) as typeof Artifacts;
-  const missing = await missingTools();
-  if (missing !== undefined) return missing;
-  process.env['PULSEWORK_BENCH_TRANSACTIONS_URL'] = await ownBroker(true);
-  return undefined;
+  console.error(transactions ? 'starting a broker with transactions' : 'starting a broker');
+  const settings = transactions ? { acknowledgmentAtBatchIndexLevelEnabled: true } : {};
+  return (await startPulsar({ memoryMb: BROKER_MEMORY_MB, proxies: 0, transactions, settings })).serviceUrl;
 }
 
 export function requiredVariable(name: string): string {

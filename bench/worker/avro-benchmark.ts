@@ -1,7 +1,7 @@
 // Compares an Avro handler with a JSON handler on the same orders. Batches and no network delay expose the decoding cost.
 import type { Benchmark, Variant } from '../harness/variant.js';
 import { prepareBroker } from '../wire/wire-broker.js';
-import { handler } from './consumers.js';
+import { handler } from './handlers.js';
 import { Round } from './round.js';
 import { codecOf, prepareBacklog, serviceUrlOf, topicOf, type Backlog } from './setup.js';
 

@@ -5,7 +5,8 @@ import { get } from 'node:http';
 import { dashboard } from '../../src/dashboard.js';
 import type { Benchmark, Variant } from '../harness/variant.js';
 import { prepareBroker } from '../wire/wire-broker.js';
-import { handler, type Consume } from './consumers.js';
+import { handler } from './handlers.js';
+import type { Consume } from './jobs.js';
 import { Round } from './round.js';
 import { prepareBacklog, serviceUrlOf, topicOf, type Backlog } from './setup.js';
 

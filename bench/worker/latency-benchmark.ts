@@ -1,66 +1,83 @@
-// The time from publishing to the start of the handler at 100 messages per second. PULSEWORK_BENCH_OTHER_BUILD names the
-// folder of another built copy of the package to compare with. Both builds get their messages from the same publisher.
-import { createRequire } from 'node:module';
-import { resolve } from 'node:path';
+// Latency at 100 messages per second: from publishing to the start of the handler, or, with `transactional`, to the
+// arrival of the handler's committed output. Both builds get their messages from the same publisher.
 import { setTimeout as sleep } from 'node:timers/promises';
-import { pathToFileURL } from 'node:url';
-import * as core from '../../src/index.js';
-import { WireClient, wire } from '../../src/wire.js';
+import type { HandlerOptions } from '../../src/index.js';
+import { WireClient } from '../../src/wire.js';
+import { loadEntryPoint, otherBuildProblem, type Build } from '../harness/builds.js';
 import { quantile } from '../harness/statistics.js';
-import type { Benchmark, Measurement } from '../harness/variant.js';
-import { prepareBroker, requiredVariable } from '../wire/wire-broker.js';
+import type { Benchmark, Measurement, Variant } from '../harness/variant.js';
 import { newTopic } from '../wire/wire-load.js';
-import { QUIET, serviceUrlOf } from './setup.js';
+import { QUIET, prepareLink, serviceUrlOf } from './setup.js';
 
-type Build = typeof core & { readonly wire: typeof wire };
+type Transactional = HandlerOptions['transactional'];
 
-const OTHER_BUILD = 'PULSEWORK_BENCH_OTHER_BUILD';
 const MESSAGES = 150;
 const INTERVAL_MS = 10;
 
-export const latencyBenchmark: Benchmark = {
-  name: 'worker/latency',
-  processes: 1,
-  rounds: 7,
-  prepare: prepareBroker,
-  variants: [
-    {
-      name: 'other build',
-      warmUpRounds: 1,
-      unavailable: () => (process.env[OTHER_BUILD] === undefined ? `${OTHER_BUILD} is not set` : undefined),
-      measure: async () => measure(await otherBuild()),
-    },
-    { name: 'this build', baseline: 'other build', warmUpRounds: 1, measure: () => measure({ ...core, wire }) },
-  ],
-};
+export const latencyBenchmarks: readonly Benchmark[] = [
+  {
+    name: 'worker/latency/plain',
+    processes: 1,
+    rounds: 7,
+    prepare: () => prepareLink(0),
+    variants: [variant('other build', 'other build', false), variant('this build', 'this build', false)],
+  },
+  {
+    name: 'worker/latency/transactional',
+    processes: 1,
+    rounds: 5,
+    prepare: () => prepareLink(0, { transactions: true }),
+    variants: [
+      variant('other build', 'other build', true),
+      variant('this build', 'this build', true),
+      variant('this build, group', 'this build', { group: true } as object),
+    ],
+  },
+];
 
-async function otherBuild(): Promise<Build> {
-  const require = createRequire(resolve(requiredVariable(OTHER_BUILD), 'package.json'));
-  const load = (entry: string): Promise<object> => import(pathToFileURL(require.resolve(entry)).href);
-  return { ...(await load('pulsework')), ...(await load('pulsework/wire')) } as Build;
+function variant(name: string, build: Build, transactional: Transactional): Variant {
+  const comparison = build === 'other build' ? { unavailable: otherBuildProblem } : { baseline: 'other build' };
+  return { name, ...comparison, warmUpRounds: 1, measure: () => measure(build, transactional) };
 }
 
-async function measure(build: Build): Promise<Measurement> {
-  const serviceUrl = serviceUrlOf(0);
-  const name = newTopic();
+async function measure(build: Build, transactional: Transactional): Promise<Measurement> {
+  const { Runtime, defineHandler, success, topic } = await loadEntryPoint('index', build);
+  const { wire } = await loadEntryPoint('wire', build);
+  const serviceUrl = serviceUrlOf(0, { transactions: transactional !== false });
+  const [input, output] = [topic<number>(newTopic()), topic<number>(newTopic())];
   const latenciesUs: number[] = [];
-  const handler = build.defineHandler({
-    name: 'worker',
-    source: build.topic<number>(name),
-    subscription: 'worker',
+  const timer = defineHandler({
+    name: 'timer',
+    source: transactional === false ? input : output,
+    subscription: 'timer',
     handle: ({ payload: sentMs }) => {
       latenciesUs.push((performance.now() - sentMs) * 1_000);
-      return build.success();
+      return success();
     },
   });
-  const transport = build.wire({ serviceUrl });
-  const runtime = await build.Runtime.start({ transport, handlers: [handler], logger: QUIET });
+  const forwarder = defineHandler({
+    name: 'forwarder',
+    source: input,
+    subscription: 'forwarder',
+    publishes: [output],
+    transactional,
+    handle: ({ payload }) => success(output.message(payload)),
+  });
+  const handlers = transactional === false ? [timer] : [timer, forwarder];
+  const runtime = await Runtime.start({ transport: wire({ serviceUrl }), handlers, logger: QUIET });
   const client = new WireClient({ serviceUrl });
-  const publisher = await client.publisher(name, { batching: false });
+  const publisher = await client.publisher(input.name, { batching: false });
   const publish = (): Promise<unknown> =>
     publisher.publish({ payload: Buffer.from(String(performance.now())), properties: {} });
+  const received = async (count: number): Promise<void> => {
+    while (latenciesUs.length < count) await sleep(INTERVAL_MS);
+  };
+  // The first message waits for the output's producer and the broker's transaction state.
+  await publish();
+  await received(1);
+  latenciesUs.length = 0;
   await Promise.all(Array.from({ length: MESSAGES }, (_, n) => sleep(n * INTERVAL_MS).then(publish)));
-  while (latenciesUs.length < MESSAGES) await sleep(INTERVAL_MS);
+  await received(MESSAGES);
   await Promise.all([runtime.drain(), client.close()]);
   return { 'p50 µs': quantile(latenciesUs, 0.5), 'p95 µs': quantile(latenciesUs, 0.95) };
 }

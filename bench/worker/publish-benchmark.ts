@@ -11,7 +11,7 @@ const BURST = 1_000;
 const ORDER = { id: 'o-0000001', cents: 10, note: 'x'.repeat(151) };
 
 export const publishBenchmark: Benchmark = {
-  name: 'worker/publish',
+  name: 'worker/publisher',
   processes: 1,
   rounds: 5,
   prepare: prepareBroker,

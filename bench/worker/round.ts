@@ -14,6 +14,7 @@ export class Round {
   readonly started: Promise<void>;
   readonly #backlog: number;
   readonly #durationMs: number;
+  readonly #leadInMessages: number;
   readonly #stopwatch = new Stopwatch();
   #finish!: (measurement: Measurement) => void;
   #start!: () => void;
@@ -21,7 +22,8 @@ export class Round {
   #endMs = Infinity;
   #isOver = false;
 
-  constructor(backlog: number, durationMs = ROUND_MS) {
+  constructor(backlog: number, durationMs = ROUND_MS, leadInMessages = LEAD_IN_MESSAGES) {
+    this.#leadInMessages = leadInMessages;
     this.#backlog = backlog;
     this.#durationMs = durationMs;
     this.started = new Promise((resolve) => (this.#start = resolve));
@@ -36,13 +38,13 @@ export class Round {
   count(): void {
     this.#seen += 1;
     if (this.#isOver || this.#seen % MESSAGES_PER_TIME_CHECK !== 0) return;
-    if (this.#seen === LEAD_IN_MESSAGES) {
+    if (this.#seen === this.#leadInMessages) {
       this.#stopwatch.restart();
       this.#endMs = performance.now() + this.#durationMs;
       this.#start();
     } else if (this.#seen >= this.#backlog || performance.now() >= this.#endMs) {
       this.#isOver = true;
-      this.#finish(this.#stopwatch.perMessage(this.#seen - LEAD_IN_MESSAGES));
+      this.#finish(this.#stopwatch.perMessage(this.#seen - this.#leadInMessages));
     }
   }
 }

@@ -4,7 +4,7 @@ import { z } from 'zod';
 import { avroCodec } from '../../src/avro.js';
 import { consoleLogger, jsonCodec, type Codec } from '../../src/index.js';
 import { WireClient } from '../../src/wire.js';
-import { requiredVariable } from '../wire/wire-broker.js';
+import { prepareBroker, prepareTransactionalBroker, requiredVariable } from '../wire/wire-broker.js';
 import { newTopic } from '../wire/wire-load.js';
 import { startDelayedLink } from './delayed-link.js';
 
@@ -13,7 +13,12 @@ export const Order = z.object({ id: z.string(), cents: z.number(), note: z.strin
 /** The default logger, without its start and shutdown lines. */
 export const QUIET = consoleLogger({ level: 'warn' });
 
-export interface Backlog {
+export interface BrokerChoice {
+  /** Whether to use the broker that has transactions. */
+  readonly transactions?: boolean;
+}
+
+export interface Backlog extends BrokerChoice {
   readonly messages: number;
   /** Batches hold 100 messages. */
   readonly batched: boolean;
@@ -28,8 +33,8 @@ const BATCH_SIZE = 100;
 const KEYS = 1_000;
 const BURST = 2_000;
 
-export function serviceUrlOf(eachWayMs: number): string {
-  return requiredVariable(linkVariable(eachWayMs));
+export function serviceUrlOf(eachWayMs: number, broker: BrokerChoice = {}): string {
+  return requiredVariable(linkVariable(eachWayMs, broker));
 }
 
 export function codecOf({ avro = false }: Backlog): Codec {
@@ -40,11 +45,16 @@ export function topicOf(backlog: Backlog): string {
   return requiredVariable(topicVariable(backlog));
 }
 
-export async function prepareLink(eachWayMs: number): Promise<void> {
-  process.env[linkVariable(eachWayMs)] ??= await startDelayedLink(serviceUrlOf(0), eachWayMs, newTopic());
+/** Starts the broker and the link to it. Returns the reason if the broker cannot run. */
+export async function prepareLink(eachWayMs: number, broker: BrokerChoice = {}): Promise<string | undefined> {
+  const missing = await (broker.transactions === true ? prepareTransactionalBroker() : prepareBroker());
+  if (missing !== undefined) return missing;
+  const brokerUrl = serviceUrlOf(0, broker);
+  process.env[linkVariable(eachWayMs, broker)] ??= await startDelayedLink(brokerUrl, eachWayMs, newTopic());
+  return undefined;
 }
 
-export async function prepareBacklog(backlog: Backlog): Promise<void> {
+export async function prepareBacklog(backlog: Backlog): Promise<undefined> {
   if (process.env[topicVariable(backlog)] !== undefined) return;
   const topic = newTopic();
   await publishOrders(topic, backlog);
@@ -55,7 +65,7 @@ export async function prepareBacklog(backlog: Backlog): Promise<void> {
 export async function publishOrders(topic: string, backlog: Backlog): Promise<void> {
   const { messages, batched, keyed } = backlog;
   const codec = codecOf(backlog);
-  const client = new WireClient({ serviceUrl: serviceUrlOf(0) });
+  const client = new WireClient({ serviceUrl: serviceUrlOf(0, backlog) });
   await (await client.subscribe({ topics: [topic], subscription: 'keeper', prefetch: 1 })).close();
   const publisher = await client.publisher(topic, {
     schema: codec.pulsar?.schema,
@@ -71,10 +81,11 @@ export async function publishOrders(topic: string, backlog: Backlog): Promise<vo
   await client.close();
 }
 
-function linkVariable(eachWayMs: number): string {
-  return eachWayMs === 0 ? 'PULSEWORK_BENCH_URL' : `PULSEWORK_BENCH_URL_${eachWayMs}`;
+function linkVariable(eachWayMs: number, { transactions = false }: BrokerChoice): string {
+  const direct = transactions ? 'PULSEWORK_BENCH_TRANSACTIONS_URL' : 'PULSEWORK_BENCH_URL';
+  return eachWayMs === 0 ? direct : `${direct}_${eachWayMs}`;
 }
 
-function topicVariable({ messages, batched, keyed, avro = false }: Backlog): string {
-  return `PULSEWORK_BENCH_TOPIC_${messages}_${batched}_${keyed}_${avro}`;
+function topicVariable({ messages, batched, keyed, avro = false, transactions = false }: Backlog): string {
+  return `PULSEWORK_BENCH_TOPIC_${messages}_${batched}_${keyed}_${avro}_${transactions}`;
 }

@@ -1,63 +1,148 @@
-// Messages per second while draining a backlog on a real broker: handlers with default options and hand-written loops.
+// Messages per second while draining a backlog on a real broker. Each job runs as a handler and as hand-written loops.
+import { otherBuildProblem } from '../harness/builds.js';
 import type { Benchmark, Variant } from '../harness/variant.js';
-import { prepareBroker } from '../wire/wire-broker.js';
 import { JavaProgram } from '../wire/wire-java.js';
-import { handler, officialClientProblem, officialLoop, wireLoop, type Consume } from './consumers.js';
+import { handler } from './handlers.js';
+import { MAX_PUBLISHES, MAX_TRANSACTIONS, TRANSACTION_SIZE, outputOf, type Consume } from './jobs.js';
+import {
+  acknowledgingOfficialLoop,
+  officialClientProblem,
+  publishingOfficialLoop,
+  tracedOfficialLoop,
+} from './official-loops.js';
 import { LEAD_IN_MESSAGES, ROUND_MS, Round } from './round.js';
 import { prepareBacklog, prepareLink, serviceUrlOf, topicOf, type Backlog } from './setup.js';
+import { acknowledgingWireLoop, publishingWireLoop, tracedWireLoop, transactionalWireLoop } from './wire-loops.js';
 
 const WIRE_LOOP = 'WireClient loop';
 const OFFICIAL_LOOP = 'official client loop';
+const JAVA_LOOP = 'Java client loop';
+const SHARED_HANDLER = 'handler, Shared';
 const WARM_UP_ROUNDS = 3;
+/** One transaction per input is so slow that the usual lead-in would take seconds. */
+const UNGROUPED_LEAD_IN_MESSAGES = 100;
 
-export const throughputBenchmarks: readonly Benchmark[] = [true, false].flatMap((batched) =>
-  [0, 1, 5].map((eachWayMs) => benchmarkOf(batched, eachWayMs)),
-);
+const BATCHED: Backlog = { messages: 200_000, batched: true, keyed: false };
+const UNBATCHED: Backlog = { messages: 50_000, batched: false, keyed: false };
 
-function benchmarkOf(batched: boolean, eachWayMs: number): Benchmark {
-  const plain: Backlog = { messages: batched ? 200_000 : 50_000, batched, keyed: false };
-  const keyed: Backlog = { ...plain, keyed: true };
-  const variant = (name: string, consume: Consume, backlog = plain): Variant => ({
-    name,
-    warmUpRounds: WARM_UP_ROUNDS,
-    baseline: name === WIRE_LOOP ? undefined : WIRE_LOOP,
-    measure: async () => {
-      const round = new Round(backlog.messages);
-      await consume(serviceUrlOf(eachWayMs), topicOf(backlog), round);
-      return round.result;
+/** Where a benchmark's consumers read. */
+interface Source {
+  readonly backlog: Backlog;
+  readonly eachWayMs: number;
+}
+
+export const throughputBenchmarks: readonly Benchmark[] = [
+  ...[BATCHED, UNBATCHED].flatMap((backlog) => [0, 1, 5].map((eachWayMs) => acknowledging({ backlog, eachWayMs }))),
+  ...[BATCHED, UNBATCHED].map((backlog) => ordered({ backlog: { ...backlog, keyed: true }, eachWayMs: 1 })),
+  ...[BATCHED, UNBATCHED].map((backlog) => publishing({ backlog, eachWayMs: 1 })),
+  traced({ backlog: BATCHED, eachWayMs: 1 }),
+  transactional({ backlog: { ...BATCHED, transactions: true }, eachWayMs: 1 }),
+];
+
+function acknowledging(source: Source): Benchmark {
+  const otherBuild = { unavailable: otherBuildProblem };
+  return benchmark(`worker/${inputOf(source)}/${source.eachWayMs}ms`, source, [
+    variant(source, WIRE_LOOP, acknowledgingWireLoop('this build')),
+    variant(source, SHARED_HANDLER, handler({})),
+    variant(source, 'handler, Failover', handler({ type: 'failover' })),
+    officialLoop(source, acknowledgingOfficialLoop),
+    javaLoop(source, 'acknowledge'),
+    {
+      ...variant(source, `other build, ${WIRE_LOOP}`, acknowledgingWireLoop('other build')),
+      ...otherBuild,
+      otherBaselines: [],
     },
-  });
+    {
+      ...variant(source, `other build, ${SHARED_HANDLER}`, handler({}, { build: 'other build' })),
+      ...otherBuild,
+      baseline: SHARED_HANDLER,
+      otherBaselines: [],
+    },
+  ]);
+}
+
+function ordered(source: Source): Benchmark {
+  return benchmark(`worker/ordered/${inputOf(source)}`, source, [
+    variant(source, WIRE_LOOP, acknowledgingWireLoop('this build')),
+    variant(source, 'handler, key ordering', handler({ type: 'key-shared', ordering: 'key' })),
+  ]);
+}
+
+function publishing(source: Source): Benchmark {
+  return benchmark(`worker/publishing/${inputOf(source)}`, source, [
+    variant(source, WIRE_LOOP, publishingWireLoop),
+    variant(source, 'handler, default options', handler({}, { publishes: 'default' })),
+    variant(source, 'handler, batching', handler({}, { publishes: 'batched' })),
+    officialLoop(source, publishingOfficialLoop),
+    javaLoop(source, 'publish'),
+  ]);
+}
+
+function traced(source: Source): Benchmark {
+  return benchmark('worker/traced', source, [
+    variant(source, WIRE_LOOP, tracedWireLoop),
+    variant(source, 'handler, all sampled', handler({}, { sampledShare: 1 })),
+    variant(source, 'handler, 1% sampled', handler({}, { sampledShare: 0.01 })),
+    officialLoop(source, tracedOfficialLoop),
+  ]);
+}
+
+/** The official client has no transactions. */
+function transactional(source: Source): Benchmark {
+  const grouped = { transactional: { group: true } as object };
+  const ungrouped = handler({ transactional: true }, { publishes: 'default' });
+  return benchmark('worker/transactional', source, [
+    variant(source, WIRE_LOOP, transactionalWireLoop),
+    variant(source, 'handler, group', handler(grouped, { publishes: 'default' })),
+    variant(source, 'handler, group and batching', handler(grouped, { publishes: 'batched' })),
+    variant(source, 'handler, one transaction per input', ungrouped, UNGROUPED_LEAD_IN_MESSAGES),
+    javaLoop(source, 'transactional'),
+  ]);
+}
+
+function inputOf({ backlog }: Source): string {
+  return backlog.batched ? 'batched' : 'unbatched';
+}
+
+function benchmark(name: string, { backlog, eachWayMs }: Source, variants: readonly Variant[]): Benchmark {
   return {
-    name: `worker/${batched ? 'batched' : 'unbatched'}/${eachWayMs}ms`,
+    name,
     processes: 1,
-    // The 1 ms cells give the headline ratios. Fewer rounds elsewhere keep the whole run short.
-    rounds: eachWayMs === 1 ? 5 : 3,
-    prepare: async () => {
-      const missing = await prepareBroker();
-      if (missing === undefined) await Promise.all([prepareLink(eachWayMs), ...[plain, keyed].map(prepareBacklog)]);
-      return missing;
-    },
-    variants: [
-      variant(WIRE_LOOP, wireLoop),
-      { ...variant('handler, Shared', handler({})), secondBaseline: OFFICIAL_LOOP },
-      { ...variant('handler, Failover', handler({ type: 'failover' })), secondBaseline: OFFICIAL_LOOP },
-      { ...variant(OFFICIAL_LOOP, officialLoop), unavailable: officialClientProblem },
-      javaLoop(eachWayMs, plain),
-      variant('handler, one outgoing message', handler({}, { publishes: true })),
-      variant('handler, key ordering', handler({ type: 'key-shared', ordering: 'key' }), keyed),
-    ],
+    // A delay of 1 ms gives the headline ratios. Fewer rounds elsewhere keep the whole run short.
+    rounds: eachWayMs === 1 ? 7 : 3,
+    prepare: async () => (await prepareLink(eachWayMs, backlog)) ?? prepareBacklog(backlog),
+    variants,
   };
 }
 
-function javaLoop(eachWayMs: number, backlog: Backlog): Variant {
+function variant({ backlog, eachWayMs }: Source, name: string, consume: Consume, leadInMessages?: number): Variant {
+  return {
+    name,
+    warmUpRounds: WARM_UP_ROUNDS,
+    baseline: name === WIRE_LOOP ? undefined : WIRE_LOOP,
+    otherBaselines: name.startsWith('handler') ? [OFFICIAL_LOOP, JAVA_LOOP] : [],
+    measure: async () => {
+      const round = new Round(backlog.messages, ROUND_MS, leadInMessages);
+      await consume(serviceUrlOf(eachWayMs, backlog), topicOf(backlog), round);
+      return round.result;
+    },
+  };
+}
+
+function officialLoop(source: Source, consume: Consume): Variant {
+  return { ...variant(source, OFFICIAL_LOOP, consume), unavailable: officialClientProblem };
+}
+
+function javaLoop({ backlog, eachWayMs }: Source, job: 'acknowledge' | 'publish' | 'transactional'): Variant {
   let program: JavaProgram | undefined;
   return {
-    name: 'Java client loop',
+    name: JAVA_LOOP,
     warmUpRounds: WARM_UP_ROUNDS,
     baseline: WIRE_LOOP,
     measure: () => {
-      const args = [serviceUrlOf(eachWayMs), topicOf(backlog), String(LEAD_IN_MESSAGES), String(ROUND_MS)];
-      program ??= JavaProgram.start('WorkerBenchmark', args);
+      const topics = [topicOf(backlog), outputOf(topicOf(backlog))];
+      const limits = [LEAD_IN_MESSAGES, ROUND_MS, MAX_PUBLISHES, TRANSACTION_SIZE, MAX_TRANSACTIONS].map(String);
+      program ??= JavaProgram.start('WorkerBenchmark', [job, serviceUrlOf(eachWayMs, backlog), ...topics, ...limits]);
       return program.measure(backlog.messages);
     },
   };

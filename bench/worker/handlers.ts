@@ -1,0 +1,51 @@
+// The handlers that are compared with hand-written loops. Options that a job does not need keep their defaults.
+import { randomUUID } from 'node:crypto';
+import type { Codec, HandlerOptions, Plugin } from '../../src/index.js';
+import { openTelemetry } from '../../src/otel.js';
+import { loadEntryPoint, type Build } from '../harness/builds.js';
+import { registerTracing } from '../telemetry/telemetry-sdk.js';
+import { outputOf, type Consume } from './jobs.js';
+import { Order, QUIET } from './setup.js';
+
+export interface HandlerJob {
+  /** Publishes a copy of each input. `'batched'` sets `producer.batching` on the output topic. */
+  readonly publishes?: 'default' | 'batched';
+  /** The share of messages that are traced. @default no telemetry */
+  readonly sampledShare?: number;
+  readonly codec?: Codec;
+  readonly plugins?: readonly Plugin[];
+  readonly build?: Build;
+}
+
+export function handler(
+  options: Pick<HandlerOptions, 'type' | 'ordering' | 'transactional'>,
+  { publishes, sampledShare, codec, plugins = [], build = 'this build' }: HandlerJob = {},
+): Consume {
+  return async (serviceUrl, topicName, round) => {
+    const { Runtime, defineHandler, success, topic } = await loadEntryPoint('index', build);
+    const { wire } = await loadEntryPoint('wire', build);
+    if (sampledShare !== undefined) registerTracing(sampledShare);
+    const producer = publishes === 'batched' ? { producer: { batching: true } } : {};
+    const output = topic(outputOf(topicName), { payload: Order, ...producer });
+    const definition = defineHandler({
+      ...options,
+      name: 'worker',
+      source: topic(topicName, { payload: Order, codec }),
+      subscription: randomUUID(),
+      publishes: publishes === undefined ? undefined : [output],
+      handle: async ({ payload }) => {
+        round.count();
+        return publishes === undefined ? success() : success(output.message(payload));
+      },
+    });
+    const runtime = await Runtime.start({
+      transport: wire({ serviceUrl }),
+      handlers: [definition],
+      plugins,
+      telemetry: sampledShare === undefined ? undefined : openTelemetry(),
+      logger: QUIET,
+    });
+    await round.result;
+    await runtime.drain();
+  };
+}
