@@ -10,13 +10,13 @@ import { relayBenchmarks } from './outbox/relay-benchmark.js';
 import { runtimeBenchmark } from './runtime/runtime-benchmark.js';
 import { telemetryBenchmark } from './telemetry/telemetry-benchmark.js';
 import { trackerBenchmark } from './runtime/tracker-benchmark.js';
-import { transactionalBenchmark, transactionalWireBenchmark } from './runtime/transactional-benchmark.js';
+import { transactionalBenchmark } from './runtime/transactional-benchmark.js';
 import type { Benchmark } from './harness/variant.js';
 import { wireConsumeBenchmark } from './wire/wire-consume-benchmark.js';
 import { wireProduceBenchmark } from './wire/wire-produce-benchmark.js';
 import { avroBenchmark } from './worker/avro-benchmark.js';
 import { dashboardBenchmarks } from './worker/dashboard-benchmark.js';
-import { latencyBenchmark } from './worker/latency-benchmark.js';
+import { latencyBenchmarks } from './worker/latency-benchmark.js';
 import { memoryBenchmark } from './worker/memory-benchmark.js';
 import { publishBenchmark } from './worker/publish-benchmark.js';
 import { shareBenchmark } from './worker/share-benchmark.js';
@@ -31,7 +31,7 @@ export const BENCHMARKS: readonly Benchmark[] = [
   ...dashboardBenchmarks,
   shareBenchmark,
   publishBenchmark,
-  latencyBenchmark,
+  ...latencyBenchmarks,
   memoryBenchmark,
   runtimeBenchmark,
   orderingBenchmark,
@@ -43,7 +43,6 @@ export const BENCHMARKS: readonly Benchmark[] = [
   wireConsumeBenchmark,
   orderingWireBenchmark,
   transactionalBenchmark,
-  transactionalWireBenchmark,
   attemptStoreBenchmark,
   ...relayBenchmarks,
   durableBenchmark,

@@ -1,5 +1,5 @@
-// A hand-written consumer loop with the Java client's default options: it parses, validates and acknowledges orders.
-// Arguments: service URL, topic, messages before timing starts, and the length of a round in milliseconds.
+// Hand-written consumer loops with the Java client's default options. Each parses and validates orders, and then
+// acknowledges them, publishes a copy first, or does both in a transaction. See the constructor for the arguments.
 // Each input line is the size of the backlog. Each output line has elapsed nanoseconds, CPU nanoseconds and messages.
 import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.ObjectMapper;
@@ -8,61 +8,146 @@ import java.io.BufferedReader;
 import java.io.InputStreamReader;
 import java.io.PrintStream;
 import java.lang.management.ManagementFactory;
+import java.util.ArrayList;
+import java.util.List;
 import java.util.UUID;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.Semaphore;
+import java.util.concurrent.TimeUnit;
 import org.apache.pulsar.client.api.Consumer;
 import org.apache.pulsar.client.api.Message;
+import org.apache.pulsar.client.api.MessageId;
+import org.apache.pulsar.client.api.Producer;
 import org.apache.pulsar.client.api.PulsarClient;
 import org.apache.pulsar.client.api.SubscriptionInitialPosition;
 import org.apache.pulsar.client.api.SubscriptionType;
+import org.apache.pulsar.client.api.transaction.Transaction;
 
 public final class WorkerBenchmark {
     private static final OperatingSystemMXBean PROCESS =
         (OperatingSystemMXBean) ManagementFactory.getOperatingSystemMXBean();
     private static final ObjectMapper JSON = new ObjectMapper();
-    private static final int MESSAGES_PER_TIME_CHECK = 50;
+
+    private final String job;
+    private final String topic;
+    private final int leadIn;
+    private final long roundNs;
+    /** The messages of one transaction. The time is checked after this many messages in every job. */
+    private final int groupSize;
+    private final int maxInFlight;
+    private final Semaphore inFlight;
+    private final PulsarClient client;
+    private final Producer<byte[]> producer;
+
+    private WorkerBenchmark(String[] args) throws Exception {
+        job = args[0];
+        boolean isTransactional = job.equals("transactional");
+        client = PulsarClient.builder().serviceUrl(args[1]).enableTransaction(isTransactional).build();
+        topic = args[2];
+        producer = job.equals("acknowledge") ? null : client.newProducer().topic(args[3]).create();
+        leadIn = Integer.parseInt(args[4]);
+        roundNs = Long.parseLong(args[5]) * 1_000_000;
+        int maxPublishes = Integer.parseInt(args[6]);
+        groupSize = Integer.parseInt(args[7]);
+        int maxTransactions = Integer.parseInt(args[8]);
+        maxInFlight = isTransactional ? maxTransactions : maxPublishes;
+        inFlight = new Semaphore(maxInFlight);
+    }
 
     public static void main(String[] args) throws Exception {
         PrintStream answers = System.out;
         System.setOut(System.err);
-        try (PulsarClient client = PulsarClient.builder().serviceUrl(args[0]).build()) {
+        try {
+            WorkerBenchmark benchmark = new WorkerBenchmark(args);
             BufferedReader lines = new BufferedReader(new InputStreamReader(System.in));
             for (String line = lines.readLine(); line != null; line = lines.readLine()) {
-                answers.println(round(client, args, Integer.parseInt(line)));
+                answers.println(benchmark.round(Integer.parseInt(line)));
                 answers.flush();
             }
+        } finally {
+            Runtime.getRuntime().halt(0);
         }
-        Runtime.getRuntime().halt(0);
     }
 
-    private static String round(PulsarClient client, String[] args, int backlog) throws Exception {
-        int leadIn = Integer.parseInt(args[2]);
-        long roundNs = Long.parseLong(args[3]) * 1_000_000;
+    private String round(int backlog) throws Exception {
         try (Consumer<byte[]> consumer = client.newConsumer()
-                .topic(args[1])
+                .topic(topic)
                 .subscriptionName(UUID.randomUUID().toString())
                 .subscriptionType(SubscriptionType.Shared)
                 .subscriptionInitialPosition(SubscriptionInitialPosition.Earliest)
                 .subscribe()) {
-            consume(consumer, leadIn);
+            for (int seen = 0; seen < leadIn; seen += groupSize) consumeGroup(consumer);
             long cpuStart = PROCESS.getProcessCpuTime();
             long start = System.nanoTime();
             int timed = 0;
             while (leadIn + timed < backlog && System.nanoTime() - start < roundNs) {
-                consume(consumer, MESSAGES_PER_TIME_CHECK);
-                timed += MESSAGES_PER_TIME_CHECK;
+                consumeGroup(consumer);
+                timed += groupSize;
             }
-            return (System.nanoTime() - start) + " " + (PROCESS.getProcessCpuTime() - cpuStart) + " " + timed;
+            String result = (System.nanoTime() - start) + " " + (PROCESS.getProcessCpuTime() - cpuStart) + " " + timed;
+            inFlight.acquire(maxInFlight);
+            inFlight.release(maxInFlight);
+            return result;
         }
     }
 
-    private static void consume(Consumer<byte[]> consumer, int count) throws Exception {
-        for (int i = 0; i < count; i++) {
-            Message<byte[]> message = consumer.receive();
-            JsonNode order = JSON.readTree(message.getData());
-            if (!order.path("id").isTextual() || !order.path("cents").isNumber() || !order.path("note").isTextual()) {
-                throw new IllegalStateException("invalid order: " + order);
-            }
-            consumer.acknowledgeAsync(message);
+    private void consumeGroup(Consumer<byte[]> consumer) throws Exception {
+        if (job.equals("transactional")) {
+            commitGroup(consumer);
+            return;
         }
+        for (int i = 0; i < groupSize; i++) {
+            Message<byte[]> message = consumer.receive();
+            JsonNode order = validated(JSON.readTree(message.getData()));
+            if (producer == null) {
+                consumer.acknowledgeAsync(message);
+                continue;
+            }
+            inFlight.acquire();
+            releaseAfter(producer.sendAsync(encode(order)).thenRun(() -> consumer.acknowledgeAsync(message)));
+        }
+    }
+
+    private void commitGroup(Consumer<byte[]> consumer) throws Exception {
+        List<MessageId> ids = new ArrayList<>();
+        List<byte[]> outputs = new ArrayList<>();
+        for (int i = 0; i < groupSize; i++) {
+            Message<byte[]> message = consumer.receive();
+            ids.add(message.getMessageId());
+            outputs.add(encode(validated(JSON.readTree(message.getData()))));
+        }
+        inFlight.acquire();
+        releaseAfter(client.newTransaction().withTransactionTimeout(1, TimeUnit.MINUTES).build()
+            .thenCompose(transaction -> publish(transaction, outputs)
+                .thenCompose(published -> consumer.acknowledgeAsync(ids, transaction))
+                .thenCompose(acknowledged -> transaction.commit())));
+    }
+
+    private CompletableFuture<Void> publish(Transaction transaction, List<byte[]> outputs) {
+        return CompletableFuture.allOf(outputs.stream()
+            .map(output -> producer.newMessage(transaction).value(output).sendAsync())
+            .toArray(CompletableFuture[]::new));
+    }
+
+    /** A failed call ends the program, because its round would not have done the job. */
+    private void releaseAfter(CompletableFuture<?> call) {
+        call.whenComplete((result, error) -> {
+            if (error != null) {
+                error.printStackTrace();
+                Runtime.getRuntime().halt(1);
+            }
+            inFlight.release();
+        });
+    }
+
+    private static byte[] encode(JsonNode order) throws Exception {
+        return JSON.writeValueAsBytes(validated(order));
+    }
+
+    private static JsonNode validated(JsonNode order) {
+        if (!order.path("id").isTextual() || !order.path("cents").isNumber() || !order.path("note").isTextual()) {
+            throw new IllegalStateException("invalid order: " + order);
+        }
+        return order;
     }
 }
