@@ -300,6 +300,7 @@ function createSettler(state: SharedState, context: RunnerContext, { limits }: S
       plan.transactional &&
       new TransactionalSettlement({
         plan,
+        transactional: plan.transactional,
         transport,
         subscription,
         registry,
@@ -307,6 +308,7 @@ function createSettler(state: SharedState, context: RunnerContext, { limits }: S
         followUps,
         calls,
         telemetry,
+        clock,
       }),
     retryLetters: plan.retry && new RetryLetterPublisher(plan.retry, publishers, clock),
   });

@@ -61,9 +61,10 @@ function outgoingMessagesConsequence({ publishes, transactional }: HandlerPlan):
   if (transactional !== undefined) {
     const stage = 'during the transaction';
     const limit = durationText(transactional.timeoutMs);
+    const retried = transactional.group ? 'every message of its group' : 'the message';
     return {
       stage,
-      consequence: `the transaction is atomic; if it did not commit, the message is retried when the transaction times out, after ${limit}`,
+      consequence: `the transaction is atomic; if it did not commit, ${retried} is retried when the transaction times out, after ${limit}`,
     };
   }
   const stage = 'after an outgoing message was published, before the acknowledgement';

@@ -39,11 +39,12 @@ export function explanationText(explained: Explained, crashesAs?: string): strin
   return [handler, ...body, ...crashLines(explained, crashesAs)].join('\n');
 }
 
-function toLines({ to, transactionTimeoutMs }: Explained): readonly string[] {
+function toLines({ to, transactionTimeoutMs, groupsTransactions }: Explained): readonly string[] {
   const where = to === undefined ? ['anywhere'] : to.length === 0 ? ['nowhere'] : to;
   if (transactionTimeoutMs === undefined) return where;
   const limit = durationText(transactionTimeoutMs);
-  return [...where, `in one transaction with the acknowledgement (transaction timeout ${limit})`];
+  const shared = groupsTransactions ? ', shared with other messages that are ready' : '';
+  return [...where, `in one transaction with the acknowledgement${shared} (transaction timeout ${limit})`];
 }
 
 function crashLines({ crashes }: Explained, crashesAs: string | undefined): readonly string[] {

@@ -35,6 +35,8 @@ export interface HandlerExplanation extends TopologyEntry {
   readonly orderingPromise: string;
   /** The Pulsar transaction timeout in milliseconds. Undefined without `transactional`. */
   readonly transactionTimeoutMs: number | undefined;
+  /** True if several messages can share a transaction, and otherwise omitted. */
+  readonly groupsTransactions?: boolean | undefined;
   /** Names of the error classes that have a rule in `onError`, in order. */
   readonly errorRules: readonly string[];
   /** Errors that indicate an outage if no `onError` rule matches. All other errors are retried. */

@@ -41,6 +41,7 @@ export function explainHandler(plan: HandlerPlan, facts: ExplanationFacts): Hand
     ordering: plan.ordering,
     orderingPromise: orderingPromise(plan),
     transactionTimeoutMs: plan.transactional?.timeoutMs,
+    ...(plan.transactional?.group === true && { groupsTransactions: true }),
     errorRules: plan.onError.map(({ errorClass }) => errorClass.name),
     outageRules: plan.outage.map(({ dependency, errors }) => ({ dependency, errors: errors.map(({ name }) => name) })),
     maxDeliveries: plan.policy.maxDeliveries,

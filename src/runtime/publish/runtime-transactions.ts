@@ -63,11 +63,11 @@ export class RuntimeTransactions {
     }
   }
 
-  async run<T>(work: TransactionWork<T>, options: TransactionalOptions = {}): Promise<T> {
+  async run<T>(work: TransactionWork<T>, options: Pick<TransactionalOptions, 'timeoutMs'> = {}): Promise<T> {
     const check = new OptionChecker('transaction');
     check.required({ work }, { work: 'a function that publishes' });
     check.function('work', work);
-    check.options(options, Object.keys(DEFAULT_TRANSACTIONAL));
+    check.options(options, ['timeoutMs']);
     check.durationMs('timeoutMs', options.timeoutMs, { minMs: 1 });
     check.throwIfAny();
     const { timeoutMs = DEFAULT_TRANSACTIONAL.timeoutMs } = options;

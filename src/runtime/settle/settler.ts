@@ -231,13 +231,30 @@ export class Settler {
     messages: readonly OutgoingMessage[],
   ): Promise<Disposition> {
     const { transactions, followUps } = this.#options;
-    // A transaction keeps its slot, so that `concurrency` also limits the open transactions.
-    if (transactions !== undefined)
-      return this.#afterTransaction(record, pending, await transactions.perform(record, messages, pending));
-    const failure =
-      (await followUps.encode(record, messages, pending)) ??
-      (await this.#publishInWindow(record, pending, followUps.publish(pending)));
+    const encodingFailure = await followUps.encode(record, messages, pending);
+    if (encodingFailure !== undefined) return this.#publishFailed(record, pending, encodingFailure);
+    if (transactions !== undefined) return this.#transact(record, pending, transactions);
+    const failure = await this.#publishInWindow(record, pending, followUps.publish(pending));
     return failure === undefined ? this.#acknowledge(record, pending) : this.#publishFailed(record, pending, failure);
+  }
+
+  /** Only a grouped transaction frees the delivery's slot. Otherwise `concurrency` limits the open transactions. */
+  async #transact(
+    record: DeliveryRecord,
+    pending: PendingSettlement,
+    transactions: TransactionalSettlement,
+  ): Promise<Disposition> {
+    const { plan, slots } = this.#options;
+    const windowBytes = record.hasSlot && plan.transactional?.group ? retainedBytes(record, pending) : undefined;
+    const ending = transactions.perform(record, pending);
+    let end: TransactionEnd | undefined;
+    try {
+      if (windowBytes !== undefined) slots.transactionJoined(windowBytes);
+      end = await ending;
+    } finally {
+      if (windowBytes !== undefined) slots.transactionEnded(windowBytes, end === undefined || suggestsOutage(end));
+    }
+    return this.#afterTransaction(record, pending, end);
   }
 
   /** Frees the delivery's slot while it waits for the receipts of its outgoing messages. */
@@ -425,6 +442,10 @@ function isRedeliveredAlone(id: MessageId): boolean {
 
 function retainedBytes({ payloadBytes }: DeliveryRecord, { publishes }: PendingSettlement): number {
   return publishes?.reduce((sum, { message }) => sum + (message.payload?.length ?? 0), payloadBytes) ?? payloadBytes;
+}
+
+function suggestsOutage(end: TransactionEnd): boolean {
+  return end.kind === 'retrying-settlement' || (end.kind === 'not-published' && isOutage(end.failure));
 }
 
 /** An unreadable entry is never acknowledged without a dead letter. */

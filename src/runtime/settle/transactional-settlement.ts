@@ -1,11 +1,14 @@
-// Publishes outgoing messages and acknowledges their source in one transaction. A failure before the acknowledgement is
+// Publishes outgoing messages and acknowledges their inputs in one transaction. A failure before the acknowledgement is
 // sent (`TransportError.sent`) retries the same outcome in a new transaction. After that, an abort causes redelivery.
 import { TransportError, containRejection, toError, isError, type ErrorCode } from '../../core/base/errors.js';
-import type { OutgoingMessage } from '../../core/message/topic.js';
+import { endsWithin } from '../../core/base/waits.js';
+import type { TransactionalPlan } from '../../core/handler/transactional-options.js';
 import { redeliversSingly } from '../../core/message/subscription-spec.js';
+import type { Clock } from '../../ports/clock.js';
 import type { TransactionCall } from '../../ports/telemetry.js';
 import type { Transaction } from '../../ports/transaction.js';
 import type { Subscription, Transport } from '../../ports/transport.js';
+import type { ArrivedMessage } from '../state/arrived-message.js';
 import type { DeliveryRecord } from '../state/delivery-record.js';
 import type { DeliveryRegistry } from '../state/delivery-registry.js';
 import type { FollowUps } from './follow-ups.js';
@@ -15,6 +18,7 @@ import type { TransactionalAck, PendingSettlement } from '../state/pending-settl
 import type { PortCalls } from '../base/port-calls.js';
 import type { PublishFailure } from '../base/publish-failure.js';
 import type { TelemetryHost } from '../hooks/telemetry-host.js';
+import { TransactionGroups, type GroupMember } from './transaction-groups.js';
 
 /** The result of one try. `call` names the call that failed. */
 export type TransactionEnd =
@@ -31,6 +35,8 @@ export type TransactionEnd =
       readonly isRedelivered: boolean;
     };
 
+const COMMITTED: TransactionEnd = { kind: 'committed' };
+
 /** On the first commit these codes mean aborted. On a retry they only mean that the transaction has ended. */
 const NOT_COMMITTED: readonly ErrorCode[] = ['TRANSACTION_ABORTED', 'TRANSACTION_ENDED'];
 
@@ -41,61 +47,87 @@ const CALL_DESCRIPTIONS: Readonly<Record<TransactionCall, string>> = {
   abort: 'aborting a transaction',
 };
 
+/** A failed publish names its message, so a group is only halved. Other failures need a search for the culprit. */
+const PARTS_AFTER_PUBLISH = 2;
+const PARTS_AFTER_ACK = 8;
+
 export interface TransactionalSettlementOptions {
   readonly plan: HandlerPlan;
+  readonly transactional: TransactionalPlan;
   readonly transport: Pick<Transport, 'newTransaction'>;
   readonly subscription: Subscription;
   readonly registry: Pick<DeliveryRegistry, 'requestRedelivery'>;
   readonly orderedNegativeAcks: Pick<OrderedNegativeAcks, 'acknowledging'> | undefined;
-  readonly followUps: Pick<FollowUps, 'encode' | 'publishIn'>;
+  readonly followUps: Pick<FollowUps, 'publishIn'>;
   readonly calls: PortCalls;
   readonly telemetry: TelemetryHost;
+  readonly clock: Clock;
+}
+
+interface Member extends GroupMember {
+  readonly resolve: (end: TransactionEnd) => void;
+  readonly reject: (error: unknown) => void;
+}
+
+/** A member whose input is acknowledged in the transaction, or may be. */
+interface AcknowledgedMember {
+  readonly member: Member;
+  readonly ack: TransactionalAck;
+}
+
+/** One acknowledgement call, for the inputs from one topic or partition. */
+interface AckCall {
+  readonly members: readonly Member[];
+  /** The copy of each member's input that was acknowledged. */
+  readonly copies: readonly ArrivedMessage[];
+  readonly failure: Error | undefined;
 }
 
 export class TransactionalSettlement {
   readonly #options: TransactionalSettlementOptions;
+  /** Undefined if each input has its own transaction. */
+  readonly #groups: TransactionGroups<Member> | undefined;
 
   constructor(options: TransactionalSettlementOptions) {
     this.#options = options;
+    this.#groups = options.transactional.group
+      ? new TransactionGroups<Member>(options.plan.concurrency, (first, take) => this.#run(first, take))
+      : undefined;
   }
 
-  /** Never rejects. A retry resumes from the progress in `pending`. */
-  async perform(
-    record: DeliveryRecord,
-    messages: readonly OutgoingMessage[],
-    pending: PendingSettlement,
-  ): Promise<TransactionEnd> {
-    if (pending.transaction !== undefined) return this.#end(record, pending, pending.transaction);
-
-    const encodingFailure = await this.#options.followUps.encode(record, messages, pending);
-    if (encodingFailure !== undefined) return { kind: 'not-published', failure: encodingFailure };
-
-    const transaction = await this.#begin(pending);
-    if (isError(transaction)) return { kind: 'retrying-settlement', call: CALL_DESCRIPTIONS.begin, error: transaction };
-
-    const failure = await this.#options.followUps.publishIn(transaction, pending);
-    if (failure !== undefined) {
-      await this.#discard(transaction, pending);
-      return { kind: 'not-published', failure };
-    }
-
-    const acknowledged = await this.#acknowledge(record, transaction, pending);
-    if (isNotSent(acknowledged.failure)) {
-      await this.#discard(transaction, pending);
-      return { kind: 'retrying-settlement', call: ACKNOWLEDGING, error: acknowledged.failure };
-    }
-    return this.#end(record, pending, acknowledged);
+  /** The outgoing messages must be encoded. A retry resumes from the progress in `pending`. */
+  perform(record: DeliveryRecord, pending: PendingSettlement): Promise<TransactionEnd> {
+    return new Promise((resolve, reject) => {
+      const member = { record, pending, resolve, reject };
+      const ack = pending.transaction;
+      if (ack !== undefined) this.#end(ack.transaction, ack.abortCause, [{ member, ack }]).catch(reject);
+      else if (this.#groups === undefined) void this.#run(member, () => [member]);
+      else this.#groups.add(member);
+    });
   }
 
-  async #begin(pending: PendingSettlement): Promise<Transaction | Error> {
-    const { transport, plan } = this.#options;
+  async #run(first: Member, takeMembers: () => readonly Member[]): Promise<void> {
+    const transaction = await this.#begin(first);
+    const members = takeMembers();
+    try {
+      if (isError(transaction))
+        resolveAll(members, { kind: 'retrying-settlement', call: CALL_DESCRIPTIONS.begin, error: transaction });
+      else if (members.length === 0) await this.#discard(transaction, members);
+      else if (await this.#publish(transaction, members)) await this.#acknowledgeAndEnd(transaction, members);
+    } catch (error) {
+      for (const { reject } of members) reject(error);
+    }
+  }
+
+  async #begin(first: Member): Promise<Transaction | Error> {
+    const { transport, transactional } = this.#options;
     let beginning: Promise<Transaction> | undefined;
     const begin = (): Promise<Transaction> => {
       if (transport.newTransaction === undefined) throw new Error('the transport does not support transactions');
-      return (beginning = transport.newTransaction({ timeoutMs: plan.transactional?.timeoutMs }));
+      return (beginning = transport.newTransaction({ timeoutMs: transactional.timeoutMs }));
     };
     try {
-      return await this.#call('begin', pending, begin);
+      return await this.#call('begin', [first], begin);
     } catch (error) {
       // Abort a transaction that begins after the timeout, so that consumers do not wait for it.
       containRejection(beginning?.then((late) => late.abort()));
@@ -103,75 +135,134 @@ export class TransactionalSettlement {
     }
   }
 
-  /** Aborts a transaction that holds no acknowledgement, so the source message is unaffected. */
-  async #discard(transaction: Transaction, pending: PendingSettlement): Promise<void> {
+  /** @returns false if the transaction is aborted. The members that were not at fault then get a new one at once. */
+  async #publish(transaction: Transaction, members: readonly Member[]): Promise<boolean> {
+    const { followUps, transactional, clock } = this.#options;
+    const unconfirmed = new Map<Member, Promise<PublishFailure | undefined>>();
+    for (const member of members) unconfirmed.set(member, followUps.publishIn(transaction, member.pending));
+    const published = Promise.all(
+      Array.from(unconfirmed, async ([member, publishing]) => {
+        if ((await publishing) === undefined) unconfirmed.delete(member);
+      }),
+    );
+    // A publish can hang for longer than the transaction lives. The other members must not wait for it.
+    await (members.length === 1
+      ? published
+      : endsWithin(clock, Promise.allSettled([published]), transactional.timeoutMs));
+    if (unconfirmed.size === 0) return true;
+
+    const discarded = this.#discard(transaction, members);
+    this.#groups?.split([...unconfirmed.keys()], PARTS_AFTER_PUBLISH);
+    for (const [member, publishing] of unconfirmed) {
+      Promise.all([publishing, discarded]).then(([failure]) => {
+        if (failure === undefined) this.#groups?.add(member);
+        else member.resolve({ kind: 'not-published', failure });
+      }, member.reject);
+    }
+    const confirmed = members.filter((member) => !unconfirmed.has(member));
+    this.#groups?.split(confirmed, PARTS_AFTER_PUBLISH);
+    for (const member of confirmed) this.#groups?.add(member);
+    return false;
+  }
+
+  /** Aborts a transaction that holds no acknowledgement, so the inputs are unaffected. */
+  async #discard(transaction: Transaction, members: readonly Member[]): Promise<void> {
     // If this fails, the broker aborts the transaction when it times out.
-    await this.#call('abort', pending, () => transaction.abort()).catch(() => undefined);
+    await this.#call('abort', members, () => transaction.abort()).catch(() => undefined);
+  }
+
+  async #acknowledgeAndEnd(transaction: Transaction, members: readonly Member[]): Promise<void> {
+    const ackCalls = await Promise.all(byInputTopic(members).map((part) => this.#acknowledge(transaction, part)));
+    const abortCause = ackCalls.find(({ failure }) => failure !== undefined)?.failure;
+    for (const call of ackCalls) if (call.failure !== undefined) this.#groups?.split(call.members, PARTS_AFTER_ACK);
+
+    const acknowledged = ackCalls
+      .filter((call) => !keepsInputs(call))
+      .flatMap((call) => acknowledgedMembers(call, transaction, abortCause));
+    if (acknowledged.length === 0) await this.#discard(transaction, members);
+    else await this.#end(transaction, abortCause, acknowledged);
+
+    for (const call of ackCalls) {
+      if (!keepsInputs(call)) continue;
+      // Another member may have caused a rejection, and waiting would not help.
+      if (members.length > 1 && isNonRetriable(call.failure))
+        for (const member of call.members) this.#groups?.add(member);
+      else resolveAll(call.members, { kind: 'retrying-settlement', call: ACKNOWLEDGING, error: call.failure });
+    }
   }
 
   /** The last operation before the commit. A cumulative acknowledgement would include unrelated messages. */
-  async #acknowledge(
-    record: DeliveryRecord,
-    transaction: Transaction,
-    pending: PendingSettlement,
-  ): Promise<TransactionalAck> {
+  async #acknowledge(transaction: Transaction, members: readonly Member[]): Promise<AckCall> {
     const { subscription, orderedNegativeAcks, telemetry, calls } = this.#options;
-    const { message: copy } = record;
-    const observed = telemetry.startAcknowledge(pending.observer);
-    orderedNegativeAcks?.acknowledging(copy.id);
+    const copies = members.map(({ record }) => record.message);
+    const ids = copies.map(({ id }) => id);
+    const observers = members.map(({ pending }) => telemetry.startAcknowledge(pending.observer));
+    for (const id of ids) orderedNegativeAcks?.acknowledging(id);
     try {
-      await calls.run(ACKNOWLEDGING, () => subscription.acknowledge([copy.id], { transaction }));
-      telemetry.done(observed);
-      return { transaction, message: copy, failure: undefined, mayBeCommitted: false };
+      await calls.run(ACKNOWLEDGING, () => subscription.acknowledge(ids, { transaction }));
+      for (const observer of observers) telemetry.done(observer);
+      return { members, copies, failure: undefined };
     } catch (error) {
       const failure = toError(error);
-      telemetry.failed(observed, failure);
-      return { transaction, message: copy, failure, mayBeCommitted: false };
+      for (const observer of observers) telemetry.failed(observer, failure);
+      return { members, copies, failure };
     }
   }
 
-  /** Commits, or aborts if the acknowledgement failed. The transaction stays in `pending` until it has ended. */
-  async #end(record: DeliveryRecord, pending: PendingSettlement, open: TransactionalAck): Promise<TransactionEnd> {
-    pending.transaction = open;
-    const end =
-      open.failure === undefined
-        ? await this.#commit(record, pending, open)
-        : await this.#abort(record, pending, open, open.failure);
-    if (end.kind !== 'retrying-settlement') pending.transaction = undefined;
-    return end;
+  /** Commits, or aborts if an acknowledgement failed. The transaction stays in `pending` until it has ended. */
+  async #end(
+    transaction: Transaction,
+    abortCause: Error | undefined,
+    acknowledged: readonly AcknowledgedMember[],
+  ): Promise<void> {
+    for (const { member, ack } of acknowledged) member.pending.transaction = ack;
+    const members = acknowledged.map(({ member }) => member);
+    const error = await this.#requestEnd(abortCause === undefined ? 'commit' : 'abort', transaction, members);
+    // A smaller group may commit before its timeout.
+    if (abortCause === undefined && error !== undefined && members.length > 1)
+      this.#groups?.split(members, PARTS_AFTER_PUBLISH);
+    for (const { member, ack } of acknowledged) {
+      const end =
+        abortCause === undefined
+          ? this.#afterCommit(member.record, ack, error)
+          : this.#afterAbort(member.record, ack, abortCause, error);
+      if (end.kind !== 'retrying-settlement') member.pending.transaction = undefined;
+      member.resolve(end);
+    }
   }
 
-  async #commit(record: DeliveryRecord, pending: PendingSettlement, open: TransactionalAck): Promise<TransactionEnd> {
+  /** @returns the error, unless the transaction is known to have ended as requested. */
+  async #requestEnd(
+    call: 'commit' | 'abort',
+    transaction: Transaction,
+    members: readonly Member[],
+  ): Promise<Error | undefined> {
+    const hasEnded = (): boolean => transaction.state === (call === 'commit' ? 'committed' : 'aborted');
     try {
-      await this.#call('commit', pending, () => open.transaction.commit());
-      return { kind: 'committed' };
-    } catch (thrown) {
-      const error = toError(thrown);
-      // The commit succeeded and only the response was lost.
-      if (open.transaction.state === 'committed') return { kind: 'committed' };
-      if (!isNonRetriable(error)) {
-        open.mayBeCommitted = true;
-        return { kind: 'retrying-settlement', call: CALL_DESCRIPTIONS.commit, error };
-      }
-      const isAborted = !open.mayBeCommitted && NOT_COMMITTED.includes(error.code);
-      return this.#expectRedelivery(record, open, { isAborted, call: CALL_DESCRIPTIONS.commit, error });
+      // The members of a group retry separately, so another one may have finished the transaction.
+      if (!hasEnded()) await this.#call(call, members, () => transaction[call]());
+      return undefined;
+    } catch (error) {
+      // Only the response may have been lost.
+      return hasEnded() ? undefined : toError(error);
     }
   }
 
-  async #abort(
-    record: DeliveryRecord,
-    pending: PendingSettlement,
-    open: TransactionalAck,
-    failure: Error,
-  ): Promise<TransactionEnd> {
-    try {
-      await this.#call('abort', pending, () => open.transaction.abort());
-    } catch (thrown) {
-      const error = toError(thrown);
-      // No commit was requested, so an ended transaction must have been aborted.
-      if (!isNonRetriable(error)) return { kind: 'retrying-settlement', call: CALL_DESCRIPTIONS.abort, error };
+  #afterCommit(record: DeliveryRecord, ack: TransactionalAck, error: Error | undefined): TransactionEnd {
+    if (error === undefined) return COMMITTED;
+    if (!isNonRetriable(error)) {
+      ack.mayBeCommitted = true;
+      return { kind: 'retrying-settlement', call: CALL_DESCRIPTIONS.commit, error };
     }
-    return this.#expectRedelivery(record, open, { isAborted: true, call: ACKNOWLEDGING, error: failure });
+    const isAborted = !ack.mayBeCommitted && NOT_COMMITTED.includes(error.code);
+    return this.#expectRedelivery(record, ack, { isAborted, call: CALL_DESCRIPTIONS.commit, error });
+  }
+
+  #afterAbort(record: DeliveryRecord, ack: TransactionalAck, cause: Error, error: Error | undefined): TransactionEnd {
+    // No commit was requested, so an ended transaction must have been aborted.
+    if (error !== undefined && !isNonRetriable(error))
+      return { kind: 'retrying-settlement', call: CALL_DESCRIPTIONS.abort, error };
+    return this.#expectRedelivery(record, ack, { isAborted: true, call: ACKNOWLEDGING, error: cause });
   }
 
   /**
@@ -180,23 +271,21 @@ export class TransactionalSettlement {
    */
   #expectRedelivery(
     record: DeliveryRecord,
-    { message, failure }: TransactionalAck,
+    { message, isHeldByTransaction }: TransactionalAck,
     { isAborted, ...why }: { readonly isAborted: boolean; readonly call: string; readonly error: Error },
   ): TransactionEnd {
     const { plan, registry } = this.#options;
     // An unrequested copy may belong to an acknowledged message. Run it only after a known abort.
     const isRedelivered = isAborted && record.message !== message;
-    // This transaction holds the message, or another one does after a conflict.
-    const isHeldByTransaction =
-      failure === undefined || (isNonRetriable(failure) && failure.code === 'TRANSACTION_CONFLICT');
     const isRedeliveredByBroker = isAborted && isHeldByTransaction && redeliversSingly(plan.spec.type);
     if (!isRedelivered && !isRedeliveredByBroker) registry.requestRedelivery(record);
     return { kind: 'awaiting-redelivery', isRedelivered, ...why };
   }
 
-  async #call<T>(call: TransactionCall, { observer }: PendingSettlement, run: () => Promise<T>): Promise<T> {
+  /** One request is observed once, by the run of the first member. */
+  async #call<T>(call: TransactionCall, members: readonly Member[], run: () => Promise<T>): Promise<T> {
     const { calls, telemetry } = this.#options;
-    const observed = telemetry.startTransaction(observer, call);
+    const observed = telemetry.startTransaction(members[0]?.pending.observer, call);
     try {
       const result = await calls.run(CALL_DESCRIPTIONS[call], run);
       telemetry.done(observed);
@@ -206,6 +295,46 @@ export class TransactionalSettlement {
       throw error;
     }
   }
+}
+
+function resolveAll(members: readonly Member[], end: TransactionEnd): void {
+  for (const { resolve } of members) resolve(end);
+}
+
+/** An acknowledgement is atomic only within one topic or partition, so each gets its own call and result. */
+function byInputTopic(members: readonly Member[]): readonly Member[][] {
+  const parts = new Map<string, Member[]>();
+  for (const member of members) {
+    const { topic } = member.record.message.id;
+    const part = parts.get(topic);
+    if (part === undefined) parts.set(topic, [member]);
+    else part.push(member);
+  }
+  return [...parts.values()];
+}
+
+function acknowledgedMembers(
+  { members, copies, failure }: AckCall,
+  transaction: Transaction,
+  abortCause: Error | undefined,
+): readonly AcknowledgedMember[] {
+  const isHeldByTransaction = failure === undefined || isConflict(failure);
+  return members.map((member, index) => {
+    const message = copies[index] ?? member.record.message;
+    return { member, ack: { transaction, message, abortCause, isHeldByTransaction, mayBeCommitted: false } };
+  });
+}
+
+/**
+ * Whether the call left its inputs with this worker, so that their outcomes can be retried in a new transaction. A
+ * conflict rejects all inputs of a call for the sake of one. Pulsar would not redeliver the others, even on request.
+ */
+function keepsInputs(call: AckCall): call is AckCall & { readonly failure: Error } {
+  return isNotSent(call.failure) || (call.members.length > 1 && isConflict(call.failure));
+}
+
+function isConflict(failure: Error | undefined): boolean {
+  return failure !== undefined && isNonRetriable(failure) && failure.code === 'TRANSACTION_CONFLICT';
 }
 
 /** The acknowledgement never reached the broker, so ending the transaction will not redeliver the message. */

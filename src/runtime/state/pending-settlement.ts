@@ -57,8 +57,10 @@ export interface TransactionalAck {
   readonly transaction: Transaction;
   /** The acknowledged copy. If the record has a different copy, the message was redelivered. */
   readonly message: ArrivedMessage;
-  /** The acknowledgement error. If set, the transaction must be aborted. */
-  readonly failure: Error | undefined;
+  /** The error of an acknowledgement in the transaction. If set, the transaction must be aborted. */
+  readonly abortCause: Error | undefined;
+  /** This transaction holds the message, or another one does after a conflict. */
+  readonly isHeldByTransaction: boolean;
   /** A commit was requested and its result is unknown. */
   mayBeCommitted: boolean;
 }

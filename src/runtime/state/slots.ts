@@ -28,6 +28,9 @@ export class Slots {
    * that handlers do not run far ahead of a destination that is down.
    */
   #publishAllowance = 0;
+  /** Deliveries that wait for a grouped transaction. Their allowance works like that of publishing deliveries. */
+  #committing = 0;
+  #commitAllowance = 0;
 
   constructor(plan: SlotsPlan, wake: () => void) {
     this.#plan = plan;
@@ -50,7 +53,8 @@ export class Slots {
     if (this.#bytes > this.#plan.maxPendingSettlementBytes) return 0;
     const allowance = this.#outgoingMessages > MAX_OUTGOING_MESSAGES ? 0 : this.#publishAllowance;
     const publishing = Math.min(this.#publishing, allowance) + Math.min(this.#letters, this.#maxPublishing);
-    return Math.min(this.#acknowledging + publishing, this.#plan.maxPendingSettlements);
+    const committing = Math.min(this.#committing, this.#commitAllowance);
+    return Math.min(this.#acknowledging + publishing + committing, this.#plan.maxPendingSettlements);
   }
 
   /** Can exceed the concurrency, because the window may shrink. */
@@ -86,6 +90,19 @@ export class Slots {
   letterEnded(bytes: number): void {
     this.#letters--;
     this.#bytes -= bytes;
+  }
+
+  transactionJoined(bytes: number): void {
+    this.#committing++;
+    this.#bytes += bytes;
+    this.#wake();
+  }
+
+  transactionEnded(bytes: number, isOutage: boolean): void {
+    this.#committing--;
+    this.#bytes -= bytes;
+    const max = this.#maxPublishing === 0 ? 0 : this.#plan.maxPendingSettlements;
+    this.#commitAllowance = isOutage ? 0 : Math.min(this.#commitAllowance + 1, max);
   }
 
   publishSent(messages: number, bytes: number): void {

@@ -375,7 +375,7 @@ describe('starting a transactional handler', () => {
     [
       'a string as the option',
       { transactional: 'yes' as never },
-      /"transactional" must be true, false or \{ timeoutMs \}, got "yes"/,
+      /"transactional" must be true, false or \{ timeoutMs, group \}, got "yes"/,
     ],
     [
       'an unknown field',
