@@ -233,7 +233,7 @@ export class Runtime {
    *   await tx.publisher(invoices).publish(invoice);
    * });
    */
-  async transaction<T>(work: TransactionWork<T>, options?: TransactionalOptions): Promise<T> {
+  async transaction<T>(work: TransactionWork<T>, options?: Pick<TransactionalOptions, 'timeoutMs'>): Promise<T> {
     this.#lifecycle.require('transaction()', 'running', 'draining');
     return this.#transactions.run(work, options);
   }

@@ -17,10 +17,17 @@ export interface TransactionalOptions {
    * @default 10 seconds
    */
   readonly timeoutMs?: number | undefined;
+  /**
+   * Commits the outcomes that are ready at the same time in one transaction, which is many times faster. No outcome waits
+   * for others to arrive. An abort can run the handler again for the whole group, without counting as an attempt.
+   * @default false
+   */
+  readonly group?: boolean | undefined;
 }
 
 export const TRANSACTIONAL_OPTIONS = {
   timeoutMs: option.durationMs({ minMs: 1, default: seconds(10) }),
+  group: option.boolean({ default: false }),
 } satisfies OptionTable<TransactionalOptions>;
 
 export const DEFAULT_TRANSACTIONAL = defaultsOf(TRANSACTIONAL_OPTIONS);
@@ -37,7 +44,7 @@ export const transactionalOption = option.custom(
     if (typeof value === 'object' && value !== null && !Array.isArray(value))
       checkOptions(TRANSACTIONAL_OPTIONS, value, check, `${name}.`);
     else if (typeof value !== 'boolean')
-      check.problem(`"${name}" must be true, false or { timeoutMs }, got ${describeValue(value)}`);
+      check.problem(`"${name}" must be true, false or { timeoutMs, group }, got ${describeValue(value)}`);
   },
   { default: false },
 );

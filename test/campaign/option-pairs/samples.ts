@@ -84,6 +84,7 @@ export const SAMPLES: Readonly<Record<string, readonly unknown[]>> = {
   'handler.effects.scope': ['payments'],
   'handler.transactional': [true, false, OBJECT],
   'handler.transactional.timeoutMs': [minutes(1)],
+  'handler.transactional.group': [true, false],
   'handler.publishes': BUILT,
   'handler.deadLetter': ['publish', 'skip', 'block'],
   'handler.onDeadLetter': ['continue', 'block-key'],
