@@ -6,6 +6,8 @@ export type {
   DeadLetter,
   DeadLetterGroup,
   DeadLetterGroups,
+  DeadLetterImportOptions,
+  DeadLetterImportResult,
   DeadLetterProgress,
   DeadLetterQuery,
   DeadLetterResult,

@@ -29,7 +29,7 @@ export function Activity({ about = () => true }: { about?: (change: LetterChange
 }
 
 function Entry({ change }: { change: LetterChange }): VNode {
-  const { id, action, state, handler, topic, reason, error, confirmedAtMs = 0 } = change;
+  const { id, action, state, handler, topics, search, reason, error, confirmedAtMs = 0 } = change;
   const { completed, failed, total } = countsOf(change);
   const [tone, label] = badgeOf(change);
   return (
@@ -43,7 +43,8 @@ function Entry({ change }: { change: LetterChange }): VNode {
         </strong>
         <span class="muted">
           {' '}
-          · {handler ?? shortTopic(topic)}
+          · {handler ?? topics.map(shortTopic).join(', ')}
+          {search && ` · matching "${search}"`}
           {reason && ` · ${reason}`}
         </span>
         {isActive(change) && (

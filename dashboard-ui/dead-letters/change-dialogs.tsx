@@ -1,29 +1,32 @@
 // Starts a redrive or purge: an optional edit, a count on the server, and a confirmation of that count.
 import type { VNode } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
-import type { ChangeRequest, LetterChange } from '../../src/operations/dead-letters/browsing/types.js';
+import type { ChangeRequest, LetterChange, LetterFilter } from '../../src/operations/dead-letters/browsing/types.js';
 import { Action, Dialog } from '../frame/actions.js';
 import { post } from '../frame/api.js';
-import { plural, shortTopic } from '../frame/format.js';
+import { formatCount, plural, shortTopic } from '../frame/format.js';
 import { Facts, Field, Loaded, Notice } from '../frame/layout.js';
 import { useSession } from '../frame/session.js';
 import { usePoll } from '../frame/use-poll.js';
+import { NO_REASON } from './listing.js';
 
 interface ButtonProps {
-  readonly target: Pick<ChangeRequest, 'group' | 'id'>;
+  readonly target: LetterFilter;
+  /** Ends the labels of the buttons, as in "Purge group". */
+  readonly noun?: string | undefined;
+  readonly onConfirmed?: (() => void) | undefined;
   /** The text to edit, if the letter allows it. */
   readonly payload?: string | undefined;
 }
 
-export function ChangeButtons({ target, payload }: ButtonProps): VNode {
+export function ChangeButtons({ target, noun = '', payload, onConfirmed }: ButtonProps): VNode {
   const [prepared, setPrepared] = useState<LetterChange>();
   const [draft, setDraft] = useState(payload);
   const prepare = async (request: ChangeRequest): Promise<void> =>
     setPrepared(await post<LetterChange>('dead-letters/prepare', { ...target, ...request }));
-  const noun = target.group === undefined ? '' : ' group';
   return (
     <>
-      <Action label={`Redrive${noun}`} kind="primary" run={() => prepare({ action: 'redrive' })} />
+      <Action label={`Redrive ${noun}`.trim()} kind="primary" run={() => prepare({ action: 'redrive' })} />
       {payload !== undefined && (
         <Action
           label="Edit and redrive"
@@ -44,14 +47,26 @@ export function ChangeButtons({ target, payload }: ButtonProps): VNode {
           </Field>
         </Action>
       )}
-      <Action label={`Purge${noun}`} kind="danger" run={() => prepare({ action: 'purge' })} />
-      {prepared && <Confirmation key={prepared.id} prepared={prepared} onClose={() => setPrepared(undefined)} />}
+      <Action label={`Purge ${noun}`.trim()} kind="danger" run={() => prepare({ action: 'purge' })} />
+      {prepared && (
+        <Confirmation
+          key={prepared.id}
+          prepared={prepared}
+          onConfirmed={onConfirmed}
+          onClose={() => setPrepared(undefined)}
+        />
+      )}
     </>
   );
 }
 
-function Confirmation({ prepared, onClose }: { prepared: LetterChange; onClose: () => void }): VNode {
-  const { id, action, group, letter, handler, reason, topic, isEdited } = prepared;
+interface ConfirmationProps extends Pick<ButtonProps, 'onConfirmed'> {
+  readonly prepared: LetterChange;
+  readonly onClose: () => void;
+}
+
+function Confirmation({ prepared, onConfirmed, onClose }: ConfirmationProps): VNode {
+  const { id, action, letter, handler, search, topics } = prepared;
   const poll = usePoll<LetterChange>('dead-letters/change', { change: id }, ({ state }) =>
     state === 'counting' ? 200 : Infinity,
   );
@@ -65,14 +80,15 @@ function Confirmation({ prepared, onClose }: { prepared: LetterChange; onClose: 
     },
     [id],
   );
-  const confirm = (form: FormData): Promise<unknown> => {
+  const confirm = async (form: FormData): Promise<void> => {
     const [ratePerSecond, maxDeliveries] = ['rate', 'attempts'].map((name) => Number(form.get(name)) || undefined);
-    return post('dead-letters/confirm', { change: id, ratePerSecond, maxDeliveries });
+    await post('dead-letters/confirm', { change: id, ratePerSecond, maxDeliveries });
+    onConfirmed?.();
   };
   const verb = action === 'redrive' ? 'Redrive' : 'Purge';
   return (
     <Dialog
-      title={`${verb} ${group === undefined ? `the ${isEdited ? 'edited ' : ''}letter` : 'the whole group'}`}
+      title={`${verb} ${subjectOf(prepared)}`}
       confirmLabel={count === 0 ? verb : `${verb} ${plural(count, 'letter')}`}
       kind={action === 'redrive' ? 'primary' : 'danger'}
       disabled={count === 0}
@@ -82,13 +98,43 @@ function Confirmation({ prepared, onClose }: { prepared: LetterChange; onClose: 
       <Facts
         items={[
           ['Letter', letter],
-          ['Failure', reason],
+          ['Search', search],
           ['Handler', handler],
-          ['Topic', shortTopic(topic)],
+          [topics.length === 1 ? 'Topic' : 'Topics', topics.map(shortTopic).join(', ')],
         ]}
       />
       <Loaded poll={poll}>{(change) => <Count change={change} />}</Loaded>
     </Dialog>
+  );
+}
+
+function subjectOf({ letter, isEdited, ids, search, group }: LetterChange): string {
+  if (letter !== undefined) return isEdited ? 'the edited letter' : 'the letter';
+  if (ids !== undefined) return 'the selected letters';
+  if (search !== undefined) return 'all matching letters';
+  return group === undefined ? 'all letters of the handler' : 'the whole group';
+}
+
+function Reasons({ counted: { reasons = [], selected } }: { counted: NonNullable<LetterChange['counted']> }): VNode {
+  const others = reasons.reduce((rest, { count }) => rest - count, selected);
+  return (
+    <div class="letters-reasons" role="group" aria-label="Reasons" tabIndex={0}>
+      {reasons.map(({ reason, count, isExample }) => (
+        <div key={reason}>
+          <strong>{formatCount(count)}</strong>
+          <span>
+            {reason || NO_REASON}
+            {isExample && <span class="muted"> and similar</span>}
+          </span>
+        </div>
+      ))}
+      {others > 0 && (
+        <div>
+          <strong>{formatCount(others)}</strong>
+          <span class="muted">Other reasons</span>
+        </div>
+      )}
+    </div>
   );
 }
 
@@ -120,6 +166,7 @@ function Count({ change }: { change: LetterChange }): VNode {
       {selected + skipped === 0 && (
         <Notice tone="info">No letters are left. They may have been redriven or purged.</Notice>
       )}
+      {selected > 0 && <Reasons counted={counted} />}
       {selected > 0 && <Consequences change={change} counted={counted} />}
     </>
   );
@@ -134,11 +181,12 @@ function Consequences({
 }): VNode {
   const { standalone } = useSession();
   const { handler, 'retry-topic': retried } = counted.routes;
-  const scope = change.group === undefined ? '' : 'Letters that arrive after this count are not affected.';
+  const scope =
+    (change.letter ?? change.ids) !== undefined ? '' : 'Letters that arrive after this count are not affected.';
   if (change.action === 'purge')
     return (
       <Notice tone="bad" title={`This permanently deletes ${plural(counted.selected, 'letter')}`}>
-        You cannot undo a purge. {scope}
+        Only a file from <code>pulsework dead-letters export</code> can restore them. {scope}
       </Notice>
     );
   return (

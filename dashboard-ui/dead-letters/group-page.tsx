@@ -6,7 +6,8 @@ import { Badge, Card, Facts, Loaded, PageHeader, Time } from '../frame/layout.js
 import { href, type PageProps } from '../frame/router.js';
 import { Activity } from './activity.js';
 import { ChangeButtons } from './change-dialogs.js';
-import { LetterTable, NO_REASON, Search, Status, usePage } from './listing.js';
+import { LetterTable } from './letter-table.js';
+import { NO_REASON, Search, Status, usePage } from './listing.js';
 
 export function GroupPage({ params, query }: PageProps): VNode {
   const id = params['group'] ?? '';
@@ -22,7 +23,7 @@ export function GroupPage({ params, query }: PageProps): VNode {
         back={{ href: href(['dead-letters']), label: 'Dead letters' }}
         badge={group && <Badge tone="bad">{group.cause}</Badge>}
       >
-        {group && <ChangeButtons target={{ group: id }} />}
+        {group && <ChangeButtons target={{ group: id }} noun="group" />}
       </PageHeader>
       <Activity about={(change) => change.group === id} />
       {group && (
@@ -47,7 +48,7 @@ export function GroupPage({ params, query }: PageProps): VNode {
       )}
       <Search place={place} />
       {poll.data && <Status status={poll.data.status} />}
-      <Loaded poll={poll}>{(page) => <LetterTable place={place} page={page} />}</Loaded>
+      <Loaded poll={poll}>{(page) => <LetterTable place={place} page={page} filter={{ group: id, search }} />}</Loaded>
     </>
   );
 }

@@ -7,7 +7,9 @@ import { Badge, Card, Field, Loaded, PageHeader, Time } from '../frame/layout.js
 import { href, type PageProps } from '../frame/router.js';
 import { Table } from '../frame/table.js';
 import { Activity } from './activity.js';
-import { LetterTable, NO_REASON, Nothing, Pager, Search, Status, changeQuery, usePage, type Place } from './listing.js';
+import { ChangeButtons } from './change-dialogs.js';
+import { LetterTable } from './letter-table.js';
+import { NO_REASON, Nothing, Pager, Search, Status, changeQuery, usePage, type Place } from './listing.js';
 
 export function GroupsPage({ query }: PageProps): VNode {
   const place = { path: ['dead-letters'], query };
@@ -36,19 +38,28 @@ export function GroupsPage({ query }: PageProps): VNode {
       </Search>
       {groups.data && <Status status={groups.data.status} />}
       {search === undefined ? (
-        <Loaded poll={groups}>{(page) => <GroupTable place={place} page={page} />}</Loaded>
+        <Loaded poll={groups}>{(page) => <GroupTable place={place} page={page} handler={handler} />}</Loaded>
       ) : (
-        <Loaded poll={found}>{(page) => <LetterTable place={place} page={page} />}</Loaded>
+        <Loaded poll={found}>{(page) => <LetterTable place={place} page={page} filter={{ handler, search }} />}</Loaded>
       )}
     </>
   );
 }
 
-function GroupTable({ place, page }: { place: Place; page: GroupPage }): VNode {
+function GroupTable({
+  place,
+  page,
+  handler: chosen,
+}: {
+  place: Place;
+  page: GroupPage;
+  handler: string | undefined;
+}): VNode {
   return (
     <Card
       title="Failures"
       note={page.total > 0 ? `${plural(page.letters, 'letter')} in ${plural(page.total, 'group')}` : undefined}
+      actions={chosen && page.total > 0 && <ChangeButtons target={{ handler: chosen }} noun="all" />}
       flush
     >
       <Table

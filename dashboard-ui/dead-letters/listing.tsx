@@ -1,12 +1,11 @@
 // The parts that the lists of groups and letters share. Their search and page number are in the URL.
 import type { ComponentChildren, VNode } from 'preact';
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
-import type { IndexStatus, LetterFilter, LetterRow, Page } from '../../src/operations/dead-letters/browsing/types.js';
+import type { IndexStatus, LetterFilter, Page } from '../../src/operations/dead-letters/browsing/types.js';
 import { formatCount } from '../frame/format.js';
-import { Card, Empty, Field, Notice, Time } from '../frame/layout.js';
+import { Empty, Field, Notice } from '../frame/layout.js';
 import { href, navigate } from '../frame/router.js';
 import { usePoll, type Poll } from '../frame/use-poll.js';
-import { Table } from '../frame/table.js';
 
 const PAGE_SIZE = 25;
 
@@ -20,7 +19,7 @@ export interface Place {
 /** Keeps the previous page until the next one arrives, so that the pager keeps the focus. */
 export function usePage<T extends Page<unknown>>(
   path: string | undefined,
-  filter: LetterFilter,
+  filter: Omit<LetterFilter, 'ids'>,
   place: Place,
 ): Poll<T> {
   const poll = usePoll<T>(path, { ...filter, ...rangeOf(place) }, pollInterval);
@@ -127,37 +126,5 @@ export function Pager({ place, total }: { place: Place; total: number }): VNode 
       {button('Next', current + 1)}
       {button('Last', last)}
     </nav>
-  );
-}
-
-export function LetterTable({ place, page }: { place: Place; page: Page<LetterRow> }): VNode {
-  return (
-    <Card title="Letters" note={`${formatCount(page.total)} in topic order`} flush>
-      <Table
-        label="Letter list"
-        rows={page.items}
-        rowKey={({ id }) => id}
-        columns={[
-          {
-            header: 'Id',
-            cell: ({ id }) => (
-              <a class="mono nowrap" href={href(['dead-letters', 'letters', id])}>
-                {id}
-              </a>
-            ),
-          },
-          { header: 'Key', cell: ({ key }) => <span class="mono">{key ?? '–'}</span> },
-          { header: 'Reason', cell: ({ reason }) => <div class="letters-reason">{reason || NO_REASON}</div> },
-          { header: 'Handler', cell: ({ handler }) => handler ?? '–' },
-          { header: 'Failed', cell: ({ failedAtMs }) => <Time ms={failedAtMs} /> },
-        ]}
-        empty={
-          <Nothing status={page.status} title="No matching letters">
-            They may have been redriven or purged.
-          </Nothing>
-        }
-      />
-      <Pager place={place} total={page.total} />
-    </Card>
   );
 }

@@ -1,5 +1,5 @@
-// Parsers for option values.
-import { InvalidArgumentError } from 'commander';
+// Parsers and checks for option values.
+import { InvalidArgumentError, type Command } from 'commander';
 import { systemClock } from '../system/system-clock.js';
 
 const UNIT_MS: Readonly<Record<string, number>> = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 };
@@ -38,4 +38,15 @@ export function nameValue(text: string, previous: Readonly<Record<string, string
   const at = text.indexOf('=');
   if (at < 1) throw new InvalidArgumentError('Use name=value.');
   return { ...previous, [text.slice(0, at)]: text.slice(at + 1) };
+}
+
+/** Rejects a second value for the options that the command has so far. The parser would silently drop the first. */
+export function rejectRepeatedOptions(command: Command): Command {
+  for (const option of command.options.filter(({ required }) => required)) {
+    let count = 0;
+    command.on(`option:${option.name()}`, () => {
+      if (++count > 1) command.error(`error: ${option.long} is given more than once; run the command once per value`);
+    });
+  }
+  return command;
 }

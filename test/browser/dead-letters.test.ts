@@ -169,3 +169,33 @@ it('the dead letter view shows a remedy when the transport cannot browse dead le
 
   expect(await page.getByText('cannot browse dead letters').textContent()).toContain('run "pulsework dashboard"');
 });
+
+it('an operator purges selected letters, redrives the matches of a search and purges the rest of a handler', async (context) => {
+  await world.store(3, { properties: { 'pulsework-reason': 'gateway answered 503' } });
+  for (const key of ['t1', 't2', 't3']) await storeLetter(world, key, '{"n":9}', { 'pulsework-reason': 'test card' });
+  const view = await LetterDashboard.start(world);
+  const page = await browser.open(context, view.plugin, '/dead-letters?search=a');
+  for (const name of ['k0', 't1']) await page.getByRole('row', { name }).getByRole('checkbox').check();
+  await inspect(page, 'Purge 2 selected', 'selection');
+  await click(page, 'Purge 2 selected');
+  await inspect(page, 'This permanently deletes 2 letters', 'purge-selection');
+  expect(await page.getByLabel('Reasons').textContent()).toBe('1gateway answered 5031test card');
+  await click(page, 'Purge 2 letters');
+  await page.getByText('4 in topic order').waitFor();
+
+  await page.getByRole('searchbox').fill('gateway');
+  await click(page, 'Search');
+  await inspect(page, '2 in topic order', 'search');
+  await click(page, 'Redrive all matches');
+  await click(page, 'Redrive 2 letters');
+  await page.getByText('Redrove 2 of 2 letters').waitFor();
+  await page.getByRole('searchbox').fill('');
+  await click(page, 'Search');
+  await page.getByLabel('Handler').selectOption('charge');
+  await inspect(page, '2 letters in 1 group', 'handler');
+  await click(page, 'Purge all');
+  await click(page, 'Purge 2 letters');
+
+  await page.getByText('No dead letters').waitFor();
+  expect(numbersOf(world.runs)).toEqual([1, 2]);
+});

@@ -2,7 +2,17 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { Runtime, bytesCodec, poison, success, topic, type Codec, type Outcome, type Plugin } from 'pulsework';
+import {
+  Runtime,
+  bytesCodec,
+  poison,
+  success,
+  topic,
+  type Codec,
+  type Logger,
+  type Outcome,
+  type Plugin,
+} from 'pulsework';
 import { Handler, Subscribe } from 'pulsework/decorators';
 import { embedded, type EmbeddedBroker } from 'pulsework/embedded';
 import { rateLimit } from 'pulsework/plugins';
@@ -263,4 +273,50 @@ it('the dashboard keeps the known dead letters and reports the problem when the 
   expect(await view.waitFor<GroupPage>('groups', ({ status }) => status.problems.length > 0)).toMatchObject({
     letters: 3,
   });
+});
+
+async function twoTopics(logger?: Logger): Promise<{ view: LetterDashboard; left: () => Promise<string[]> }> {
+  const handlers = [world.handler(), world.handler({ name: 'mail', subscription: 'mail' })];
+  await (await world.fail(handlers, 3)).close();
+  const view = await LetterDashboard.start(world, { handlers, logger });
+  await view.groups(6);
+  const left = async (): Promise<string[]> =>
+    (await listAll(world.letters(handlers))).map(({ handler, key }) => `${handler} ${key}`).sort();
+  return { view, left };
+}
+
+it('a redrive by search covers every topic, but no letter that arrives after the count', async () => {
+  const { view, left } = await twoTopics();
+  const counted = await view.count({ action: 'redrive', search: 'K1' });
+  await storeLetter(world, 'k1', '{}');
+
+  const { progress } = await view.settled(await view.confirm(counted));
+
+  expect(counted.counted?.reasons).toEqual([{ reason: 'card declined', count: 2, isExample: false }]);
+  expect([progress?.completed, numbersOf(world.runs)]).toEqual([2, [1, 1]]);
+  expect(await left()).toEqual(['charge k0', 'charge k1', 'charge k2', 'mail k0', 'mail k2']);
+});
+
+it('a purge by handler or by selection deletes only those letters', async () => {
+  const { view, left } = await twoTopics();
+  const { items } = await view.call<LettersResponse>('letters?search=k0');
+
+  await view.run({ action: 'purge', ids: items.map(({ id }) => id) });
+  await view.run({ action: 'purge', handler: 'mail' });
+
+  expect(await left()).toEqual(['charge k1', 'charge k2']);
+  await expect(view.count({ action: 'purge', search: '' })).rejects.toThrow('400');
+  await expect(view.count({ action: 'purge', ids: [] })).rejects.toThrow('409');
+});
+
+it('the log of a purge names the cause, fingerprint and reasons of the deleted letters', async () => {
+  const logger = { debug: vi.fn(), info: vi.fn(), warn: vi.fn(), error: vi.fn() };
+  const { view } = await twoTopics(logger);
+  const { id: group, fingerprint, handler } = (await view.groups(6)).items[0]!;
+
+  await view.run({ action: 'purge', group });
+
+  const fields = expect.objectContaining({ handler, cause: 'poison', fingerprint, reasons: ['3: card declined'] });
+  expect(logger.info).toHaveBeenCalledWith('dashboard change', fields);
+  expect(logger.info).toHaveBeenCalledWith('dead letter purge ended', fields);
 });

@@ -2,6 +2,7 @@
 import type { Command } from 'commander';
 import type { Cli } from '../cli.js';
 import { addChangeCommands } from '../dead-letters/change-commands.js';
+import { addFileCommands } from '../dead-letters/file-commands.js';
 import { addReadCommands } from '../dead-letters/read-commands.js';
 
 export function addDeadLettersCommand(program: Command, cli: Cli): void {
@@ -13,5 +14,6 @@ export function addDeadLettersCommand(program: Command, cli: Cli): void {
     json: false,
   });
   addReadCommands(group, cli);
+  addFileCommands(group, cli);
   addChangeCommands(group, cli);
 }

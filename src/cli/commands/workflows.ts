@@ -21,7 +21,7 @@ import type { WorkflowClient } from '../../workflow/workflow-client.js';
 import { durationMs, nameValue, pointInTime, positiveInteger } from '../arguments.js';
 import type { Cli } from '../cli.js';
 import { CliError, EXIT } from '../exit-codes.js';
-import { toJson } from '../output.js';
+import { toJson } from '../../operations/json-text.js';
 import { workflowClient, workflowReader } from '../workflow-client.js';
 
 interface Flags {

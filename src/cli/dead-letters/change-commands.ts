@@ -8,14 +8,16 @@ import type { DeadLetterResult, PurgeOptions, RedriveRoute } from '../../operati
 import { decodeText } from '../../operations/json-input.js';
 import { parseLossless } from '../../schemas/lossless-json-codec.js';
 import { limitHeapGrowth } from '../../system/heap-growth.js';
+import { systemClock } from '../../system/system-clock.js';
 import { positiveInteger } from '../arguments.js';
 import type { Cli } from '../cli.js';
 import { CliError, EXIT } from '../exit-codes.js';
-import { countText, openDeadLetters, queryOf, withFilters, type SelectionFlags } from './selection.js';
+import { countText, filtersOf, openDeadLetters, queryOf, withFilters, type SelectionFlags } from './selection.js';
 
 interface ChangeFlags extends SelectionFlags {
   readonly dryRun?: boolean;
   readonly yes?: boolean;
+  readonly all?: boolean;
 }
 
 interface RedriveFlags extends ChangeFlags {
@@ -29,8 +31,12 @@ interface RedriveFlags extends ChangeFlags {
 interface Change {
   readonly verb: string;
   readonly past: string;
+  /** Shows the progress of the real run. */
+  readonly showProgress: (text: string) => void;
   readonly run: (options: PurgeOptions) => Promise<DeadLetterResult>;
 }
+
+const PROGRESS_LINE_INTERVAL_MS = 2_000;
 
 const ROUTE_TEXT: Readonly<Record<RedriveRoute, string>> = {
   handler: 'by running the handler in this process',
@@ -42,7 +48,9 @@ export function addChangeCommands(group: Command, cli: Cli): void {
   const command = (name: string, description: string, uses: readonly string[]): Command => {
     const examples = uses.map((text) => `pulsework dead-letters ${name} ${text}`);
     const added = cli.command(group, `${name} [ids...]`, { description, examples, destructive: true });
-    return withFilters(added).option('--dry-run', 'count the letters and change nothing');
+    return withFilters(added)
+      .option('--all', 'select every letter')
+      .option('--dry-run', 'count the letters and change nothing');
   };
   const routeHelp = '"source" reaches every subscription (default: the retry topic if there is one, else the handler)';
   command('redrive', 'Deliver letters again to the subscription that failed.', [
@@ -63,18 +71,25 @@ export function addChangeCommands(group: Command, cli: Cli): void {
         if (options.dryRun !== true) await cli.runHooks();
         return letters.redrive({ ...options, ...own });
       };
-      await change(cli, { verb: 'redrive', past: 'Redrove', run }, ids, flags);
+      await change(cli, { verb: 'redrive', past: 'Redrove', run, showProgress: progressLines(cli) }, ids, flags);
     });
-  command('purge', 'Delete letters permanently.', ['--until 30d', '12:7:-1 --yes']).action(
+  command('purge', 'Delete letters permanently.', ['--until 30d', '12:7:-1 --yes', '--all']).action(
     async (ids: string[], flags: ChangeFlags) => {
       const letters = await openDeadLetters(cli);
       const run: Change['run'] = (options) => letters.purge(options);
-      await change(cli, { verb: 'permanently delete', past: 'Purged', run }, ids, flags);
+      const selectsNothing = Object.keys(filtersOf(flags, ids)).length === 0 && flags.topic === undefined;
+      if (selectsNothing && flags.yes === true && flags.all !== true && flags.dryRun !== true)
+        cli.out.note('warning: nothing is selected, so this purges the letters of all handlers; pass --all to say so');
+      const showProgress = (text: string): void => cli.out.progress(text);
+      await change(cli, { verb: 'permanently delete', past: 'Purged', run, showProgress }, ids, flags);
     },
   );
 }
 
-async function change(cli: Cli, { verb, past, run }: Change, ids: string[], flags: ChangeFlags): Promise<void> {
+async function change(cli: Cli, steps: Change, ids: string[], flags: ChangeFlags): Promise<void> {
+  const { verb, past, run, showProgress } = steps;
+  if (flags.all === true && Object.keys(filtersOf(flags, ids)).length > 0)
+    throw new CliError('--all selects every letter; remove it, or remove the ids and filters', EXIT.usage);
   // Letters that wait for the broker outlive the young generation, so only a full collection frees them.
   limitHeapGrowth();
   const query = queryOf(cli, flags, ids);
@@ -83,6 +98,7 @@ async function change(cli: Cli, { verb, past, run }: Change, ids: string[], flag
   if (preview !== undefined) {
     cli.signal.throwIfAborted();
     const action = `${verb} ${countText(preview.selected)}${routesText(preview)}`;
+    if (!cli.json || flags.dryRun !== true) printReasons(cli, preview);
     if (flags.dryRun === true || preview.selected === 0) {
       report(cli, preview, `Would ${action}.`, expected);
       return;
@@ -95,13 +111,34 @@ async function change(cli: Cli, { verb, past, run }: Change, ids: string[], flag
     snapshot: preview?.snapshot,
     onProgress: ({ completed, selected, failed, scanned, total }) => {
       done = completed;
-      cli.out.progress(`${past} ${completed} of ${selected}, ${failed} failed; scanned ${scanned} of ${total}`);
+      showProgress(`${past} ${completed} of ${selected}, ${failed} failed; scanned ${scanned} of ${total}`);
     },
   }).catch((error: unknown) => {
     if (done > 0) cli.out.note(`${past} ${countText(done)} before the error. Run the command again to continue.`);
     throw error;
   });
   report(cli, result, `${past} ${countText(result.completed)}.`, expected);
+}
+
+/** Handlers write to the same terminal during a redrive, and would continue a status line that has no line break. */
+function progressLines({ host, out }: Cli): Change['showProgress'] {
+  let printedMs: number | undefined;
+  return (text) => {
+    const nowMs = systemClock.elapsedMs();
+    if (host.stderr.isTTY !== true || nowMs - (printedMs ??= nowMs) < PROGRESS_LINE_INTERVAL_MS) return;
+    printedMs = nowMs;
+    out.note(text);
+  };
+}
+
+function printReasons({ out }: Cli, { reasons = [], selected }: DeadLetterResult): void {
+  const others = reasons.reduce((rest, { count }) => rest - count, selected);
+  const print = (count: number, text: string): void =>
+    out.note(`  ${String(count).padStart(String(selected).length)}  ${text.replaceAll('\n', ' ')}`);
+  if (selected > 0) out.note('The selected letters failed for these reasons:');
+  for (const { reason, count, isExample } of reasons)
+    print(count, `${reason || '(no reason recorded)'}${isExample ? ' (and similar)' : ''}`);
+  if (others > 0) print(others, '(other reasons; "dead-letters groups" lists them)');
 }
 
 /** @param expected how many letters the user named by id. */

@@ -1,14 +1,11 @@
-// `pulsework dead-letters list | show | groups | export`.
-import { open } from 'node:fs/promises';
-import { resolve } from 'node:path';
-import { pipeline } from 'node:stream/promises';
+// `pulsework dead-letters list | show | groups`.
 import type { Command } from 'commander';
-import { toError } from '../../core/base/errors.js';
 import { DEAD_LETTER_PROPERTIES } from '../../core/outcome/dead-letter.js';
 import type { DeadLetter } from '../../operations/dead-letters/types.js';
 import type { Cli } from '../cli.js';
-import { CliError, EXIT } from '../exit-codes.js';
-import { escapeText, toJson, type Output } from '../output.js';
+import { CliError } from '../exit-codes.js';
+import { toJson } from '../../operations/json-text.js';
+import type { Output } from '../output.js';
 import { countText, openDeadLetters, queryOf, withFilters, withLocation, type SelectionFlags } from './selection.js';
 
 const LIST_LIMIT = 50;
@@ -32,9 +29,6 @@ export function addReadCommands(group: Command, cli: Cli): void {
   withFilters(command('groups', 'Count letters by handler, cause and fingerprint.', ['groups --since 1d'])).action(
     (flags: SelectionFlags) => groups(cli, flags),
   );
-  withFilters(command('export [ids...]', 'Write complete letters as NDJSON.', ['export --output letters.ndjson']))
-    .option('-o, --output <file>', 'a new file to write (default: standard output)')
-    .action((ids: string[], flags: SelectionFlags) => exportLetters(cli, ids, flags));
 }
 
 async function list(cli: Cli, flags: SelectionFlags): Promise<void> {
@@ -105,34 +99,6 @@ async function groups(cli: Cli, flags: SelectionFlags): Promise<void> {
       ]),
     );
   if (ungrouped > 0) cli.out.note(`Too many groups: ${countText(ungrouped)} not shown. Add a filter.`);
-}
-
-async function exportLetters(cli: Cli, ids: string[], flags: SelectionFlags & { output?: string }): Promise<void> {
-  const letters = (await openDeadLetters(cli)).list(queryOf(cli, flags, ids));
-  let exported = 0;
-  if (flags.output === undefined) {
-    for await (const letter of letters) {
-      cli.out.json(letter);
-      await cli.out.drained();
-    }
-    return;
-  }
-  const path = resolve(cli.host.cwd, flags.output);
-  // An earlier export may be the only copy of purged letters, and payloads are written decrypted.
-  const file = await open(path, 'wx', 0o600).catch((error: unknown) => {
-    throw new CliError(`cannot create the export: ${toError(error).message}; choose another --output`, EXIT.usage);
-  });
-  async function* lines(): AsyncGenerator<string> {
-    for await (const letter of letters) {
-      exported += 1;
-      yield `${escapeText(toJson(letter))}\n`;
-    }
-  }
-  await pipeline(lines, file.createWriteStream({ flush: true })).catch((error: unknown) => {
-    cli.out.note(`${path} is incomplete. Delete it and export again.`);
-    throw error;
-  });
-  cli.report({ exported, path }, () => cli.out.line(`Exported ${countText(exported)} to ${path}`));
 }
 
 /** Shows the bytes as text if they are valid UTF-8. */

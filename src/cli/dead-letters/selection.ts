@@ -1,10 +1,11 @@
 // The options that select dead letters, and the API object that the commands share.
 import type { Command } from 'commander';
 import { isError } from '../../core/base/errors.js';
+import { withoutAbsent } from '../../core/base/options.js';
 import { DeadLetters } from '../../operations/dead-letters/dead-letters.js';
 import type { DeadLetterQuery } from '../../operations/dead-letters/types.js';
 import type { LogFields, Logger } from '../../ports/logger.js';
-import { pointInTime, positiveInteger } from '../arguments.js';
+import { pointInTime, positiveInteger, rejectRepeatedOptions } from '../arguments.js';
 import type { Cli } from '../cli.js';
 
 export type SelectionFlags = Omit<DeadLetterQuery, 'ids' | 'snapshot' | 'signal' | 'onProgress'>;
@@ -17,21 +18,37 @@ export function withLocation(command: Command): Command {
 }
 
 export function withFilters(command: Command, defaultLimit?: number): Command {
-  return withLocation(command)
+  withLocation(command)
     .option('--cause <cause>', 'only this cause, such as poison or redeliveries-exhausted')
     .option('--fingerprint <text>', 'only this fingerprint, as "groups" prints it')
     .option('--key <key>', 'only this message key')
+    .option('--search <text>', 'only with this text in the id, key or reason')
     .option('--since <time>', 'only failures from this time on: 2h, or 2025-03-01T14:00Z', pointInTime)
     .option('--until <time>', 'only failures before this time', pointInTime)
     .option('--limit <count>', 'stop after this many letters', positiveInteger, defaultLimit);
+  return rejectRepeatedOptions(command);
+}
+
+/** The flags that have a value. A purge rejects filters without one. */
+export function filtersOf(flags: SelectionFlags, ids: readonly string[]): DeadLetterQuery {
+  const { handler, cause, fingerprint, key, search, since, until } = flags;
+  return withoutAbsent({
+    handler,
+    cause,
+    fingerprint,
+    key,
+    search,
+    since,
+    until,
+    ids: ids.length === 0 ? undefined : ids,
+  });
 }
 
 export function queryOf(cli: Cli, flags: SelectionFlags, ids: readonly string[] = []): DeadLetterQuery {
-  const { topic, subscription, handler, cause, fingerprint, key, since, until, limit } = flags;
-  const filters = { topic, subscription, handler, cause, fingerprint, key, since, until, limit };
+  const { topic, subscription, limit } = flags;
   return {
-    ...filters,
-    ids: ids.length === 0 ? undefined : ids,
+    ...filtersOf(flags, ids),
+    ...withoutAbsent({ topic, subscription, limit }),
     signal: cli.signal,
     onProgress: ({ scanned, total, selected }) => cli.out.progress(`Scanned ${scanned} of ${total}; ${selected} match`),
   };

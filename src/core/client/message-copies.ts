@@ -29,6 +29,8 @@ export interface CopyTransport extends SchemaRegistry {
 interface LetterTopic {
   /** Created with the topic, so that the broker retains its messages. */
   readonly subscription: string | undefined;
+  /** Must return a unique name each time. @default the broker names the producer */
+  readonly newProducerName?: (() => string) | undefined;
 }
 
 export function copyOf(
@@ -89,6 +91,8 @@ export class CopyPublisher {
    */
   async prepare(topic: string, copy: EncodedMessage, letterTopic?: LetterTopic): Promise<() => Promise<unknown>> {
     const initialSubscription = letterTopic?.subscription;
+    const named = (): ProducerOptions =>
+      letterTopic?.newProducerName ? { producerName: letterTopic.newProducerName() } : {};
     const used = new Map<string, Promise<CopyProducer>>();
     // The broker may have closed a producer permanently, or may accept the schema later.
     const discardProducers = (error: unknown): never => {
@@ -100,7 +104,7 @@ export class CopyPublisher {
       const key = JSON.stringify([topic, initialSubscription, producer?.encryptWith, schema && schemaIdentity(schema)]);
       const opening =
         this.#producers.get(key) ??
-        this.#transport.publisher(topic, { ...producer, schema, initialSubscription, chunking: true });
+        this.#transport.publisher(topic, { ...producer, ...named(), schema, initialSubscription, chunking: true });
       for (const producers of [this.#producers, used]) producers.set(key, opening);
       const publisher = await opening;
       return () => publisher.publish(message, publisher.nextSequenceId()).catch(discardProducers);

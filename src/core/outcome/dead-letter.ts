@@ -68,8 +68,19 @@ const DROP_LAST = ['pulsework-dead-letter-version', 'ORIGIN_MESSAGE_ID', 'REAL_T
 /** Every property that a dead letter adds to the original ones. */
 export const DEAD_LETTER_PROPERTIES: readonly string[] = [...DROP_ORDER, ...DROP_LAST];
 
+/** Set on a letter that an operation published again: its first id, and the only subscription that it is meant for. */
+export const MOVED_FROM = 'pulsework-moved-from';
+export const MOVED_FOR = 'pulsework-moved-for';
+/** Holds the exported id of a letter that was imported under a new id. */
+export const IMPORTED_FROM = 'pulsework-imported-from';
+export const MOVE_PROPERTIES: readonly string[] = [MOVED_FROM, MOVED_FOR, IMPORTED_FROM];
+
+/** The properties that describe a raw entry which the client could not read. */
+const RAW_ENTRY_PROPERTIES = ['pulsework-entry', 'pulsework-chunks'];
+
 /** Properties are not encrypted, and a reason or an error may quote the payload. */
-const WITHHELD: Failure = { reason: 'withheld because the message is encrypted; see the worker log', error: undefined };
+export const WITHHELD_REASON = 'withheld because the message is encrypted; see the worker log';
+const WITHHELD: Failure = { reason: WITHHELD_REASON, error: undefined };
 
 /** The message to publish: original payload, key, ordering key, event time and properties, and the reasons. */
 export function deadLetterMessage(message: ReceivedMessage, facts: DeadLetterFacts): EncodedMessage {
@@ -77,9 +88,10 @@ export function deadLetterMessage(message: ReceivedMessage, facts: DeadLetterFac
   // Set by the first dead letter or retry letter of a message and kept by later ones, as Java does (D-11).
   properties['REAL_TOPIC'] ??= facts.originTopic;
   properties['ORIGIN_MESSAGE_ID'] ??= facts.originId;
-  // Remove the details of an earlier dead letter: an old stack next to a new reason would mislead.
+  // Internal properties of an earlier dead letter, or from a producer, would be taken for facts about this letter.
+  const stale = [...DROP_ORDER, ...MOVE_PROPERTIES, ...(message.unreadable === undefined ? RAW_ENTRY_PROPERTIES : [])];
   // oxlint-disable-next-line typescript/no-dynamic-delete -- a set without prototype, used as a map
-  for (const name of DROP_ORDER) delete properties[name];
+  for (const name of stale) delete properties[name];
   const originals = Object.keys(properties);
   Object.assign(
     properties,

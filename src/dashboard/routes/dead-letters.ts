@@ -1,5 +1,6 @@
 // The routes of the Dead letters view.
 import { PulseworkError } from '../../core/base/errors.js';
+import { changeLogFields } from '../../operations/dead-letters/browsing/letter-changes.js';
 import type {
   LetterChange,
   LetterDetail,
@@ -13,6 +14,8 @@ import type { PresentedValue } from '../present.js';
 import { HttpError, change, read, type Route, type RouteRequest } from '../route.js';
 
 const MAX_PAGE_SIZE = 50;
+const MAX_SELECTED_IDS = 1_000;
+const MAX_ID_LENGTH = 200;
 
 export interface LettersResponse extends Page<LetterRow> {
   readonly group: LetterGroup | undefined;
@@ -69,17 +72,7 @@ function changeRoutes(context: DashboardContext): Route[] {
   const step = (path: string, name: string, run: Step): Route =>
     change(`dead-letters/${path}`, name, async (request) => {
       const result = await withConflicts(() => run(serviceOf(context).changes, request));
-      const { id, action, topic, handler, group, letter, isEdited, counted } = result;
-      request.log({
-        change: id,
-        operation: action,
-        topic,
-        handler,
-        group,
-        letter,
-        isEdited,
-        letters: counted?.selected,
-      });
+      request.log(changeLogFields(result));
       return result;
     });
   return [
@@ -87,7 +80,12 @@ function changeRoutes(context: DashboardContext): Route[] {
       const { action, payload } = request.params;
       if (action !== 'redrive' && action !== 'purge') throw new HttpError(400, '"action" must be "redrive" or "purge"');
       if (payload !== undefined && typeof payload !== 'string') throw new HttpError(400, '"payload" must be a string');
-      return changes.prepare({ action, payload, group: request.optionalText('group'), id: request.optionalText('id') });
+      const [id, group, handler, search] = ['id', 'group', 'handler', 'search'].map((name) =>
+        request.optionalText(name),
+      );
+      const selection = { id, ids: idsOf(request), group, handler, search };
+      request.log({ operation: action, letter: id, ids: selection.ids, group, handler, search });
+      return changes.prepare({ action, payload, ...selection });
     }),
     step('confirm', 'redrive or purge dead letters', (changes, request) =>
       changes.confirm(request.text('change'), {
@@ -97,6 +95,12 @@ function changeRoutes(context: DashboardContext): Route[] {
     ),
     step('cancel', 'cancel a redrive or purge', (changes, request) => changes.cancel(request.text('change'))),
   ];
+}
+
+function idsOf({ params: { ids } }: RouteRequest): readonly string[] | undefined {
+  const isId = (id: unknown): id is string => typeof id === 'string' && id.length <= MAX_ID_LENGTH;
+  if (ids === undefined || (Array.isArray(ids) && ids.length <= MAX_SELECTED_IDS && ids.every(isId))) return ids;
+  throw new HttpError(400, `"ids" must be an array of at most ${MAX_SELECTED_IDS} dead letter ids`);
 }
 
 function serviceOf(context: DashboardContext): DeadLetterService {

@@ -5,6 +5,8 @@ import { planStart, type StartPlan } from '../../runtime/plan/start-checks.js';
 import { runtimeOptionsOf, type PulseworkConfig } from '../config.js';
 import { installedAutoCodec } from '../installed-codec.js';
 import { WorkflowHandlers } from '../workflow-handlers.js';
+import { exportLine } from './export-format.js';
+import { LetterImport } from './letter-import.js';
 import { Grouping } from './grouping.js';
 import { LocalHandlers } from './local-handlers.js';
 import { Payloads } from './payloads.js';
@@ -17,6 +19,8 @@ import { Sweep, type SweepParts } from './sweep.js';
 import type {
   DeadLetter,
   DeadLetterGroups,
+  DeadLetterImportOptions,
+  DeadLetterImportResult,
   DeadLetterQuery,
   DeadLetterResult,
   DeadLettersOptions,
@@ -56,9 +60,20 @@ export class DeadLetters {
    * @throws the reason of `signal` if it aborts.
    */
   async *list(query: DeadLetterQuery = {}): AsyncGenerator<DeadLetter, void, undefined> {
-    checkQuery('list', query);
-    const payloads = new Payloads(this.#transport, await installedAutoCodec());
-    for await (const letter of this.#select(query)) yield { ...letter.describe(), ...(await payloads.decode(letter)) };
+    for await (const [, letter] of this.#decode(query)) yield letter;
+  }
+
+  /** Like `list`, but yields each letter as a line of NDJSON for `import`, with its line break. Payloads are decrypted. */
+  async *export(query: DeadLetterQuery = {}): AsyncGenerator<string, void, undefined> {
+    for await (const [stored, letter] of this.#decode(query)) yield `${exportLine(stored, letter)}\n`;
+  }
+
+  /**
+   * Returns the letters of an export to their dead letter topics, with their ids and failure times, which undoes a purge.
+   * It skips letters that are still there, and stops at the first invalid line. Check `failure` in the result.
+   */
+  async import(options: DeadLetterImportOptions): Promise<DeadLetterImportResult> {
+    return new LetterImport(this.#start, this.#transport, options).run();
   }
 
   /** Returns undefined if the letter does not exist, or was redriven or purged. */
@@ -88,7 +103,7 @@ export class DeadLetters {
     ).run();
   }
 
-  /** Removes letters permanently. Without a filter, it removes all of them. */
+  /** Removes letters permanently. Without a filter, it removes all of them. @throws ConfigurationError if every named filter lacks a value. */
   async purge(options: PurgeOptions = {}): Promise<DeadLetterResult> {
     checkQuery('purge', options);
     const sweep = new Sweep(await this.#sweepParts(options), async ({ queue, originTopic }) => {
@@ -97,6 +112,13 @@ export class DeadLetters {
       return queue.isRecognized || originTopic !== undefined ? async () => 'completed' : NOT_A_LETTER;
     });
     return { ...(await sweep.run()), routes: {} };
+  }
+
+  async *#decode(query: DeadLetterQuery): AsyncGenerator<[StoredLetter, DeadLetter]> {
+    checkQuery('list', query);
+    const payloads = new Payloads(this.#transport, await installedAutoCodec());
+    for await (const letter of this.#select(query))
+      yield [letter, { ...letter.describe(), ...(await payloads.decode(letter)) }];
   }
 
   async *#select(query: DeadLetterQuery): AsyncGenerator<StoredLetter> {

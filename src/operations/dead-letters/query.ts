@@ -3,23 +3,13 @@ import { describeValue } from '../../core/base/errors.js';
 import { OptionChecker } from '../../core/base/options.js';
 import { parseMessageId } from '../../core/message/message-id.js';
 import type { StoredLetter } from './stored-letter.js';
-import type { DeadLetterQuery, RedriveOptions, RedriveRoute } from './types.js';
+import type { DeadLetter, DeadLetterQuery, RedriveOptions, RedriveRoute } from './types.js';
 
 export const REDRIVE_ROUTES: readonly RedriveRoute[] = ['handler', 'retry-topic', 'source'];
 
-const EXACT_FILTERS = ['handler', 'cause', 'fingerprint', 'key'] as const;
-const READ_OPTIONS = [
-  ...EXACT_FILTERS,
-  'topic',
-  'subscription',
-  'ids',
-  'since',
-  'until',
-  'limit',
-  'snapshot',
-  'signal',
-  'onProgress',
-];
+const EXACT_FILTERS = ['handler', 'cause', 'key'] as const;
+const FILTERS = [...EXACT_FILTERS, 'fingerprint', 'search', 'ids', 'since', 'until'] as const;
+const READ_OPTIONS = [...FILTERS, 'topic', 'subscription', 'limit', 'snapshot', 'signal', 'onProgress'];
 const NAMES = {
   list: READ_OPTIONS,
   groups: READ_OPTIONS,
@@ -32,7 +22,7 @@ export function checkQuery(call: 'list' | 'groups' | 'purge' | 'redrive', query:
   const check = new OptionChecker(call);
   check.options(query, NAMES[call]);
   check.throwIfAny();
-  for (const name of ['topic', 'subscription', 'cause'] as const) check.nonEmptyString(name, query[name]);
+  for (const name of ['topic', 'subscription', 'cause', 'search'] as const) check.nonEmptyString(name, query[name]);
   check.nonEmptyString('handler', query.handler ?? undefined);
   for (const name of ['since', 'until'] as const) {
     const time: unknown = query[name];
@@ -45,8 +35,20 @@ export function checkQuery(call: 'list' | 'groups' | 'purge' | 'redrive', query:
   check.positiveInteger('limit', query.limit);
   check.function('onProgress', query.onProgress);
   checkChange(query, check);
+  if (call === 'purge') checkSelection(query, check);
   check.throwIfAny();
   for (const id of query.ids ?? []) parseMessageId(id);
+}
+
+/** A script whose variable is unset must not delete every letter. */
+function checkSelection(query: DeadLetterQuery, check: OptionChecker): void {
+  const filters = FILTERS.filter((name) => name in query);
+  const named = filters.length === 0 && 'topic' in query ? (['topic'] as const) : filters;
+  const hasValue = (name: keyof DeadLetterQuery): boolean =>
+    name === 'handler' ? query.handler !== undefined : (query[name] ?? undefined) !== undefined;
+  if (named.length === 0 || named.some(hasValue)) return;
+  const names = named.map((name) => `"${name}"`).join(', ');
+  check.problem(`no filter has a value (${names}); set one, or leave the filters out to purge every letter`);
 }
 
 function checkChange(options: RedriveOptions, check: OptionChecker): void {
@@ -62,10 +64,25 @@ function checkChange(options: RedriveOptions, check: OptionChecker): void {
 
 /** Applies every filter except `ids` and `limit`. */
 export function matcher(query: DeadLetterQuery): (letter: StoredLetter) => boolean {
-  const { since, until } = query;
+  const { since, until, fingerprint, search } = query;
   const fields = EXACT_FILTERS.filter((field) => query[field] !== undefined);
   return (letter) =>
     fields.every((field) => (letter[field] ?? null) === query[field]) &&
+    (fingerprint === undefined || fingerprint === letter.storedFingerprint || fingerprint === letter.fingerprint) &&
+    (search === undefined || matchesSearch(searchedFields(letter), search)) &&
     (since === undefined || letter.failedAtMs >= since.getTime()) &&
     (until === undefined || letter.failedAtMs < until.getTime());
+}
+
+type SearchedFields = Pick<DeadLetter, 'id' | 'key' | 'reason'>;
+
+/** The texts as the dashboard lists them, so that a search selects the letters that it shows. */
+export function searchedFields(letter: StoredLetter): SearchedFields {
+  const { id, key, reason } = letter;
+  return { id, key: key && letter.summary(key), reason: reason && letter.summary(reason) };
+}
+
+export function matchesSearch({ id, key, reason }: SearchedFields, search: string): boolean {
+  const wanted = search.toLowerCase();
+  return [id, key, reason].some((text) => text?.toLowerCase().includes(wanted));
 }

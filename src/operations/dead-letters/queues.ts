@@ -47,10 +47,7 @@ export async function findQueues(
   query: DeadLetterQuery,
   directory: TopicDirectory,
 ): Promise<Queue[]> {
-  const writers = new Map<string, HandlerPlan[]>();
-  for (const plan of start.plans)
-    for (const topic of new Set(await deadLetterTopics(plan, directory)))
-      writers.set(topic, [...(writers.get(topic) ?? []), plan]);
+  const writers = await writersByTopic(start, directory);
   if (query.topic !== undefined) {
     const topic = withoutPartition(fullTopicName(query.topic, start.options.namespace));
     if (await directory.has(topic)) return queuesOf(topic, writers.get(topic), start.plans, query.subscription);
@@ -63,6 +60,28 @@ export async function findQueues(
     if (plans.some((plan) => wanted.includes(plan)) && (await directory.has(topic)))
       queues.push(...queuesOf(topic, plans, start.plans, undefined));
   return queues;
+}
+
+/** The queues that could retain an imported letter. The topic need not exist. @throws ConfigurationError */
+export async function importQueues(
+  start: StartPlan,
+  directory: TopicDirectory,
+  topic: string,
+  subscriptions: { readonly named: string | undefined; readonly fallback: string | undefined },
+): Promise<Queue[]> {
+  const writers = (await writersByTopic(start, directory)).get(topic);
+  const subscription = subscriptions.named ?? (writers === undefined ? subscriptions.fallback : undefined);
+  // Every subscription of a source topic would take the letter for a new message.
+  if (writers === undefined && !topic.endsWith('-DLQ')) rejectLiveTopic(topic, start.plans, undefined);
+  return queuesOf(topic, writers, start.plans, subscription);
+}
+
+async function writersByTopic(start: StartPlan, directory: TopicDirectory): Promise<Map<string, HandlerPlan[]>> {
+  const writers = new Map<string, HandlerPlan[]>();
+  for (const plan of start.plans)
+    for (const topic of new Set(await deadLetterTopics(plan, directory)))
+      writers.set(topic, [...(writers.get(topic) ?? []), plan]);
+  return writers;
 }
 
 function wantedPlans(plans: readonly HandlerPlan[], handler: string | undefined): readonly HandlerPlan[] {

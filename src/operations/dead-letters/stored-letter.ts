@@ -7,20 +7,20 @@ import { copyProperties, type MessageProperties } from '../../core/message/prope
 import { SCHEMA_PROPERTY } from '../../core/message/schema-info.js';
 import { deadLetterTopicName, withoutPartition } from '../../core/message/topic-name.js';
 import { subscribesTo } from '../../core/message/topic-pattern.js';
-import { DEAD_LETTER_PROPERTIES } from '../../core/outcome/dead-letter.js';
+import { DEAD_LETTER_PROPERTIES, MOVE_PROPERTIES } from '../../core/outcome/dead-letter.js';
 import { redactText, type Redact } from '../../core/outcome/redaction.js';
 import { REDRIVES_PROPERTY, redrivesOf } from '../../core/outcome/redrive-count.js';
 import { readRetryLetter } from '../../core/outcome/retry-letter.js';
 import type { PayloadReader } from '../../runtime/base/payload.js';
 import type { HandlerPlan } from '../../runtime/plan/handler-plan.js';
+import { groupFingerprint } from './fingerprint.js';
+import { moveOf } from './moved-letters.js';
 import type { Queue } from './queues.js';
 import type { DeadLetter } from './types.js';
 
-/** A letter that was moved to the end of its topic keeps its first id, and is visible to one subscription only. */
-const MOVED_FROM = 'pulsework-moved-from';
-const MOVED_FOR = 'pulsework-moved-for';
+const MAX_SUMMARY_LENGTH = 300;
 const FAILURE_TIME = 'pulsework-last-failure-time';
-const NOT_REDRIVEN: ReadonlySet<string> = new Set([...DEAD_LETTER_PROPERTIES, MOVED_FROM, MOVED_FOR, SCHEMA_PROPERTY]);
+const NOT_REDRIVEN: ReadonlySet<string> = new Set([...DEAD_LETTER_PROPERTIES, ...MOVE_PROPERTIES, SCHEMA_PROPERTY]);
 
 export class StoredLetter {
   readonly message: ReceivedMessage;
@@ -36,12 +36,12 @@ export class StoredLetter {
 
   /** False if another subscription of the topic accounts for this letter. */
   get isVisible(): boolean {
-    const movedFor = this.message.properties[MOVED_FOR];
+    const movedFor = moveOf(this.message)?.subscription;
     return movedFor === undefined ? this.queue.holds(this.plan) : movedFor === this.queue.subscription;
   }
 
   get id(): string {
-    return this.message.properties[MOVED_FROM] ?? formatMessageId(this.message.id);
+    return moveOf(this.message)?.id ?? formatMessageId(this.message.id);
   }
 
   /** The current name, if the handler was renamed. */
@@ -62,7 +62,11 @@ export class StoredLetter {
   }
 
   get fingerprint(): string {
-    return this.message.properties['pulsework-fingerprint'] ?? 'unknown';
+    return groupFingerprint(this.message.properties);
+  }
+
+  get storedFingerprint(): string | undefined {
+    return this.message.properties['pulsework-fingerprint'];
   }
 
   get reason(): string | undefined {
@@ -114,6 +118,20 @@ export class StoredLetter {
     return rules.length > 1 ? (text) => rules.reduce(redactText, text) : rules[0];
   }
 
+  /** A text from the letter, for display. Redacts first, because a pattern might not match a secret that was cut. */
+  summary(text: string, maxLength: number = MAX_SUMMARY_LENGTH): string {
+    const redacted = redactText(text, this.redaction);
+    return redacted.length > maxLength ? `${redacted.slice(0, maxLength)}…` : redacted;
+  }
+
+  /** The fingerprint for display. A letter may be older than the handler's `redact`. */
+  get redactedFingerprint(): string {
+    const { reason, redaction, message } = this;
+    const redacted = reason && redactText(reason, redaction);
+    if (redacted === undefined || redacted === reason) return redactText(this.fingerprint, redaction);
+    return redactText(groupFingerprint({ ...message.properties, 'pulsework-reason': redacted }), redaction);
+  }
+
   describe(): Omit<DeadLetter, 'payload' | 'payloadError' | 'schema'> {
     const { id, originTopic, handler, subscription, cause, fingerprint, reason, failedAtMs, key } = this;
     const { properties, orderingKey, eventTimeMs, payload } = this.message;
@@ -148,15 +166,6 @@ export class StoredLetter {
       if (!NOT_REDRIVEN.has(name)) properties[name] = value;
     properties[REDRIVES_PROPERTY] = String(redrivesOf(properties) + 1);
     return properties;
-  }
-
-  movedProperties(): MessageProperties {
-    return {
-      ...this.message.properties,
-      [MOVED_FROM]: this.id,
-      [MOVED_FOR]: this.queue.subscription,
-      [FAILURE_TIME]: new Date(this.failedAtMs).toISOString(),
-    };
   }
 
   get #recordedSubscription(): string | undefined {

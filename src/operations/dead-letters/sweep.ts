@@ -6,6 +6,8 @@ import { sleep } from '../../core/base/waits.js';
 import type { MessageId } from '../../core/message/message-id.js';
 import { AckRanges } from './ack-ranges.js';
 import type { BacklogCursor, Entry } from './backlog-cursor.js';
+import { prepareMove } from './moved-letters.js';
+import { ReasonCounts } from './reason-counts.js';
 import type { Payloads } from './payloads.js';
 import { copyOf, type CopyPublisher } from '../../core/client/message-copies.js';
 import type { Scan } from './scan.js';
@@ -44,6 +46,7 @@ export class Sweep {
   readonly #action: Action;
   /** The first letter id by reason. */
   readonly #problems: Map<string, string> = new Map();
+  readonly #reasons: ReasonCounts = new ReasonCounts();
   #pending = 0;
   #pendingBytes = 0;
   #nextStartMs: number | undefined;
@@ -56,7 +59,7 @@ export class Sweep {
 
   /** Runs the scan from open to close. @param stop ends the action's resources while the queues are still open. */
   async run(stop?: () => Promise<void>): Promise<Omit<DeadLetterResult, 'routes'>> {
-    const { scan, copies } = this.#parts;
+    const { scan, copies, options } = this.#parts;
     try {
       await scan.open();
       for (const cursor of scan.cursors) await this.#sweep(cursor);
@@ -68,7 +71,8 @@ export class Sweep {
     await copies.close();
     await scan.close();
     const problems = [...this.#problems].map(([reason, id]) => ({ id, reason }));
-    return { ...scan.counts, interrupted: scan.signal.aborted, problems, snapshot: scan.snapshot };
+    const reasons = options.dryRun === true && { reasons: this.#reasons.result() };
+    return { ...scan.counts, interrupted: scan.signal.aborted, problems, snapshot: scan.snapshot, ...reasons };
   }
 
   async #sweep(cursor: BacklogCursor): Promise<void> {
@@ -79,6 +83,7 @@ export class Sweep {
       const started: StartedLetter[] = [];
       for (const letter of letters) {
         const work = scan.select(letter) ? await this.#prepare(letter, cursor, entry) : undefined;
+        if (options.dryRun === true && work !== undefined) this.#reasons.add(letter.summary(letter.reason ?? ''));
         if (options.dryRun === true || !letter.isVisible) continue;
         started.push(work === undefined ? { letter, outcome: 'unprocessed' } : await this.#start(letter, work));
       }
@@ -160,8 +165,13 @@ export class Sweep {
     const { payloads, copies } = this.#parts;
     const stored = await payloads.stored(letter);
     if (typeof stored === 'string') throw new Error(`cannot move dead letter ${letter.id}: ${stored}`);
-    const copy = copyOf(letter.message, stored, letter.movedProperties());
-    const publish = await copies.prepare(letter.message.id.topic, copy, letter.queue);
+    const { message, id, failedAtMs, queue } = letter;
+    const copy = copyOf(message, stored, message.properties);
+    const publish = await prepareMove(copies, message.id.topic, copy, {
+      id,
+      failedAtMs,
+      subscription: queue.subscription,
+    });
     await publish();
   }
 

@@ -22,7 +22,10 @@ export interface DeadLetterQuery {
   /** `null` selects the letters that have no handler. */
   readonly handler?: string | null | undefined;
   readonly cause?: string | undefined;
+  /** The fingerprint of a group, or the `pulsework-fingerprint` property, which several groups may share. */
   readonly fingerprint?: string | undefined;
+  /** Part of the id, key or reason, in any letter case. Covers the first 300 characters of the redacted text. */
+  readonly search?: string | undefined;
   /** A binary key is written in base64. */
   readonly key?: string | undefined;
   /** The earliest failure time, inclusive. */
@@ -86,6 +89,31 @@ export interface DeadLetterResult extends DeadLetterProgress {
   /** Up to 20 distinct reasons for skipping, each with the first affected letter. */
   readonly problems: readonly { readonly id: string; readonly reason: string }[];
   readonly snapshot: DeadLetterSnapshot;
+  /**
+   * In a dry run, the 20 most frequent reasons of the selected letters, redacted. A reason with `isExample` stands for
+   * reasons that differ from it only in ids, addresses or numbers.
+   */
+  readonly reasons?: readonly { readonly reason: string; readonly count: number; readonly isExample: boolean }[];
+}
+
+export interface DeadLetterImportOptions {
+  /** The bytes of an export, such as a file stream. */
+  readonly input: AsyncIterable<Uint8Array> | Iterable<Uint8Array>;
+  /** The subscription that retains the letters. @default the one in the export, or else the handler's */
+  readonly subscription?: string | undefined;
+  /** Checks and counts the letters without publishing. @default false */
+  readonly dryRun?: boolean | undefined;
+  /** Stops before the next letter. */
+  readonly signal?: AbortSignal | undefined;
+}
+
+export interface DeadLetterImportResult {
+  /** Letters that the broker confirmed, or that a dry run would publish. */
+  readonly imported: number;
+  /** Letters that are already in their topic. */
+  readonly existing: number;
+  /** Why the import stopped early. Repeating it publishes no letter twice. */
+  readonly failure: { readonly error: Error; readonly line: number | undefined } | undefined;
 }
 
 export interface DeadLetter {

@@ -3,7 +3,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { PassThrough } from 'node:stream';
-import { retry } from 'pulsework';
+import { retry, success } from 'pulsework';
 import { embedded } from 'pulsework/embedded';
 import { wire } from 'pulsework/wire';
 import { beforeEach, expect, it } from 'vitest';
@@ -83,6 +83,11 @@ it.each([
   ['redrive --via retry-topic --yes', {}, 1, 'has no retry topic'],
   ['purge 99:99:-1 --yes', {}, 1, 'no matching dead letter'],
   ['purge charge --yes', {}, 2, 'message id must be'],
+  ['purge --key k0 --key k1 --yes', {}, 2, '--key is given more than once'],
+  ['redrive --handler charge --handler other --yes', {}, 2, '--handler is given more than once'],
+  ['purge --all --key k0 --yes', {}, 2, '--all selects every letter'],
+  ['import missing.ndjson', {}, 2, 'cannot read the export'],
+  ['import -', { stdin: '\n{"n":1}' }, 1, 'line 2: this is not a dead letter'],
   ['show 99:99:-1', {}, 1, 'found no dead letter'],
 ])('dead-letters "%s" with %j changes nothing', async (line, setup, code, text) => {
   await world.store(2);
@@ -127,4 +132,50 @@ it('dead-letters redrive shows why a message fails again, and keeps it after an 
 
   expect([failed.code, failed.json()]).toMatchObject([1, [{ failed: 1 }]]);
   expect([(await waiting.done).code, await remaining()]).toEqual([130, [0]]);
+});
+
+it('dead-letters purge lists the reasons before it asks', async () => {
+  await world.store(2, { properties: { 'pulsework-reason': 'gateway answered 503' } });
+  await world.store(1, { properties: { 'pulsework-reason': 'test card' } });
+
+  const { stderr } = await run('purge --handler charge', { tty: true, stdin: 'n\n' });
+
+  expect(stderr).toMatch(/ {2}2 {2}gateway answered 503\n {2}1 {2}test card\nThis will permanently delete 3/);
+});
+
+it.each([
+  ['purge --yes', true],
+  ['purge --all --yes', false],
+  ['purge --handler charge --yes', false],
+])('dead-letters "%s" purges every letter (warns: %s)', async (line, warns) => {
+  await world.store(2);
+
+  const { stderr } = await run(line);
+
+  expect([stderr.includes('pass --all'), await remaining()]).toEqual([warns, []]);
+});
+
+it('dead-letters import undoes a purge', async () => {
+  await world.store(3);
+  await run('export --output letters.ndjson');
+  await run('purge --fingerprint even --yes');
+
+  const { code, stdout } = await run('import letters.ndjson');
+
+  expect([code, stdout]).toEqual([0, 'Imported 2 dead letters. Skipped 1 that is already there.\n']);
+  expect(await remaining()).toEqual([1, 0, 2]);
+});
+
+it('dead-letters redrive leaves no unfinished line on the terminal while a handler runs', async () => {
+  await world.store(2);
+  const unfinishedLines: string[] = [];
+  const redrive = start('redrive --yes --rate 5', { tty: true });
+  world.outcome = () => {
+    unfinishedLines.push(redrive.output.stderr.split('\n').at(-1)!);
+    return success();
+  };
+
+  await redrive.done;
+
+  expect(unfinishedLines).toEqual(['', '']);
 });

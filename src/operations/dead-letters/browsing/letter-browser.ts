@@ -91,6 +91,14 @@ export class LetterBrowser {
     return { items, total, status };
   }
 
+  /** The topics in which the index has matching letters. */
+  async topicsOf(filter: LetterFilter): Promise<string[]> {
+    const topics = new Set<string>();
+    for (const { index, queue } of await this.#refresh())
+      if ((await index.rows.find(filter, 0, 0, this.#services.clock)).total > 0) topics.add(queue.topic);
+    return [...topics];
+  }
+
   /** Fetches an indexed letter by its position, even while another operation holds the queue. */
   async open(id: string): Promise<OpenedLetter | undefined> {
     const { clock, transport } = this.#services;

@@ -2,16 +2,16 @@
 import { randomUUID } from 'node:crypto';
 import { ConfigurationError, PulseworkError, toError } from '../../../core/base/errors.js';
 import type { Clock } from '../../../ports/clock.js';
-import type { Logger } from '../../../ports/logger.js';
+import type { LogFields, Logger } from '../../../ports/logger.js';
 import type { DeadLetters } from '../dead-letters.js';
 import { checkQuery } from '../query.js';
 import type { DeadLetterResult, RedriveOptions } from '../types.js';
 import type { LetterBrowser } from './letter-browser.js';
-import { summary } from './letter-index.js';
+import { addProgress, combinedCount } from './change-totals.js';
+import { targetOf } from './change-target.js';
 import type { ChangeRequest, ChangeSettings, LetterChange } from './types.js';
 
 const MAX_CHANGES = 50;
-const LETTER_NOT_FOUND = 'the selected letters are no longer listed; they may have been redriven or purged';
 
 export interface ChangeServices {
   readonly browser: LetterBrowser;
@@ -24,12 +24,11 @@ export interface ChangeServices {
 
 interface Job {
   change: LetterChange;
-  options: RedriveOptions;
+  /** One call per topic, so that each holds only its own topic and has its own count. */
+  calls: readonly (RedriveOptions & { readonly topic: string })[];
   readonly abort: AbortController;
   running?: Promise<void> | undefined;
 }
-
-type Target = Pick<LetterChange, 'topic' | 'handler' | 'reason'> & Pick<Job, 'options'>;
 
 export class LetterChanges {
   readonly #services: ChangeServices;
@@ -53,25 +52,30 @@ export class LetterChanges {
 
   /** Starts counting, and changes nothing. @throws ConfigurationError, PulseworkError ILLEGAL_STATE */
   async prepare(request: ChangeRequest): Promise<LetterChange> {
-    const { action, group, id: letter, payload } = request;
-    const { options, ...target } = await this.#targetOf(request);
+    const { action, group, id: letter, ids, search, payload } = request;
+    const { options, ...target } = await targetOf(request, this.#services.browser);
     checkQuery(action, options);
     const change: LetterChange = {
       id: randomUUID(),
       action,
       group,
       letter,
+      ids,
+      search,
       ...target,
       isEdited: payload !== undefined,
       state: 'counting',
     };
     this.#requireIdle(change);
     this.#evictFinishedJob();
-    const job: Job = { change, options, abort: new AbortController() };
+    const calls = change.topics.map((topic) => ({ ...options, topic }));
+    const job: Job = { change, calls, abort: new AbortController() };
     this.#jobs.set(change.id, job);
-    job.running = this.#run(job, true, ({ selected, skipped, routes, problems, snapshot }) => {
-      job.options = { ...options, snapshot, limit: selected };
-      return { state: 'counted', counted: { selected, skipped, routes, problems }, progress: undefined };
+    job.running = this.#run(job, true, (results) => {
+      job.calls = calls
+        .map((call, index) => ({ ...call, snapshot: results[index]?.snapshot, limit: results[index]?.selected }))
+        .filter(({ limit }) => limit !== 0);
+      return { state: 'counted', counted: combinedCount(results), progress: undefined };
     });
     return change;
   }
@@ -83,10 +87,10 @@ export class LetterChanges {
     if (change.confirmedAtMs !== undefined) return change;
     if (change.state !== 'counted' || change.counted?.selected === 0)
       throw conflict(`no letters were counted for this ${change.action}`);
-    const options = change.action === 'redrive' ? { ...job.options, ...settings } : job.options;
-    checkQuery(change.action, options);
+    const calls = change.action === 'redrive' ? job.calls.map((call) => ({ ...call, ...settings })) : job.calls;
+    for (const call of calls) checkQuery(change.action, call);
     this.#requireIdle(change);
-    job.options = options;
+    job.calls = calls;
     job.change = { ...change, state: 'running', confirmedAtMs: this.#services.clock.now() };
     job.running = this.#run(job, false, () => ({ state: 'done' }));
     return job.change;
@@ -108,19 +112,25 @@ export class LetterChanges {
     await Promise.all(this.list().map(async ({ id, progress }) => progress && this.#job(id).running));
   }
 
-  async #run(job: Job, dryRun: boolean, finish: (result: DeadLetterResult) => Partial<LetterChange>): Promise<void> {
+  async #run(
+    job: Job,
+    dryRun: boolean,
+    finish: (results: readonly DeadLetterResult[]) => Partial<LetterChange>,
+  ): Promise<void> {
     const { browser, letters, logger } = this.#services;
-    const { id, action, topic } = job.change;
+    const { action } = job.change;
     const update = (fields: Partial<LetterChange>): void => void (job.change = { ...job.change, ...fields });
-    const options: RedriveOptions = {
-      ...job.options,
-      dryRun,
-      signal: job.abort.signal,
-      onProgress: (progress) => update({ progress }),
-    };
+    const { signal } = job.abort;
+    const results: DeadLetterResult[] = [];
+    const onProgress: RedriveOptions['onProgress'] = (current) =>
+      update({ progress: results.reduce(addProgress, current) });
     try {
-      const result = await browser.reserve(topic, !dryRun, () => letters()[action](options));
-      update(result.interrupted ? { state: 'cancelled' } : finish(result));
+      for (const call of job.calls) {
+        if (results.at(-1)?.interrupted === true) break;
+        const options = { ...call, dryRun, signal, onProgress };
+        results.push(await browser.reserve(call.topic, !dryRun, () => letters()[action](options)));
+      }
+      update(results.at(-1)?.interrupted === true ? { state: 'cancelled' } : finish(results));
     } catch (error) {
       update({
         state: 'failed',
@@ -131,33 +141,11 @@ export class LetterChanges {
     const { state, progress, error } = job.change;
     if (!dryRun)
       logger[state === 'failed' ? 'error' : 'info'](`dead letter ${action} ended`, {
-        change: id,
-        topic,
+        ...changeLogFields(job.change),
         state,
         ...progress,
         error,
       });
-  }
-
-  async #targetOf({ group, id, payload }: ChangeRequest): Promise<Target> {
-    const { browser } = this.#services;
-    if (group !== undefined && id === undefined && payload === undefined) {
-      const found = browser.group(group);
-      if (found === undefined) throw conflict(LETTER_NOT_FOUND);
-      const { topic, handler, reason } = found.group;
-      return { topic, handler, reason, options: found.query };
-    }
-    if (id === undefined || group !== undefined)
-      throw new ConfigurationError(['set either "group", or "id" with an optional "payload"']);
-    const opened = await browser.open(id);
-    if (opened === undefined) throw conflict(LETTER_NOT_FOUND);
-    const { queue, handler, reason } = opened.stored;
-    const options = {
-      topic: queue.topic,
-      ids: [id],
-      ...(payload !== undefined && { payload: await opened.encode(payload) }),
-    };
-    return { topic: queue.topic, handler, reason: reason && summary(opened.stored, reason), options };
   }
 
   #requireIdle(change: LetterChange): void {
@@ -166,8 +154,11 @@ export class LetterChanges {
       this.#services.startsPlugins && counted?.routes.handler !== undefined;
     for (const { change: other, running } of this.#jobs.values()) {
       if (running === undefined || other.confirmedAtMs === undefined) continue;
-      if (other.topic === change.topic || (startsPlugins(other) && startsPlugins(change)))
-        throw conflict(`a ${other.action} of ${other.topic} is running; wait for it or cancel it`);
+      if (
+        other.topics.some((topic) => change.topics.includes(topic)) ||
+        (startsPlugins(other) && startsPlugins(change))
+      )
+        throw conflict(`a ${other.action} of ${other.topics.join(', ')} is running; wait for it or cancel it`);
     }
   }
 
@@ -184,6 +175,14 @@ export class LetterChanges {
       throw conflict('this redrive or purge has expired, or the server has restarted; start it again');
     return job;
   }
+}
+
+/** Says what a change selected. Every text from a letter is redacted. */
+export function changeLogFields(change: LetterChange): LogFields {
+  const { id, action, topics, handler, group, cause, fingerprint, search, letter, ids, isEdited, counted } = change;
+  const selection = { topic: topics.join(', '), handler, group, cause, fingerprint, search, letter, ids };
+  const reasons = counted?.reasons?.map(({ count, reason }) => `${count}: ${reason}`);
+  return { change: id, operation: action, ...selection, isEdited, letters: counted?.selected, reasons };
 }
 
 function conflict(message: string): PulseworkError {

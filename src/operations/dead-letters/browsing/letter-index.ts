@@ -1,13 +1,13 @@
 // The groups and summaries of the letters in one queue.
 import { createHash } from 'node:crypto';
-import { redactText } from '../../../core/outcome/redaction.js';
 import { Grouping } from '../grouping.js';
+import { searchedFields } from '../query.js';
 import type { StoredLetter } from '../stored-letter.js';
 import type { DeadLetterGroup, DeadLetterQuery } from '../types.js';
 import { LetterRows } from './letter-rows.js';
 import type { LetterGroup } from './types.js';
 
-const MAX_SUMMARY_LENGTH = 300;
+const MAX_HANDLER_LENGTH = 300;
 
 type Label = Pick<LetterGroup, 'id' | 'handler' | 'cause' | 'fingerprint' | 'reason'>;
 
@@ -21,13 +21,11 @@ export class LetterIndex {
     if (!letter.isVisible) return;
     const group = this.#grouping.add(letter);
     if (group === undefined) this.ungrouped += 1;
-    const { id, handler, key, reason, failedAtMs, message } = letter;
+    const { handler, failedAtMs, message } = letter;
     this.rows.add({
-      id,
+      ...searchedFields(letter),
       group: group && this.#labelOf(group, letter).id,
-      handler: handler?.slice(0, MAX_SUMMARY_LENGTH),
-      key: key && summary(letter, key),
-      reason: reason && summary(letter, reason),
+      handler: handler?.slice(0, MAX_HANDLER_LENGTH),
       failedAtMs,
       position: message.id,
     });
@@ -53,18 +51,12 @@ export class LetterIndex {
         .update(JSON.stringify([topic, handler, cause, fingerprint]))
         .digest('hex')
         .slice(0, 16),
-      handler: handler?.slice(0, MAX_SUMMARY_LENGTH),
-      cause: summary(letter, cause),
-      fingerprint: summary(letter, fingerprint),
-      reason: reason && summary(letter, reason),
+      handler: handler?.slice(0, MAX_HANDLER_LENGTH),
+      cause: letter.summary(cause),
+      fingerprint: letter.summary(letter.redactedFingerprint),
+      reason: reason && letter.summary(reason),
     };
     this.#labels.set(group, label);
     return label;
   }
-}
-
-/** Redacts first, because a pattern might not match a secret that was cut. */
-export function summary(letter: StoredLetter, text: string, maxLength: number = MAX_SUMMARY_LENGTH): string {
-  const redacted = redactText(text, letter.redaction);
-  return redacted.length > maxLength ? `${redacted.slice(0, maxLength)}…` : redacted;
 }

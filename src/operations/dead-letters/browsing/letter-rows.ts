@@ -3,6 +3,7 @@ import { evictOldest } from '../../../core/base/bounded.js';
 import { deflateRawSync, inflateRawSync } from 'node:zlib';
 import type { MessageId } from '../../../core/message/message-id.js';
 import type { Clock } from '../../../ports/clock.js';
+import { matchesSearch } from '../query.js';
 import type { LetterFilter, LetterRow } from './types.js';
 
 const BLOCK_ROWS = 250;
@@ -58,8 +59,8 @@ export class LetterRows {
     return { total: total + take(tail), rows };
   }
 
-  #countsFor({ id, group, handler, search }: LetterFilter): number[] {
-    const key = JSON.stringify([id, group, handler, search]);
+  #countsFor({ id, ids, group, handler, search }: LetterFilter): number[] {
+    const key = JSON.stringify([id, ids, group, handler, search]);
     const counts = this.#matchCounts.get(key) ?? [];
     this.#matchCounts.delete(key);
     this.#matchCounts.set(key, counts);
@@ -79,8 +80,10 @@ function unpack(block: Uint8Array, { id, group }: LetterFilter): IndexedRow[] {
 
 function matcher(filter: LetterFilter): (row: LetterRow) => boolean {
   const exact = (['id', 'group', 'handler'] as const).filter((field) => filter[field] !== undefined);
-  const search = filter.search?.toLowerCase();
+  const { search } = filter;
+  const ids = filter.ids && new Set(filter.ids);
   return (row) =>
     exact.every((field) => row[field] === filter[field]) &&
-    (search === undefined || [row.id, row.key, row.reason].some((text) => text?.toLowerCase().includes(search)));
+    (ids?.has(row.id) ?? true) &&
+    (search === undefined || matchesSearch(row, search));
 }

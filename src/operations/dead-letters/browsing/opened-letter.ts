@@ -9,12 +9,11 @@ import { parseLossless } from '../../../schemas/lossless-json-codec.js';
 import { installedAutoCodec } from '../../installed-codec.js';
 import { jsonEncoder } from '../../json-encoder.js';
 import { isJson } from '../../json-input.js';
+import { indentJson, toEditableJson } from '../../json-text.js';
 import { renderValue } from '../../render-value.js';
 import { Payloads } from '../payloads.js';
 import type { StoredLetter } from '../stored-letter.js';
 import type { DeadLetter } from '../types.js';
-import { indentJson, jsonOf } from './json-text.js';
-import { summary } from './letter-index.js';
 import type { LetterDetail } from './types.js';
 
 const MAX_EDITED_LENGTH = 64 * 1024;
@@ -55,12 +54,12 @@ export class OpenedLetter {
 
   async detail(): Promise<LetterDetail> {
     const { bytes, orderingKey, properties, ...facts } = this.stored.describe();
-    const shown = (text: string): string => summary(this.stored, text, MAX_FIELD_LENGTH);
+    const shown = (text: string): string => this.stored.summary(text, MAX_FIELD_LENGTH);
     const optional = (text: string | undefined): string | undefined => text && shown(text);
     const lockedBecause = await this.#lockedBecause();
     return {
       ...facts,
-      fingerprint: shown(facts.fingerprint),
+      fingerprint: shown(this.stored.redactedFingerprint),
       key: optional(facts.key),
       reason: optional(facts.reason),
       stack: optional(facts.stack),
@@ -111,7 +110,7 @@ export class OpenedLetter {
     const mayBeJson = schema === undefined || schema.type === 'json';
     if (text !== undefined && mayBeJson && isJson(text))
       return { text, format: isValue ? 'json' : 'text', isRendered: false };
-    if (isValue) return { text: jsonOf(payload), format: 'json', isRendered: true };
+    if (isValue) return { text: toEditableJson(payload), format: 'json', isRendered: true };
     return {
       text: text ?? this.#bytes.toString('base64'),
       format: text === undefined ? 'base64' : 'text',

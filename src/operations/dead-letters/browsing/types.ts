@@ -15,6 +15,7 @@ export interface LetterRow extends Pick<DeadLetter, 'id' | 'handler' | 'key' | '
 
 export interface LetterFilter {
   readonly id?: string | undefined;
+  readonly ids?: readonly string[] | undefined;
   readonly group?: string | undefined;
   readonly handler?: string | undefined;
   /** Part of the id, key or reason, in any letter case. */
@@ -65,11 +66,9 @@ export interface LetterDetail extends Omit<DeadLetter, Undisplayed> {
   readonly editing: { readonly text: string } | { readonly lockedBecause: string };
 }
 
-export interface ChangeRequest {
+/** Selects one letter by `id`, or the letters that match all other filters. */
+export interface ChangeRequest extends LetterFilter {
   readonly action: 'redrive' | 'purge';
-  /** Set either `group` or `id`. */
-  readonly group?: string | undefined;
-  readonly id?: string | undefined;
   /** The letter's `editing.text`, with changes. */
   readonly payload?: string | undefined;
 }
@@ -83,14 +82,20 @@ export interface ChangeSettings {
 export interface LetterChange {
   readonly id: string;
   readonly action: ChangeRequest['action'];
+  /** The first of `topics`. */
   readonly topic: string;
+  readonly topics: readonly string[];
   readonly group: string | undefined;
   readonly letter: string | undefined;
+  readonly ids: readonly string[] | undefined;
+  readonly search: string | undefined;
+  readonly cause: string | undefined;
+  readonly fingerprint: string | undefined;
   readonly handler: string | undefined;
   readonly reason: string | undefined;
   readonly isEdited: boolean;
   readonly state: 'counting' | 'counted' | 'running' | 'cancelling' | 'done' | 'cancelled' | 'failed';
-  readonly counted?: Pick<DeadLetterResult, 'selected' | 'skipped' | 'routes' | 'problems'> | undefined;
+  readonly counted?: Pick<DeadLetterResult, 'selected' | 'skipped' | 'routes' | 'problems' | 'reasons'> | undefined;
   readonly progress?: DeadLetterProgress | undefined;
   readonly confirmedAtMs?: number | undefined;
   readonly error?: string | undefined;

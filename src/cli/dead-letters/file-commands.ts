@@ -1,0 +1,87 @@
+// `pulsework dead-letters export | import`.
+import { open } from 'node:fs/promises';
+import { resolve } from 'node:path';
+import { pipeline } from 'node:stream/promises';
+import type { Command } from 'commander';
+import { toError } from '../../core/base/errors.js';
+import { InputError, type ByteSource } from '../../operations/text-lines.js';
+import { rejectRepeatedOptions } from '../arguments.js';
+import type { Cli } from '../cli.js';
+import { CliError, EXIT } from '../exit-codes.js';
+import { escapeText } from '../output.js';
+import { countText, openDeadLetters, queryOf, withFilters, type SelectionFlags } from './selection.js';
+
+interface ImportFlags {
+  readonly subscription?: string;
+  readonly dryRun?: boolean;
+}
+
+export function addFileCommands(group: Command, cli: Cli): void {
+  const command = (usage: string, description: string, example: string): Command =>
+    cli.command(group, usage, { description, examples: [`pulsework dead-letters ${example}`] });
+  withFilters(command('export [ids...]', 'Write complete letters as NDJSON.', 'export --output letters.ndjson'))
+    .option('-o, --output <file>', 'a new file to write (default: standard output)')
+    .action((ids: string[], flags: SelectionFlags) => exportLetters(cli, ids, flags));
+  const importCommand = command(
+    'import <file>',
+    'Restore exported letters; - reads standard input.',
+    'import letters.ndjson',
+  )
+    .option('--subscription <name>', 'the subscription that retains the letters (default: the original one)')
+    .option('--dry-run', 'check and count the letters and change nothing');
+  rejectRepeatedOptions(importCommand).action((file: string, flags: ImportFlags) => importLetters(cli, file, flags));
+}
+
+async function exportLetters(cli: Cli, ids: string[], flags: SelectionFlags & { output?: string }): Promise<void> {
+  const letters = await openDeadLetters(cli);
+  let exported = 0;
+  async function* lines(): AsyncGenerator<string> {
+    for await (const line of letters.export(queryOf(cli, flags, ids))) {
+      exported += 1;
+      yield `${escapeText(line.trimEnd())}\n`;
+    }
+  }
+  if (flags.output === undefined) {
+    for await (const line of lines()) {
+      cli.out.clearProgress();
+      cli.host.stdout.write(line);
+      await cli.out.drained();
+    }
+    return;
+  }
+  const path = resolve(cli.host.cwd, flags.output);
+  // An earlier export may be the only copy of purged letters, and payloads are written decrypted.
+  const file = await open(path, 'wx', 0o600).catch((error: unknown) => {
+    throw new CliError(`cannot create the export: ${toError(error).message}; choose another --output`, EXIT.usage);
+  });
+  await pipeline(lines, file.createWriteStream({ flush: true })).catch((error: unknown) => {
+    cli.out.note(`${path} is incomplete. Delete it and export again.`);
+    throw error;
+  });
+  cli.report({ exported, path }, () => cli.out.line(`Exported ${countText(exported)} to ${path}`));
+}
+
+async function importLetters(cli: Cli, file: string, { subscription, dryRun = false }: ImportFlags): Promise<void> {
+  const input = await inputOf(cli, file);
+  const letters = await openDeadLetters(cli);
+  const { imported, existing, failure } = await letters.import({ input, subscription, dryRun, signal: cli.signal });
+  const skipped = existing === 0 ? '' : ` Skipped ${existing} that ${existing === 1 ? 'is' : 'are'} already there.`;
+  cli.report(
+    { imported, existing, dryRun, failure: failure && { line: failure.line, message: failure.error.message } },
+    () => cli.out.line(`${dryRun ? 'Would import' : 'Imported'} ${countText(imported)}.${skipped}`),
+  );
+  if (failure === undefined) return;
+  if (imported > 0 && !dryRun) cli.out.note('You can repeat the import. It skips the letters that are already there.');
+  const { error, line } = failure;
+  if (line === undefined) throw error;
+  throw new CliError(`line ${line}: ${error instanceof InputError ? error.problem : error.message}`);
+}
+
+async function inputOf(cli: Cli, file: string): Promise<ByteSource> {
+  if (file === '-') return cli.host.stdin;
+  const handle = await open(resolve(cli.host.cwd, file)).catch((error: unknown) => {
+    throw new CliError(`cannot read the export: ${toError(error).message}`, EXIT.usage);
+  });
+  cli.defer(() => handle.close());
+  return handle.createReadStream();
+}

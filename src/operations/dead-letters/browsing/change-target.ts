@@ -1,0 +1,48 @@
+// Turns the selection on a dashboard page into the query and the topics of a redrive or purge.
+import { ConfigurationError, PulseworkError } from '../../../core/base/errors.js';
+import type { RedriveOptions } from '../types.js';
+import type { LetterBrowser } from './letter-browser.js';
+import type { ChangeRequest, LetterChange } from './types.js';
+
+interface Target extends Pick<LetterChange, 'topic' | 'topics' | 'handler' | 'reason' | 'cause' | 'fingerprint'> {
+  readonly options: RedriveOptions;
+}
+
+/** @throws ConfigurationError, PulseworkError ILLEGAL_STATE */
+export async function targetOf(request: ChangeRequest, browser: LetterBrowser): Promise<Target> {
+  const { id, ids, group, handler, search, payload } = request;
+  const hasFilter = [ids, group, handler, search].some((filter) => filter !== undefined);
+  if (id !== undefined && !hasFilter) return letterTarget(id, payload, browser);
+  if (!hasFilter || id !== undefined || payload !== undefined)
+    throw new ConfigurationError([
+      'set "group", "handler", "search" or "ids", or else "id" with an optional "payload"',
+    ]);
+  const found = group === undefined ? undefined : browser.group(group);
+  const topics = await browser.topicsOf({ ids, group, handler, search });
+  const [topic] = topics;
+  if (topic === undefined || (group !== undefined && found === undefined)) throw notListed();
+  const { reason, cause, fingerprint } = found?.group ?? {};
+  const options = { ids, handler, search, ...found?.query };
+  return { topic, topics, handler: found?.group.handler ?? handler, reason, cause, fingerprint, options };
+}
+
+async function letterTarget(id: string, payload: string | undefined, browser: LetterBrowser): Promise<Target> {
+  const opened = await browser.open(id);
+  if (opened === undefined) throw notListed();
+  const letter = opened.stored;
+  const { queue, handler, reason, cause, redactedFingerprint } = letter;
+  return {
+    topic: queue.topic,
+    topics: [queue.topic],
+    handler,
+    reason: reason && letter.summary(reason),
+    cause: letter.summary(cause),
+    fingerprint: letter.summary(redactedFingerprint),
+    options: { ids: [id], ...(payload !== undefined && { payload: await opened.encode(payload) }) },
+  };
+}
+
+function notListed(): PulseworkError {
+  const message = 'the selected letters are no longer listed; they may have been redriven or purged';
+  return new PulseworkError('ILLEGAL_STATE', message);
+}

@@ -1,0 +1,119 @@
+// Writes and reads the lines of a dead letter export.
+import type { EncodedMessage } from '../../core/message/message.js';
+import { areProperties, copyProperties } from '../../core/message/properties.js';
+import { isSchemaInfo } from '../../core/message/schema-info.js';
+import { fullTopicName, withoutPartition } from '../../core/message/topic-name.js';
+import { WITHHELD_REASON } from '../../core/outcome/dead-letter.js';
+import { toJson } from '../json-text.js';
+import type { StoredLetter } from './stored-letter.js';
+import type { DeadLetter } from './types.js';
+
+/** A line without a format is a `DeadLetter`. Format 1 adds the fields of `exportLine`. */
+const FORMAT = 1;
+const MAX_TIME_MS = 8.64e15;
+
+export interface ExportedLetter extends Pick<DeadLetter, 'id' | 'topic' | 'subscription' | 'failedAtMs'> {
+  /** The subscription of the dead letter topic from which the letter was exported. */
+  readonly retainedBy: string | undefined;
+  readonly message: EncodedMessage;
+}
+
+export function exportLine({ message, queue }: StoredLetter, letter: DeadLetter): string {
+  return toJson({
+    format: FORMAT,
+    ...letter,
+    retainedBy: queue.subscription,
+    keyIsBinary: message.key instanceof Uint8Array || undefined,
+    encryptWith: message.producer?.encryptWith,
+  });
+}
+
+/** @param text valid JSON. @throws an error that says what is wrong with the letter. */
+export function readExportLine(text: string): ExportedLetter {
+  const line: unknown = JSON.parse(text);
+  if (typeof line !== 'object' || line === null || !('topic' in line && 'bytes' in line))
+    throw new TypeError('this is not a dead letter; import a file that "pulsework dead-letters export" wrote');
+  const fields = new Fields(line);
+  const format = fields.optional('format', 'a number', isNumber) ?? FORMAT;
+  if (format > FORMAT)
+    throw new TypeError(`the export has format ${format}, but this release reads format ${FORMAT}; upgrade Pulsework`);
+  if (fields.optional('payloadError', 'a string', isString)?.startsWith('the letter cannot be read') === true)
+    throw new TypeError('the letter was unreadable when it was exported, so it cannot be restored; remove this line');
+  return {
+    id: fields.required('id', 'a string', isString),
+    topic: withoutPartition(fullTopicName(fields.required('topic', 'a string', isString))),
+    subscription: fields.optional('subscription', 'a string', isString),
+    retainedBy: fields.optional('retainedBy', 'a string', isString),
+    failedAtMs: fields.required('failedAtMs', 'epoch milliseconds', isTime),
+    message: messageOf(fields),
+  };
+}
+
+function messageOf(fields: Fields): EncodedMessage {
+  const properties = copyProperties(fields.required('properties', 'an object with string values', areProperties));
+  const key = fields.optional('key', 'a string', isString);
+  const isBinary = fields.optional('keyIsBinary', 'true or false', (value) => typeof value === 'boolean') === true;
+  const encryptWith = fields.optional('encryptWith', 'an array of key names', isStrings);
+  if (encryptWith === undefined && properties['pulsework-reason'] === WITHHELD_REASON)
+    throw new TypeError(
+      'the letter was encrypted, but the export does not name its keys; add "encryptWith": ["key-name"] to the line, or [] to import it unencrypted',
+    );
+  return {
+    payload: fields.bytes('bytes') ?? null,
+    key: key !== undefined && isBinary ? Buffer.from(key, 'base64') : key,
+    orderingKey: fields.bytes('orderingKey'),
+    eventTimeMs: fields.optional('eventTimeMs', 'epoch milliseconds', isNumber),
+    schema: fields.optional('schema', 'an object with "type" and "definition"', isSchemaInfo),
+    properties,
+    ...(encryptWith !== undefined && encryptWith.length > 0 && { producer: { encryptWith } }),
+  };
+}
+
+type Guard<T> = (value: unknown) => value is T;
+
+/** Its errors never quote a value, which could be a secret. */
+class Fields {
+  readonly #line: Readonly<Record<string, unknown>>;
+
+  constructor(line: object) {
+    this.#line = line as Record<string, unknown>;
+  }
+
+  required<T>(name: string, expected: string, isValid: Guard<T>): T {
+    const value = this.#line[name];
+    if (isValid(value)) return value;
+    throw new TypeError(`"${name}" must be ${expected}`);
+  }
+
+  /** Tools that rewrite JSON often turn a missing field into null. */
+  optional<T>(name: string, expected: string, isValid: Guard<T>): T | undefined {
+    return (this.#line[name] ?? null) === null ? undefined : this.required(name, expected, isValid);
+  }
+
+  bytes(name: string): Uint8Array | undefined {
+    const value = this.optional(name, 'an object with valid "base64" text', isBytes);
+    return value && Buffer.from(value.base64, 'base64');
+  }
+}
+
+function isString(value: unknown): value is string {
+  return typeof value === 'string';
+}
+
+function isStrings(value: unknown): value is readonly string[] {
+  return Array.isArray(value) && value.every(isString);
+}
+
+function isNumber(value: unknown): value is number {
+  return typeof value === 'number';
+}
+
+function isTime(value: unknown): value is number {
+  return isNumber(value) && Math.abs(value) <= MAX_TIME_MS;
+}
+
+/** Node skips invalid characters, which would silently change the payload. */
+function isBytes(value: unknown): value is { readonly base64: string } {
+  const { base64 } = value as { readonly base64?: unknown };
+  return isString(base64) && Buffer.from(base64, 'base64').toString('base64') === base64;
+}

@@ -1,0 +1,48 @@
+// Derives the fingerprint of a group from a stored letter, so that letters of every release are grouped alike.
+import type { MessageProperties } from '../../core/message/properties.js';
+
+/** Pulsework stores at most this much of a reason. Other producers may store megabytes. */
+const MAX_LENGTH = 2_048;
+const WORD = /[^\s"'`<>()[\]{},;=]+/g;
+const ID_CHARACTERS = /(?<![a-z\d#])[a-z\d#]{6,}/gi;
+
+/**
+ * The stored fingerprint of an error names only its class and function, so the normalised reason is added. The result
+ * never equals the stored fingerprint of another group, because both work as filters.
+ */
+export function groupFingerprint(properties: MessageProperties): string {
+  const stored = properties['pulsework-fingerprint']?.slice(0, MAX_LENGTH);
+  const reason = properties['pulsework-reason'];
+  const errorName = properties['pulsework-error-name'];
+  if (reason === undefined) return stored ?? 'unknown';
+  if (errorName !== undefined && stored?.startsWith(`${errorName}: `) === true)
+    return `${errorName} - ${normalizeReason(reason)}`;
+  if (stored === undefined || errorName !== undefined || namesFunction(stored, reason))
+    return `${stored ?? 'unknown'} - ${normalizeReason(reason)}`;
+  // Earlier releases derived the fingerprint from the reason before redacting it.
+  return normalizeReason(reason.includes('[redacted]') ? reason : stored);
+}
+
+function namesFunction(stored: string, reason: string): boolean {
+  return /^\S+ at \S/.test(stored) && !/^\S+ at \S/.test(reason);
+}
+
+/** Replaces email addresses, ids and numbers with `#`. Words stay, so that unrelated errors stay apart. */
+export function normalizeReason(reason: string): string {
+  const text = reason.slice(0, MAX_LENGTH);
+  return (text.includes('@') ? text.replace(WORD, (word) => (isEmailAddress(word) ? '#' : word)) : text)
+    .replace(/[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}/gi, '#')
+    .replace(ID_CHARACTERS, (run: string, at: number, whole: string) => (isId(run, whole[at - 1]) ? '#' : run))
+    .replace(/[\d#]+(?:[.,:-][\d#]+)*/g, '#');
+}
+
+function isEmailAddress(word: string): boolean {
+  const at = word.indexOf('@');
+  return at > 0 && !word.includes('/') && word.includes('.', at);
+}
+
+/** Accepts `7f3c9a2b` and the end of `cus_NffrFeUfNVHib`, but not `Base64Error`. */
+function isId(run: string, before: string | undefined): boolean {
+  if (/[\d#][a-z]+[\d#]/i.test(run) || /^(?=.*[\d#])[\da-f#]{8,}$/i.test(run)) return true;
+  return before === '_' && run.length >= 12 && /[A-Z]/.test(run) && /[a-z]/.test(run);
+}

@@ -1,0 +1,159 @@
+// Returns exported letters to their dead letter topics. A letter that is still there is not published again.
+import { toError } from '../../core/base/errors.js';
+import { OptionChecker } from '../../core/base/options.js';
+import { CopyPublisher } from '../../core/client/message-copies.js';
+import { parseMessageId } from '../../core/message/message-id.js';
+import { IMPORTED_FROM } from '../../core/outcome/dead-letter.js';
+import type { BrowsingTransport } from '../../ports/backlog-browsing.js';
+import type { StartPlan } from '../../runtime/plan/start-checks.js';
+import { readJsonRecords, type JsonRecord } from '../json-input.js';
+import { InputError } from '../text-lines.js';
+import { BacklogCursor, type CursorServices } from './backlog-cursor.js';
+import { readExportLine, type ExportedLetter } from './export-format.js';
+import { prepareMove } from './moved-letters.js';
+import { TopicDirectory, importQueues, type Queue } from './queues.js';
+import { StoredLetter } from './stored-letter.js';
+import type { DeadLetterImportOptions, DeadLetterImportResult } from './types.js';
+
+const MAX_PENDING = 500;
+const MAX_PENDING_BYTES = 16 * 1024 * 1024;
+
+type Identity = Pick<ExportedLetter, 'id' | 'failedAtMs'>;
+
+/** Another broker may have given the same id to another letter, so a letter's identity includes more. */
+class Contents {
+  readonly #ids: Set<string> = new Set();
+  readonly #identities: Set<string> = new Set();
+
+  /** @param importedId the id in an export, if the letter was imported under another one. */
+  add({ id, failedAtMs }: Identity, importedId: string = id): void {
+    this.#ids.add(id);
+    for (const each of [id, importedId]) this.#identities.add(`${each} ${failedAtMs}`);
+  }
+
+  has({ id, failedAtMs }: Identity): boolean {
+    return this.#identities.has(`${id} ${failedAtMs}`);
+  }
+
+  hasId(id: string): boolean {
+    return this.#ids.has(id);
+  }
+}
+
+export class LetterImport {
+  readonly #start: StartPlan;
+  readonly #options: DeadLetterImportOptions;
+  readonly #services: CursorServices;
+  readonly #directory: TopicDirectory;
+  readonly #copies: CopyPublisher;
+  readonly #queues: Map<string, readonly Queue[]> = new Map();
+  readonly #contents: Map<string, Contents> = new Map();
+  /** They stay open, so that no other operation changes a queue during the import. */
+  readonly #cursors: BacklogCursor[] = [];
+  readonly #receipts: Promise<unknown>[] = [];
+  #pendingBytes = 0;
+  #imported = 0;
+  #existing = 0;
+  #failure: DeadLetterImportResult['failure'];
+
+  /** @throws ConfigurationError */
+  constructor(start: StartPlan, transport: BrowsingTransport, options: DeadLetterImportOptions) {
+    checkOptions(options);
+    const { signal = new AbortController().signal } = options;
+    const consumerName = start.context.consumerName('dead-letters');
+    this.#start = start;
+    this.#options = options;
+    this.#services = { transport, clock: start.options.clock, signal, consumerName };
+    this.#directory = new TopicDirectory(transport);
+    this.#copies = new CopyPublisher(transport);
+  }
+
+  async run(): Promise<DeadLetterImportResult> {
+    try {
+      for await (const record of readJsonRecords(this.#options.input)) {
+        this.#services.signal.throwIfAborted();
+        if (this.#failure !== undefined) break;
+        await this.#import(record);
+      }
+    } catch (error) {
+      this.#failure ??= { error: toError(error), line: error instanceof InputError ? error.line : undefined };
+    }
+    await Promise.all(this.#receipts);
+    await this.#copies.close();
+    await Promise.allSettled(this.#cursors.map((cursor) => cursor.close()));
+    return { imported: this.#imported, existing: this.#existing, failure: this.#failure };
+  }
+
+  async #import({ text, line }: JsonRecord): Promise<void> {
+    const [letter, queue] = await this.#read(text, line);
+    const { id, failedAtMs, message } = letter;
+    const contents = await this.#contentsOf(queue);
+    if (contents.has(letter)) return void (this.#existing += 1);
+    const isIdTaken = contents.hasId(id);
+    contents.add(letter);
+    if (this.#options.dryRun === true) return void (this.#imported += 1);
+    const copy = isIdTaken ? { ...message, properties: { ...message.properties, [IMPORTED_FROM]: id } } : message;
+    const move = { id: isIdTaken ? undefined : id, failedAtMs, subscription: queue.subscription };
+    const publish = await prepareMove(this.#copies, queue.topic, copy, move);
+    const receipt = publish().then(
+      () => (this.#imported += 1),
+      (error: unknown) => (this.#failure ??= { error: toError(error), line }),
+    );
+    this.#pendingBytes += message.payload?.length ?? 0;
+    if (this.#receipts.push(receipt) < MAX_PENDING && this.#pendingBytes < MAX_PENDING_BYTES) return;
+    await Promise.all(this.#receipts.splice(0));
+    this.#pendingBytes = 0;
+  }
+
+  async #read(text: string, line: number): Promise<[ExportedLetter, Queue]> {
+    try {
+      const letter = readExportLine(text);
+      return [letter, await this.#queueOf(letter)];
+    } catch (error) {
+      throw new InputError(line, toError(error).message);
+    }
+  }
+
+  async #queueOf({ id, topic, subscription, retainedBy, failedAtMs, message }: ExportedLetter): Promise<Queue> {
+    const subscriptions = { named: this.#options.subscription ?? retainedBy, fallback: subscription };
+    const key = JSON.stringify([topic, subscriptions]);
+    const queues = this.#queues.get(key) ?? (await importQueues(this.#start, this.#directory, topic, subscriptions));
+    this.#queues.set(key, queues);
+    const received = {
+      ...message,
+      id: parseMessageId(id),
+      publishTimeMs: failedAtMs,
+      redeliveryCount: 0,
+      connection: 0,
+    };
+    const stored = queues.map((queue) => new StoredLetter(received, queue)).find(({ isVisible }) => isVisible);
+    if (stored !== undefined && (stored.queue.isRecognized || stored.originTopic !== undefined)) return stored.queue;
+    throw new TypeError(`${topic} is not a dead letter topic; pass the config of its application`);
+  }
+
+  async #contentsOf(queue: Queue): Promise<Contents> {
+    const key = `${queue.topic} ${queue.subscription}`;
+    const known = this.#contents.get(key);
+    if (known !== undefined) return known;
+    const contents = new Contents();
+    this.#contents.set(key, contents);
+    if (this.#options.dryRun === true && !(await this.#directory.has(queue.topic))) return contents;
+    const cursor = await BacklogCursor.open(queue, this.#services);
+    this.#cursors.push(cursor);
+    for (let entry = await cursor.next(); entry !== undefined; entry = await cursor.next())
+      for (const letter of entry.map((message) => new StoredLetter(message, queue)))
+        if (letter.isVisible) contents.add(letter, letter.message.properties[IMPORTED_FROM]);
+    this.#services.signal.throwIfAborted();
+    return contents;
+  }
+}
+
+function checkOptions(options: DeadLetterImportOptions): void {
+  const check = new OptionChecker('import');
+  check.options(options, ['input', 'subscription', 'dryRun', 'signal']);
+  check.throwIfAny();
+  check.required(options, { input: 'a stream of bytes' });
+  check.nonEmptyString('subscription', options.subscription);
+  check.boolean('dryRun', options.dryRun);
+  check.throwIfAny();
+}
