@@ -1,6 +1,6 @@
 // All terminal output. Control characters are escaped and credentials are masked here, so commands need not do either.
 import type { Writable } from 'node:stream';
-import { stringifyLossless } from '../schemas/lossless-json-codec.js';
+import { toJson } from '../operations/json-text.js';
 import { systemClock } from '../system/system-clock.js';
 import type { Host } from './host.js';
 
@@ -18,20 +18,6 @@ export function escapeText(text: string): string {
   return text.replace(UNSAFE, (found) =>
     found === '\n' ? '\\n' : `\\u${found.charCodeAt(0).toString(16).padStart(4, '0')}`,
   );
-}
-
-/** One line of JSON. A bigint keeps its digits, bytes become `{ base64 }`, and a Map or Set becomes an array. */
-export function toJson(value: unknown): string {
-  return stringifyLossless(plain(value ?? null));
-}
-
-function plain(value: unknown): unknown {
-  if (typeof value === 'number' && !Number.isFinite(value)) return String(value);
-  if (typeof value !== 'object' || value === null) return value;
-  if (value instanceof Uint8Array) return { base64: Buffer.from(value).toString('base64') };
-  if (Symbol.iterator in value) return Array.from(value as Iterable<unknown>, plain);
-  if (typeof (value as { toJSON?: unknown }).toJSON === 'function') return value;
-  return Object.fromEntries(Object.entries(value).map(([name, field]) => [name, plain(field)]));
 }
 
 export class Output {

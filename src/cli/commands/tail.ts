@@ -6,7 +6,7 @@ import { tailTopic, type TailOptions, type TailedMessage } from '../../operation
 import { consoleLogger } from '../../system/console-logger.js';
 import { pointInTime, positiveInteger } from '../arguments.js';
 import type { Cli } from '../cli.js';
-import { toJson } from '../output.js';
+import { toJson } from '../../operations/json-text.js';
 
 interface Options {
   readonly from?: TailOptions['from'];
