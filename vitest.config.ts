@@ -66,6 +66,7 @@ export default defineConfig({
     ],
     // The projects share source files, so each file is compiled once and cached.
     experimental: { fsModuleCache: true },
+    coverage: { include: ['src/**/*.ts', 'decorators/*.ts'], reporter: ['text-summary', 'html'] },
     passWithNoTests: false,
     sequence: { sequencer: LongestFirst },
     // All of them: vitest leaves one processor free, which is half of a small machine.

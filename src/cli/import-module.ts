@@ -29,6 +29,8 @@ async function registerTypeScript(path: string): Promise<void> {
       EXIT.usage,
     );
   });
+  // Every config imports these, and a module costs three times as much once it has to pass through tsx's hooks.
+  await Promise.all([import('../index.js'), import('../operations.js')]);
   // oxlint-disable-next-line typescript/no-deprecated -- tsx installs its CommonJS hook here
   const { extensions } = createRequire(path);
   const native = extensions['.js'];

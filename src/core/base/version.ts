@@ -1,2 +1,2 @@
-/** The version of this package, written on dead letters. A test compares it with package.json. */
-export const VERSION = '0.0.0';
+/** The version in dead letters, telemetry and `--version`. `npm version` copies it from package.json. */
+export const VERSION = '1.0.0';

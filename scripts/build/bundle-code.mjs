@@ -1,0 +1,58 @@
+// Bundles the compiled modules, because Node spends more time on finding and linking files than on running them. Nothing is
+// minified, and a chunk has the name of one of its modules, so stack traces are readable without source maps.
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { build as convert } from 'esbuild';
+import { build } from 'rolldown';
+import { CHUNKS, COMMONJS, DIST, ENTRY_POINTS, PROGRAM, isPackage } from './package-layout.mjs';
+
+/** @param {string} compiled the compiler's output folder */
+export async function bundleCode(compiled) {
+  const { output } = await build({
+    cwd: compiled,
+    input: Object.fromEntries([...ENTRY_POINTS, PROGRAM].map((name) => [name, `./${name}.js`])),
+    external: isPackage,
+    platform: 'node',
+    preserveEntrySignatures: 'strict',
+    treeshake: { moduleSideEffects: false },
+    output: {
+      dir: DIST,
+      chunkFileNames: `${CHUNKS}/[name].js`,
+      minifyInternalExports: false,
+      // Classes with equal names keep them: logs and dead letters show the class of an error.
+      keepNames: true,
+      // Editors read docstrings from the declarations.
+      comments: { jsdoc: false },
+    },
+  });
+  await emitCommonJs(libraryChunks(output).map((file) => join(DIST, file)));
+}
+
+/**
+ * The chunks that an entry point can load. The rest belongs to the CLI, which only Node runs.
+ * @param {readonly import('rolldown').OutputChunk[]} chunks
+ */
+function libraryChunks(chunks) {
+  const byFile = new Map(chunks.map((chunk) => [chunk.fileName, chunk]));
+  const reachable = new Set(ENTRY_POINTS.map((name) => `${name}.js`));
+  for (const file of reachable) {
+    const { imports, dynamicImports } = byFile.get(file);
+    for (const imported of [...imports, ...dynamicImports]) if (byFile.has(imported)) reachable.add(imported);
+  }
+  return [...reachable];
+}
+
+/** @param {string[]} modules */
+async function emitCommonJs(modules) {
+  await convert({
+    entryPoints: modules,
+    outbase: DIST,
+    outdir: COMMONJS,
+    format: 'cjs',
+    platform: 'node',
+    // Jest rejects import() unless Node runs with an experimental flag.
+    supported: { 'dynamic-import': false },
+    logOverride: { 'empty-import-meta': 'error' },
+  });
+  writeFileSync(join(COMMONJS, 'package.json'), '{ "type": "commonjs", "sideEffects": false }\n');
+}
