@@ -8,6 +8,7 @@ import { orderingWireBenchmark } from './wire/ordering-wire-benchmark.js';
 import { recoveryBenchmark } from './broker/recovery-benchmark.js';
 import { relayBenchmarks } from './outbox/relay-benchmark.js';
 import { runtimeBenchmark } from './runtime/runtime-benchmark.js';
+import { startupBenchmark } from './package/startup-benchmark.js';
 import { telemetryBenchmark } from './telemetry/telemetry-benchmark.js';
 import { trackerBenchmark } from './runtime/tracker-benchmark.js';
 import { transactionalBenchmark } from './runtime/transactional-benchmark.js';
@@ -50,4 +51,5 @@ export const BENCHMARKS: readonly Benchmark[] = [
   ...chainBenchmarks,
   workflowBenchmark,
   workflowSleepersBenchmark,
+  startupBenchmark,
 ];
