@@ -4,6 +4,7 @@ import {
   ConfigurationError,
   type BatchHandlerFunction,
   type BatchOptions,
+  type CheckedDecorator,
   type HandlerFunction,
   type HandlerOptions,
   type PayloadOf,
@@ -47,14 +48,8 @@ export type BatchMethodDecorator<Payload> = <Method extends BatchHandlerFunction
   descriptor: TypedPropertyDescriptor<Method>,
 ) => void;
 
-/** The signature that the compiler uses without `experimentalDecorators`. */
-type StandardDecorator<Method> = (
-  method: Method,
-  context: { readonly kind: 'method'; readonly static: false; readonly private: false },
-) => void;
-
-type SingleDecorator<Payload> = StandardDecorator<HandlerFunction<Payload>> & HandlerMethodDecorator<Payload>;
-type BatchDecorator<Payload> = StandardDecorator<BatchHandlerFunction<Payload>> & BatchMethodDecorator<Payload>;
+type SingleDecorator<Payload> = CheckedDecorator<HandlerFunction<Payload>>;
+type BatchDecorator<Payload> = CheckedDecorator<BatchHandlerFunction<Payload>>;
 
 /**
  * Subscribes a method to `source`: a topic, an array of topics, a topic name or `{ pattern }`. The payload type comes
@@ -75,16 +70,17 @@ export function Subscribe<Schema extends StandardSchemaV1>(
   source: string | { readonly pattern: RegExp },
   options: SingleOptions & SourcePayload<Schema> & { readonly payload: Schema },
 ): SingleDecorator<StandardSchemaV1.InferOutput<Schema>>;
-// The most common overload is last, because the compiler reports that one when none matches.
 export function Subscribe<const S extends Source, T = unknown>(
   source: S,
   options?: SingleOptions & SourceCodec<T>,
 ): SingleDecorator<PayloadOf<S, T>>;
-export function Subscribe(
-  source: Source,
-  options: SubscribeOptions & SourcePayload = {},
-): SingleDecorator<never> & BatchDecorator<never> {
-  return (target: object, method: string | symbol | object, descriptor?: unknown) => {
+// The compiler reports the last overload when none matches, so this one accepts every valid combination of options.
+export function Subscribe<const S extends Source>(
+  source: S,
+  options?: SubscribeOptions & (S extends string | { readonly pattern: RegExp } ? SourcePayload : SourceCodec),
+): CheckedDecorator<HandlerFunction<PayloadOf<S>> | BatchHandlerFunction<PayloadOf<S>>>;
+export function Subscribe(source: Source, options: SubscribeOptions & SourcePayload = {}): unknown {
+  return (target: object, method: string | symbol | object, descriptor?: unknown): void => {
     if (typeof method === 'object') {
       const context = method as ClassMemberDecoratorContext;
       return recordMethod(metadataOf(context), { method: context.name, source, options });

@@ -1,11 +1,18 @@
 // Entry point `pulsework/workflow`: durable workflows on a runtime and a store.
-export { Workflow, defineWorkflow, workflowContract } from './workflow/define/definition.js';
+export { Workflow, defineWorkflow } from './workflow/define/define-workflow.js';
+export { Query, Signal, Update } from './workflow/define/decorated-methods.js';
+export { workflowContract } from './workflow/define/definition.js';
+export type { FlowOf } from './workflow/define/flow-of.js';
+export type { QueryOptions } from './workflow/define/contract-types.js';
 export type {
   ChildOptions,
   Compensation,
+  DeclaredQueries,
+  DeclaredSignals,
   DeclaredUpdates,
   FailureOptions,
   Flow,
+  QuerySchemas,
   RaceResult,
   RemoteCompensation,
   RemoteStep,

@@ -17,9 +17,9 @@ export class PassiveWorkflows extends WorkflowClient implements Pick<Workflows, 
     const { runtime, store, unbound, redact } = resolveWorkflowsOptions(options);
     const host = await connectClientHost(runtime, store.name === 'memory' ? unreachableStore() : store, unbound);
     const { clock, idRandom: random, names, capabilities } = host;
-    return new PassiveWorkflows(runtime, host, async (key, name) => {
+    return new PassiveWorkflows(runtime, host, async (call) => {
       // Only a query resolves the workflow's class, so that its dependencies need not be available otherwise.
-      const versions = unbound.filter((workflow) => workflow.name === key.name);
+      const versions = unbound.filter((workflow) => workflow.name === call.key.name);
       const { workflows } = await bindWorkflows(versions, resolverOf(options.resolve));
       const replaying: QueryHost = {
         clock,
@@ -32,7 +32,7 @@ export class PassiveWorkflows extends WorkflowClient implements Pick<Workflows, 
         storeOnce: (what, call) => host.storeOnce(what, call),
         workflowFor: ({ version }) => workflows.find((workflow) => workflow.options.version === version),
       };
-      return runQuery(replaying, key, name);
+      return runQuery(replaying, call);
     });
   }
 
@@ -43,7 +43,6 @@ export class PassiveWorkflows extends WorkflowClient implements Pick<Workflows, 
     this.host = host;
   }
 
-  readonly query: Workflows['query'] = async (workflow, id, name) => this.handle(workflow, id).query(name);
   readonly events: Workflows['events'] = (options) => this.host.feed.listen(options ?? {});
 }
 

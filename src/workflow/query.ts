@@ -1,50 +1,90 @@
 // Answers a query by replaying the workflow's journal and then its pending events. No commands are performed.
 import { toError } from '../core/base/errors.js';
+import { OptionChecker } from '../core/base/options.js';
 import { hasEnded } from '../core/records/workflow-journal.js';
 import type { WorkflowKey } from '../ports/workflow-store.js';
 import { Execution, type ExecutionHost } from './replay/execution.js';
+import type { QueryOptions } from './define/contract-types.js';
+import { querySchemas } from './define/decorated-methods.js';
 import { plainValue } from './define/plain-value.js';
-import { checkedStored } from './define/planned-workflow.js';
-import { WorkflowError, describeKey } from './define/workflow-errors.js';
+import { checkedStored, type DeclaredWorkflow } from './define/planned-workflow.js';
+import { WorkflowError, describeKey, notFound } from './define/workflow-errors.js';
+import type { ActivationParts } from './worker/activation-parts.js';
 import { Inbox } from './worker/inbox.js';
 import { readyEntry } from './worker/new-commands.js';
-import type { WorkflowMachine } from './workflow-machine.js';
 
 const MAX_ASSUMED_RESULTS = 1_000;
 
-export type QueryHost = ExecutionHost & Pick<WorkflowMachine, 'storeOnce' | 'workflowFor' | 'clock' | 'random'>;
+export type QueryHost = ExecutionHost & Pick<ActivationParts, 'storeOnce' | 'workflowFor' | 'clock' | 'random'>;
 
-export async function runQuery(machine: QueryHost, key: WorkflowKey, name: string): Promise<unknown> {
+export interface QueryCall extends QueryOptions {
+  readonly key: WorkflowKey;
+  readonly name: string;
+  /** In its stored form. */
+  readonly input?: unknown;
+}
+
+/** @throws ConfigurationError; WorkflowError WORKFLOW_VALUE_INVALID */
+export function queryCall(key: WorkflowKey, name: string, input: unknown, options: QueryOptions = {}): QueryCall {
+  const check = new OptionChecker('query');
+  check.options(options, ['timeoutMs']);
+  check.durationMs('timeoutMs', options.timeoutMs);
+  check.throwIfAny();
+  return { key, name, input: plainValue(input, `the input of query ${JSON.stringify(name)}`), ...options };
+}
+
+export async function runQuery(machine: QueryHost, call: QueryCall): Promise<unknown> {
+  const { workflow, value } = await answerQuery(machine, call);
+  return queryResult(workflow, call, value);
+}
+
+/** Returns the answer in its stored form, and the definition that gave it. */
+export async function answerQuery(
+  machine: QueryHost,
+  call: QueryCall,
+): Promise<{ readonly workflow: DeclaredWorkflow; readonly value: unknown }> {
+  const { key, name } = call;
   const snapshot = await machine.storeOnce('reading a workflow', (store) => store.read(key));
   const about = { workflow: key };
-  if (snapshot === undefined)
-    throw new WorkflowError('WORKFLOW_NOT_FOUND', `workflow ${describeKey(key)} was not found`, about);
+  if (snapshot === undefined) throw notFound(key);
   const workflow = machine.workflowFor(snapshot.record);
   if (workflow === undefined) {
     const message = `no definition of workflow ${JSON.stringify(key.name)} version ${snapshot.record.version} is registered on this worker`;
     throw new WorkflowError('WORKFLOW_NOT_FOUND', message, about);
   }
+  const input = await checkedStored(querySchemas(workflow.options.queries?.[name]).input, call.input);
+  if ('problem' in input) throw queryError(call, `was rejected: ${input.problem}`);
   const execution = new Execution(workflow, snapshot.record, machine);
   await execution.replay(snapshot.journal);
   if (execution.problem !== undefined) throw execution.problem;
   await applyPendingEvents(execution, new Inbox(hasEnded(snapshot.record.status) ? [] : snapshot.inbox), machine);
-  const answer = execution.queries.get(name);
+  const answer: ((input: unknown) => unknown) | undefined = execution.queries.get(name);
   if (answer === undefined) {
     const known = [...execution.queries.keys()].join(', ') || 'none';
     const message = `workflow ${describeKey(key)} has no query ${JSON.stringify(name)}; registered queries: ${known}`;
     throw new WorkflowError('WORKFLOW_NOT_FOUND', message, about);
   }
-  let value: unknown;
   try {
-    value = plainValue(await answer(), 'it');
+    return { workflow, value: plainValue(await answer(input.value), 'it') };
   } catch (error) {
-    const message = `query ${JSON.stringify(name)} of workflow ${describeKey(key)} cannot be answered: ${toError(error).message}`;
-    throw new WorkflowError('WORKFLOW_VALUE_INVALID', message, { ...about, cause: error });
+    throw queryError(call, `cannot be answered: ${toError(error).message}`, { cause: error });
   }
-  const checked = await checkedStored(workflow.options.queries?.[name], value);
+}
+
+/** Parses a stored answer with the query's result schema. */
+export async function queryResult(
+  workflow: DeclaredWorkflow | undefined,
+  call: QueryCall,
+  stored: unknown,
+): Promise<unknown> {
+  const checked = await checkedStored(querySchemas(workflow?.options.queries?.[call.name]).result, stored);
   if ('value' in checked) return checked.value;
-  const message = `query ${JSON.stringify(name)} of workflow ${describeKey(key)} does not match its schema: ${checked.problem}`;
-  throw new WorkflowError('WORKFLOW_VALUE_INVALID', message, about);
+  throw queryError(call, `does not match its schema: ${checked.problem}`);
+}
+
+function queryError({ key, name }: QueryCall, problem: string, options: ErrorOptions = {}): WorkflowError {
+  const message = `query ${JSON.stringify(name)} of workflow ${describeKey(key)} ${problem}`;
+  return new WorkflowError('WORKFLOW_VALUE_INVALID', message, { workflow: key, ...options });
 }
 
 /** Makes a signal visible to its sender before a worker has recorded it. */

@@ -1,5 +1,5 @@
 // The public workflow client. Changes are sent as events; reads go directly to the store.
-import { describeValue, PulseworkError } from '../core/base/errors.js';
+import { describeValue } from '../core/base/errors.js';
 import { WORKFLOW_STATUSES, hasEnded } from '../core/records/workflow-journal.js';
 import { OptionChecker } from '../core/base/options.js';
 import type { Redact } from '../core/outcome/redaction.js';
@@ -10,19 +10,25 @@ import {
   type WorkflowRecord,
   type WorkflowStore,
 } from '../ports/workflow-store.js';
+import type {
+  OrUnknown,
+  QueryName,
+  QueryOf,
+  QueryOptions,
+  SignalInput,
+  SignalName,
+  UpdateInput,
+  UpdateName,
+  UpdateResult,
+} from './define/contract-types.js';
 import {
   referencedName,
-  type SignalInput,
-  type SignalName,
-  type UpdateInput,
-  type UpdateName,
-  type UpdateResult,
-  type WorkflowClass,
-  type WorkflowDefinition,
   type WorkflowInput,
   type WorkflowReference,
   type WorkflowResult,
 } from './define/definition.js';
+import { queryCall, type QueryCall } from './query.js';
+import { queryWorker } from './remote-query.js';
 import { isStringMap, type EventMessage } from './events/event-message.js';
 import { EventSender } from './event-sender.js';
 import { followProgress } from './follow.js';
@@ -71,7 +77,7 @@ export interface WorkflowClientOptions {
 }
 
 type StartEvent = Extract<EventMessage, { kind: 'start' }>;
-export type Query = (key: WorkflowKey, name: string) => Promise<unknown>;
+export type Query = (call: QueryCall) => Promise<unknown>;
 
 export type ListOptions = Partial<WorkflowFilter>;
 
@@ -113,8 +119,7 @@ export class WorkflowClient {
     const declared = readContracts(contracts, check);
     check.throwIfAny();
     const host = await connectClientHost(runtime, store, declared);
-    const rule = 'a query replays the workflow code, which a client does not have; use an update or search attributes';
-    return new WorkflowClient(runtime, host, () => Promise.reject(new PulseworkError('NOT_SUPPORTED', rule)));
+    return new WorkflowClient(runtime, host, (call) => queryWorker(host, call));
   }
 
   /** Starts workflows at set times. */
@@ -159,9 +164,9 @@ export class WorkflowClient {
    * @example
    * await workflows.signalWithStart(cart, { id: 'user-1', input: {}, signal: 'added', payload: item });
    */
-  async signalWithStart<W extends WorkflowReference, N extends SignalName<W>>(
+  async signalWithStart<W extends WorkflowReference, N extends string, Given = unknown>(
     workflow: W,
-    options: SignalWithStartOptions<WorkflowInput<W>, N, SignalInput<W, N>>,
+    options: SignalWithStartOptions<WorkflowInput<W>, SignalName<W, N>, OrUnknown<SignalInput<W, N>, Given>>,
   ): Promise<HandleOf<W>> {
     const key = this.#startKey(workflow, options, ['signal', 'payload', 'eventId']);
     const [start, signal] = await Promise.all([
@@ -177,11 +182,12 @@ export class WorkflowClient {
   handle<W extends WorkflowReference>(workflow: W, id: string): HandleOf<W> {
     const key = checkedKey(this.#host, workflow, id);
     const signal: WorkflowHandle['signal'] = (...args) => this.signal(key.name, id, ...args);
+    const query: WorkflowHandle['query'] = (...args) => this.query(key.name, id, ...args);
     return {
       ...key,
       result: (options?: ResultOptions) => resultOf(this.#host, key, options) as Promise<WorkflowResult<W>>,
-      signal: signal as HandleOf<W>['signal'],
-      query: (name) => this.#query(key, name),
+      signal,
+      query,
       update: (name, input, options) => this.update(workflow, id, name, input, options),
       retry: (options) => this.retry(key.name, id, options),
       fork: (options) => this.fork(workflow, id, options),
@@ -203,25 +209,11 @@ export class WorkflowClient {
    * @example
    * await workflows.signal(checkout, 'order-1', 'packed', { by: 'dock-3' });
    */
-  signal(
-    workflow: string | WorkflowDefinition | WorkflowClass,
-    id: string,
-    name: string,
-    payload?: unknown,
-    options?: SignalSendOptions,
-  ): Promise<void>;
-  signal<W extends WorkflowReference, N extends SignalName<W>>(
+  async signal<W extends WorkflowReference, N extends string, Given = unknown>(
     workflow: W,
     id: string,
-    name: N,
-    payload?: SignalInput<W, N>,
-    options?: SignalSendOptions,
-  ): Promise<void>;
-  async signal(
-    workflow: WorkflowReference,
-    id: string,
-    name: string,
-    payload?: unknown,
+    name: SignalName<W, N>,
+    payload?: OrUnknown<SignalInput<W, N>, Given>,
     options: SignalSendOptions = {},
   ): Promise<void> {
     const key = checkedKey(this.#host, workflow, id);
@@ -231,6 +223,28 @@ export class WorkflowClient {
       kind: 'signal',
       ...(await this.#createSignal(key, name, payload, options)),
     });
+  }
+
+  /**
+   * Calls the handler registered with `flow.query`. A worker replays the recorded history and runs no steps. `Workflows`
+   * does that itself, and a `WorkflowClient` asks a worker.
+   * @throws WorkflowError WORKFLOW_NOT_FOUND, WORKFLOW_DIVERGED, WORKFLOW_VALUE_INVALID
+   * @throws PulseworkError CALL_TIMED_OUT if no worker answers a client
+   */
+  query<W extends WorkflowReference, N extends string>(
+    workflow: W,
+    id: string,
+    name: QueryName<W, N>,
+    ...args: QueryOf<W, N>['args']
+  ): Promise<QueryOf<W, N>['result']>;
+  async query(
+    workflow: WorkflowReference,
+    id: string,
+    name: string,
+    input?: unknown,
+    options?: QueryOptions,
+  ): Promise<unknown> {
+    return this.#query(queryCall(checkedKey(this.#host, workflow, id), name, input, options));
   }
 
   /**
@@ -442,7 +456,7 @@ function isListCursor(after: unknown): boolean {
 }
 
 /** @throws ConfigurationError; WorkflowError WORKFLOW_NOT_FOUND if the name is not registered */
-export function checkedKey(host: ClientHost, workflow: WorkflowReference, id: string): WorkflowKey {
+function checkedKey(host: ClientHost, workflow: WorkflowReference, id: string): WorkflowKey {
   const name = referencedName(workflow);
   const check = new OptionChecker('workflow');
   check.required({ id }, { id: 'a string' });

@@ -5,13 +5,17 @@ import { OptionChecker, seconds } from '../core/base/options.js';
 import type { WorkflowProgress } from '../ports/workflow-progress.js';
 import type { WorkflowKey, WorkflowRecord } from '../ports/workflow-store.js';
 import type {
+  OrUnknown,
+  QueryName,
+  QueryOf,
+  QueryOptions,
   SignalInput,
   SignalName,
   UpdateInput,
   UpdateName,
   UpdateResult,
-  WorkflowResult,
-} from './define/definition.js';
+} from './define/contract-types.js';
+import type { WorkflowResult } from './define/definition.js';
 import type { ForkOptions, RetryWorkflowOptions } from './rerun.js';
 import type { UpdateOptions } from './update.js';
 import { checkedStored } from './define/planned-workflow.js';
@@ -52,7 +56,7 @@ export interface WorkflowHandle<Out = unknown> {
   /** Sends a signal; see `Workflows.signal`. */
   signal(name: string, payload?: unknown, options?: SignalSendOptions): Promise<void>;
   /** Runs a query; see `Workflows.query`. */
-  query(name: string): Promise<unknown>;
+  query(name: string, input?: unknown, options?: QueryOptions): Promise<unknown>;
   /** Requests cancellation and compensation; see `Workflows.cancel`. */
   cancel(): Promise<void>;
   /** Ends the workflow without compensation; see `Workflows.terminate`. */
@@ -72,13 +76,14 @@ export interface WorkflowHandle<Out = unknown> {
   events(options?: { readonly signal?: AbortSignal | undefined }): AsyncIterableIterator<WorkflowProgress>;
 }
 
-interface ContractSignals<W> {
-  signal<N extends SignalName<W>>(name: N, payload?: SignalInput<W, N>, options?: SignalSendOptions): Promise<void>;
-}
-
 /** A handle that takes its types from the workflow `W`. See `WorkflowClient` for each operation. */
 export interface HandleOf<W> extends WorkflowHandle<WorkflowResult<W>> {
-  signal: W extends { readonly signals: object } ? ContractSignals<W>['signal'] : WorkflowHandle['signal'];
+  signal<N extends string, Given = unknown>(
+    name: SignalName<W, N>,
+    payload?: OrUnknown<SignalInput<W, N>, Given>,
+    options?: SignalSendOptions,
+  ): Promise<void>;
+  query<N extends string>(name: QueryName<W, N>, ...args: QueryOf<W, N>['args']): Promise<QueryOf<W, N>['result']>;
   update<N extends UpdateName<W>>(
     name: N,
     input: UpdateInput<W, N>,

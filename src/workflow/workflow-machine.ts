@@ -28,6 +28,7 @@ import { StrandedWorkflows } from './worker/stranded-workflows.js';
 import { Relay } from './worker/relay.js';
 import { WorkflowCounts } from './worker/workflow-counts.js';
 import { WorkflowTelemetry } from './worker/workflow-telemetry.js';
+import { isQueryWakeUp, queryActivity, queryVersion, requestKeyOf } from './remote-query.js';
 import type { ResolvedWorkflowsOptions } from './workflows-options.js';
 
 /** Lets a lease survive two failed renewals. */
@@ -93,10 +94,8 @@ export class WorkflowMachine implements ActivationParts, IntakeParts, RuntimeExt
     this.heartbeatMs = Math.min(leaseMs / BEATS_PER_LEASE, scanIntervalMs);
     this.owner = `${environment.host}:${environment.processId}-${this.newSeed()}`;
     this.names = [...new Set(bound.workflows.map(({ name }) => name))];
-    this.registered = [
-      ...bound.workflows.map(({ name, options: { version } }) => ({ name, version })),
-      ...controllerVersions(this.names),
-    ];
+    const versions = bound.workflows.map(({ name, options: { version } }) => ({ name, version }));
+    this.registered = [...versions, ...controllerVersions(this.names), ...versions.map(queryVersion)];
     this.changes = options.store.changes;
     this.ends = new EndWatchers(this.changes);
     this.directEvents = new DirectEvents(this, context.publishers);
@@ -142,7 +141,7 @@ export class WorkflowMachine implements ActivationParts, IntakeParts, RuntimeExt
       scanIntervalMs,
       retentionMs,
       onScan,
-      controllerFor: (key) => controllerFor(key, this),
+      controllerFor: (key) => controllerFor(key, this) ?? queryActivity(key, this),
     });
   }
 
@@ -281,6 +280,7 @@ export class WorkflowMachine implements ActivationParts, IntakeParts, RuntimeExt
 
   wake(key: WorkflowKey, terminates: boolean): void {
     this.#activations.wake(key, terminates);
+    if (isQueryWakeUp(key)) this.#activations.wake(requestKeyOf(key));
   }
 
   dispatch(key: WorkflowKey, terminates: boolean): void {

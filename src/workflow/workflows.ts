@@ -1,8 +1,7 @@
 // A workflow worker. It has all operations of a client, and those that need the workflow code.
 import { internalsOf } from '../runtime/runtime.js';
-import type { WorkflowReference } from './define/definition.js';
 import { openStore } from './open-store.js';
-import { WorkflowClient, checkedKey } from './workflow-client.js';
+import { WorkflowClient } from './workflow-client.js';
 import { runQuery } from './query.js';
 import type { ProgressEvent, ProgressOptions } from './worker/progress-feed.js';
 import { WorkflowMachine } from './workflow-machine.js';
@@ -49,16 +48,8 @@ export class Workflows extends WorkflowClient {
   readonly #machine: WorkflowMachine;
 
   private constructor({ runtime }: Pick<WorkflowsOptions, 'runtime'>, machine: WorkflowMachine) {
-    super(runtime, machine, (key, name) => runQuery(machine, key, name));
+    super(runtime, machine, (call) => runQuery(machine, call));
     this.#machine = machine;
-  }
-
-  /**
-   * Calls the handler registered with `flow.query`. Replays the recorded history locally and runs no steps.
-   * @throws WorkflowError WORKFLOW_NOT_FOUND, WORKFLOW_DIVERGED, WORKFLOW_VALUE_INVALID
-   */
-  async query(workflow: WorkflowReference, id: string, name: string): Promise<unknown> {
-    return runQuery(this.#machine, checkedKey(this.#machine, workflow, id), name);
   }
 
   /**

@@ -8,6 +8,7 @@ import type { DeadLetterCause } from '../outcome/failure-report.js';
 import type { Delivery } from './delivery.js';
 import type { DeliveryPauseOptions } from './delivery-pause.js';
 import type { FairnessOptions } from './fairness.js';
+import type { NoOutcome, Verdict } from './method-checks.js';
 import type { EncodedMessage } from '../message/message.js';
 import type { ErrorRule, Outcome } from '../outcome/outcome.js';
 import type { Redact } from '../outcome/redaction.js';
@@ -284,6 +285,27 @@ interface SingleHandlerOptions<S extends Source, P> extends Omit<HandlerDefiniti
   readonly handle: HandlerFunction<P> | (() => Promise<BatchOutcome>);
 }
 
+type HandleOf<P, Batch> = Batch extends BatchOptions ? BatchHandlerFunction<P> : HandlerFunction<P>;
+type CheckedHandle<Handle, Expected extends (...args: never[]) => unknown> = unknown extends Handle
+  ? Expected
+  : Handle extends Expected
+    ? Handle
+    : Verdict<Handle, Expected, NoOutcome, never>['type'];
+
+interface AnyHandlerOptions<S extends Source, T, Schema, Batch, Handle> extends Omit<
+  HandlerDefinitionOptions<S, never>,
+  'batch' | 'handle'
+> {
+  readonly payload?: (S extends string | { readonly pattern: RegExp } ? Schema : never) | undefined;
+  readonly codec?: Codec<T> | undefined;
+  // The first branch lets the compiler infer `Batch`, and the second rejects unknown limits.
+  readonly batch?: (Batch extends undefined ? Batch : BatchOptions) | undefined;
+  readonly handle: CheckedHandle<
+    Handle,
+    HandleOf<Schema extends StandardSchemaV1 ? StandardSchemaV1.InferOutput<Schema> : PayloadOf<S, NoInfer<T>>, Batch>
+  >;
+}
+
 /** Declares a batch handler whose source is a name or a pattern, with a schema. */
 export function defineHandler<Schema extends StandardSchemaV1>(
   options: BatchHandlerDefinitionOptions<string | { readonly pattern: RegExp }, StandardSchemaV1.InferOutput<Schema>> &
@@ -298,7 +320,6 @@ export function defineHandler<Schema extends StandardSchemaV1>(
   options: SingleHandlerOptions<string | { readonly pattern: RegExp }, StandardSchemaV1.InferOutput<Schema>> &
     SourcePayload<Schema> & { readonly payload: Schema },
 ): HandlerDefinition;
-// Keep the most common overload last: the compiler reports that one when none matches.
 /**
  * Declares a handler without decorators. The payload type is inferred from the topic, or from `payload` for a name or a
  * pattern. Options are validated when the runtime starts.
@@ -317,9 +338,17 @@ export function defineHandler<Schema extends StandardSchemaV1>(
 export function defineHandler<const S extends Source, T = unknown>(
   options: SingleHandlerOptions<S, PayloadOf<S, NoInfer<T>>> & SourceCodec<T>,
 ): HandlerDefinition;
-export function defineHandler(
-  options: (SingleHandlerOptions<Source, never> | BatchHandlerDefinitionOptions<Source, never>) & SourcePayload,
-): HandlerDefinition {
+// The compiler reports the last overload when none matches, so this one covers the others and names the cause.
+export function defineHandler<
+  const S extends Source,
+  T = unknown,
+  Schema extends StandardSchemaV1 | undefined = undefined,
+  Batch extends BatchOptions | undefined = undefined,
+  Handle = unknown,
+>(options: AnyHandlerOptions<S, T, Schema, Batch, Handle>): HandlerDefinition;
+export function defineHandler(given: object): HandlerDefinition {
+  const options = given as (HandlerDefinitionOptions<Source, never> | BatchHandlerDefinitionOptions<Source, never>) &
+    SourcePayload;
   const check = new OptionChecker('defineHandler');
   check.object('options', options, '{ name, source, subscription, handle }');
   check.throwIfAny();

@@ -1,6 +1,5 @@
 // The API for writing workflows: definitions, and the `Flow` object that their code receives.
 import type { StandardSchemaV1 } from '@standard-schema/spec';
-import { OptionChecker } from '../../core/base/options.js';
 import type { MessageOptions } from '../../core/message/message.js';
 import type { Defer, DependencyDown, Outcome, Poison, Retry, RetryAfter } from '../../core/outcome/outcome.js';
 import type { RedeliveryPolicyOptions } from '../../core/outcome/redelivery-policy.js';
@@ -17,6 +16,18 @@ export interface UpdateSchemas {
 }
 
 export type DeclaredUpdates = Readonly<Record<string, UpdateSchemas>>;
+
+/** The schemas of a query; see `flow.query`. */
+export interface QuerySchemas {
+  /** @default unchecked */
+  readonly input?: StandardSchemaV1 | undefined;
+  /** @default unchecked */
+  readonly result?: StandardSchemaV1 | undefined;
+}
+
+export type DeclaredSignals = Readonly<Record<string, StandardSchemaV1>>;
+/** A bare schema is the schema of the result. */
+export type DeclaredQueries = Readonly<Record<string, QuerySchemas | StandardSchemaV1>>;
 
 export interface WorkflowOptions<
   I extends StandardSchemaV1 = StandardSchemaV1,
@@ -37,9 +48,9 @@ export interface WorkflowOptions<
   /** Schema for the method's return value. @default unchecked */
   readonly result?: R | undefined;
   /** Payload schemas by signal name. Other signals are rejected. @default any name, unchecked */
-  readonly signals?: Readonly<Record<string, StandardSchemaV1>> | undefined;
-  /** Result schemas by query name; see `flow.query`. @default any name, unchecked */
-  readonly queries?: Readonly<Record<string, StandardSchemaV1>> | undefined;
+  readonly signals?: DeclaredSignals | undefined;
+  /** Schemas by query name; see `flow.query`. @default any name, unchecked */
+  readonly queries?: DeclaredQueries | undefined;
   /** Schemas by update name; see `flow.onUpdate`. @default none */
   readonly updates?: DeclaredUpdates | undefined;
 }
@@ -63,86 +74,40 @@ export function workflowContract<C extends WorkflowContract>(contract: C): C {
 export type WorkflowMethod<Input, Result> = (flow: Flow, input: Input) => Promise<Result>;
 
 /** A workflow to register with `Workflows.start`. `start()` accepts `In`, and `result()` returns `Out`. */
-export interface WorkflowDefinition<In = unknown, Out = unknown, U = DeclaredUpdates> {
+export interface WorkflowDefinition<In = unknown, Out = unknown, U = DeclaredUpdates, S = unknown, Q = unknown> {
   readonly kind: 'workflow';
   readonly name: string;
   readonly options: WorkflowOptions;
   readonly run: WorkflowMethod<never, unknown>;
   /** For type inference only; never set at runtime. */
-  readonly types?: { readonly input: In; readonly result: Out; readonly updates?: U } | undefined;
-}
-
-/**
- * Declares a workflow without decorators.
- *
- * @example
- * const checkout = defineWorkflow({
- *   name: 'checkout',
- *   version: 1,
- *   input: z.object({ orderId: z.string() }),
- *   run: (flow, { orderId }) => flow.step('charge', ({ idempotencyKey }) => charge(orderId, idempotencyKey)),
- * });
- */
-export function defineWorkflow<
-  I extends StandardSchemaV1,
-  R extends StandardSchemaV1 = StandardSchemaV1,
-  U extends DeclaredUpdates = DeclaredUpdates,
->(
-  options: WorkflowOptions<I, R> & {
-    readonly name: string;
-    readonly updates?: U | undefined;
-    readonly run: (
-      flow: WorkflowContext<U>,
-      input: StandardSchemaV1.InferOutput<I>,
-    ) => Promise<StandardSchemaV1.InferInput<R>>;
-  },
-): WorkflowDefinition<StandardSchemaV1.InferInput<I>, StandardSchemaV1.InferOutput<R>, U> {
-  const check = new OptionChecker('defineWorkflow');
-  check.object('options', options, '{ name, version, input, run }');
-  check.throwIfAny();
-  const { name, run, ...rest } = options;
-  return { kind: 'workflow', name, options: rest, run: run as unknown as WorkflowDefinition['run'] };
+  readonly types?:
+    | { readonly input: In; readonly result: Out; readonly updates?: U; readonly signals?: S; readonly queries?: Q }
+    | undefined;
 }
 
 /** The class property in which `@Workflow` stores its arguments. */
 export const WORKFLOW_CLASS: unique symbol = Symbol.for('pulsework.workflow-class') as never;
 
+/** A method with `@Signal`, `@Query` or `@Update`. */
+export interface DecoratedMethod {
+  /** The option that declares it. */
+  readonly kind: 'signals' | 'queries' | 'updates';
+  readonly name: string;
+  /** Its entry in that option. */
+  readonly schemas: StandardSchemaV1 | QuerySchemas | undefined;
+  readonly validate?: ((input: never, workflow: never) => unknown) | undefined;
+}
+
 export interface WorkflowClassRecord {
   readonly name: string;
   readonly options: WorkflowOptions;
+  readonly methods?: readonly DecoratedMethod[] | undefined;
 }
 
 /** A class with a `run` method. */
 export type WorkflowClass<Input = never, Result = unknown> = abstract new (...args: never[]) => {
   run(flow: Flow, input: Input): Promise<Result>;
 };
-
-/**
- * Marks a class for `Workflows.start({ definitions: [...] })`. Its `run` method receives the parsed `input` and must
- * return a value that matches `result`. The class is resolved for each execution, including each replay.
- *
- * @example
- * ```ts
- * @Workflow('reminder', { version: 1, input: z.string() })
- * class Reminder {
- *   async run(flow: Flow, email: string) {
- *     await flow.sleep('wait', days(3));
- *     await flow.step('send', () => sendReminder(email));
- *   }
- * }
- * ```
- */
-export function Workflow<I extends StandardSchemaV1, R extends StandardSchemaV1 = StandardSchemaV1>(
-  name: string,
-  options: WorkflowOptions<I, R>,
-): (workflowClass: WorkflowClass<StandardSchemaV1.InferOutput<I>, StandardSchemaV1.InferInput<R>>) => void {
-  const record: WorkflowClassRecord = {
-    name,
-    options: isContract(options) && options.name === name ? optionsOf(options) : options,
-  };
-  return (workflowClass) =>
-    void Object.defineProperty(workflowClass, WORKFLOW_CLASS, { value: record, configurable: true });
-}
 
 /** Identifies a workflow by definition, class, contract or name. A name carries no input or result types. */
 export type WorkflowReference = string | WorkflowDefinition | WorkflowClass | WorkflowContract;
@@ -165,24 +130,8 @@ export type WorkflowResult<W> =
       ? Out
       : ResultOf<W>;
 
-type SchemaInput<S> = S extends StandardSchemaV1 ? StandardSchemaV1.InferInput<S> : unknown;
-type ResultOf<T> = T extends { readonly result: infer S } ? SignalPayload<S> : unknown;
-
-/** The signal names of a contract. Other references accept any name. */
-export type SignalName<W> = W extends { readonly signals: infer S } ? keyof S & string : string;
-export type SignalInput<W, N> = W extends { readonly signals: infer S } ? SchemaInput<S[N & keyof S]> : unknown;
-
-type UpdatesOf<W> =
-  W extends WorkflowDefinition<unknown, unknown, infer U>
-    ? U
-    : W extends { readonly updates: infer U }
-      ? U
-      : DeclaredUpdates;
-export type UpdateName<W> = keyof UpdatesOf<W> & string;
-export type UpdateInput<W, N extends UpdateName<W>> = UpdatesOf<W>[N] extends { readonly input: infer S }
-  ? SchemaInput<S>
-  : unknown;
-export type UpdateResult<W, N extends UpdateName<W>> = ResultOf<UpdatesOf<W>[N]>;
+export type SchemaInput<S> = S extends StandardSchemaV1 ? StandardSchemaV1.InferInput<S> : unknown;
+export type ResultOf<T> = T extends { readonly result: infer S } ? SignalPayload<S> : unknown;
 
 /** The workflow name becomes part of a topic name, so only topic characters are allowed. */
 const NAME = /^[A-Za-z0-9][A-Za-z0-9_.-]*$/;
@@ -410,7 +359,8 @@ export interface Flow {
   uuid(): string;
 
   /** Registers a handler for `workflows.query`. Call it before the first await. */
-  query(name: string, answer: () => unknown): void;
+  // oxlint-disable-next-line typescript/no-explicit-any -- the handler declares its input; `FlowOf` checks it
+  query(name: string, answer: (...input: any[]) => unknown): void;
   /**
    * Guards a code change. Returns false if the workflow passed this point under older code, otherwise true. Later calls
    * with the same name in the same run return the same answer.

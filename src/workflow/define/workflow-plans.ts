@@ -10,12 +10,15 @@ import {
   isDefinition,
   isWorkflowName,
   recordOf,
+  type DecoratedMethod,
   type WorkflowClass,
+  type WorkflowContext,
   type WorkflowDefinition,
   type WorkflowMethod,
   type WorkflowOptions,
 } from './definition.js';
 import type { DeclaredWorkflow, PlannedWorkflow } from './planned-workflow.js';
+import { checkMethods, registerMethods } from './decorated-methods.js';
 import { checkLimits } from './limit-options.js';
 import { checkTriggers } from './triggers.js';
 import type { ResolverShare } from '../../runtime/extension.js';
@@ -26,12 +29,12 @@ export interface UnboundWorkflow {
   readonly options: WorkflowOptions;
   readonly run: WorkflowMethod<never, unknown> | undefined;
   readonly workflowClass: WorkflowClass | undefined;
+  readonly methods?: readonly DecoratedMethod[] | undefined;
 }
 
 export type GivenDefinition = WorkflowDefinition | WorkflowClass;
 
 const STANDARD_SCHEMA = 'a Standard Schema (zod, valibot, arktype, ...)';
-const schemaMap = option.custom((check, name, value) => checkSchemas(name, value, check));
 
 const WORKFLOW_OPTIONS = {
   version: option.positiveInteger({ required: 'a positive integer' }),
@@ -43,8 +46,8 @@ const WORKFLOW_OPTIONS = {
   ),
   limits: option.custom((check, _, value) => checkLimits(value, check)),
   result: option.satisfying(STANDARD_SCHEMA, isSchema),
-  signals: schemaMap,
-  queries: schemaMap,
+  signals: option.custom((check, name, value) => checkSchemas(name, value, check)),
+  queries: option.custom((check, _, value) => checkQueries(value, check)),
   updates: option.custom((check, _, value) => checkUpdates(value, check)),
 } satisfies OptionTable<WorkflowOptions>;
 
@@ -124,8 +127,9 @@ function checkDeclared({ name, options }: DeclaredWorkflow): OptionChecker {
 }
 
 function checked(workflow: UnboundWorkflow, check: OptionChecker): UnboundWorkflow {
-  const { run, workflowClass } = workflow;
+  const { run, workflowClass, options, methods = [] } = workflow;
   const own = checkDeclared(workflow);
+  if (own.problems.length === 0) checkMethods(options, methods, own);
   if (workflowClass === undefined) {
     own.required({ run }, { run: 'a function (flow, input)' });
     own.function('run', run);
@@ -141,6 +145,17 @@ function checkUpdates(updates: unknown, check: OptionChecker): void {
     if (!check.object(place, schemas, '{ input, result }')) continue;
     check.required(schemas, { input: 'a Standard Schema' }, `${place}.`);
     if (schemas['input'] === undefined) continue;
+    check.unknownOptions(schemas, ['input', 'result'], `${place}.`);
+    checkSchemas(place, schemas, check);
+  }
+}
+
+function checkQueries(queries: unknown, check: OptionChecker): void {
+  if (!check.object('queries', queries, '{ name: { input, result } }')) return;
+  for (const [name, schemas] of Object.entries(queries)) {
+    const place = `queries.${name}`;
+    if (schemas === undefined || isSchema(schemas)) continue;
+    if (!check.object(place, schemas, '{ input, result } or a Standard Schema')) continue;
     check.unknownOptions(schemas, ['input', 'result'], `${place}.`);
     checkSchemas(place, schemas, check);
   }
@@ -168,22 +183,38 @@ export async function bindWorkflows(
   resolver: ResolverShare,
 ): Promise<BoundWorkflows> {
   const workflows: PlannedWorkflow[] = [];
-  for (const { name, options, run, workflowClass } of unbound) {
-    const method = async (): Promise<WorkflowMethod<never, unknown>> =>
-      workflowClass === undefined
-        ? (run as WorkflowMethod<never, unknown>)
-        : methodOf(workflowClass, (c) => resolver.resolve(c));
+  for (const { name, options, run, workflowClass, methods = [] } of unbound) {
+    if (workflowClass === undefined) {
+      workflows.push({ name, options, method: async () => run as WorkflowMethod<never, unknown> });
+      continue;
+    }
+    const resolve = (): Promise<WorkflowInstance> => instanceOf(workflowClass, (c) => resolver.resolve(c));
     // Report a class that cannot be resolved at startup.
-    if (workflowClass !== undefined) await method();
-    workflows.push({ name, options, method });
+    const first = await resolve();
+    if (methods.length > 0 && first === (await resolve()))
+      throw new ConfigurationError([
+        `workflow ${JSON.stringify(name)}: "resolve" returned the same instance twice, so all workflows would share its fields; create a new instance for each call`,
+      ]);
+    workflows.push({ name, options, method: async () => methodOf(await resolve(), methods) });
   }
   return { workflows, close: () => resolver.close() };
 }
 
-async function methodOf(
+interface WorkflowInstance {
+  readonly run: WorkflowMethod<never, unknown>;
+}
+
+function methodOf(instance: WorkflowInstance, methods: readonly DecoratedMethod[]): WorkflowMethod<never, unknown> {
+  return (flow, input) => {
+    registerMethods(flow as WorkflowContext, instance, methods);
+    return instance.run(flow, input);
+  };
+}
+
+async function instanceOf(
   workflowClass: WorkflowClass,
   resolve: (handlerClass: HandlerClass) => object | Promise<object>,
-): Promise<WorkflowMethod<never, unknown>> {
+): Promise<WorkflowInstance> {
   const { name } = workflowClass as unknown as { readonly name: string };
   let instance: { readonly run?: unknown };
   try {
@@ -197,5 +228,5 @@ async function methodOf(
       'START_FAILED',
       `workflow class ${name}: "resolve" must return an instance with a run() method`,
     );
-  return instance.run.bind(instance) as WorkflowMethod<never, unknown>;
+  return instance as WorkflowInstance;
 }

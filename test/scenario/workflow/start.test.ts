@@ -87,7 +87,9 @@ describe('invalid workflow inputs and events', () => {
     const invalid = { code: 'WORKFLOW_VALUE_INVALID' };
 
     await expect(test.start(Job, { id: '1', input: { n: 'x' as never } })).rejects.toMatchObject(invalid);
+    // @ts-expect-error -- the payload is a number
     await expect(test.signal(Job, '1', 'more', 'text')).rejects.toMatchObject(invalid);
+    // @ts-expect-error -- the signal is not declared
     await expect(test.signal(Job, '1', 'other', 1)).rejects.toThrow(
       /does not declare the signal "other"; declared signals: more/,
     );

@@ -1,0 +1,106 @@
+// Derives the types of signals, queries and updates from a contract, a definition or a class.
+import type { StandardSchemaV1 } from '@standard-schema/spec';
+import type { DeclaredUpdates, ResultOf, SchemaInput, SignalPayload } from './definition.js';
+
+/** Marks a `FlowOf<W>`, so that callers can find `W` through the `run` method of a class. */
+export interface TypedBy<W> {
+  /** For type inference only; never set at runtime. The array keeps it from affecting assignability. */
+  readonly types?: [W] | unknown[] | undefined;
+}
+
+/** The `input`, `signals`, `queries` and `updates` of `W`, as far as they are known. */
+export type ContractOf<W> = W extends { readonly kind: 'workflow'; readonly types?: infer Types }
+  ? DefinitionContract<Required<NonNullable<Types>>>
+  : W extends abstract new (...args: never[]) => { run(flow: infer F, input: never): void }
+    ? 'types' extends keyof F
+      ? ContractOf<Extract<F['types'], [unknown]>[0]>
+      : unknown
+    : W extends { run(flow: never, input: infer In): void }
+      ? MethodContract<Omit<W, 'run'>, In>
+      : W;
+
+type DefinitionContract<Types> = {
+  readonly [Name in keyof Types]: Name extends 'input' ? StandardSchemaV1<Types[Name]> : Types[Name];
+};
+
+type MethodSchemas<Instance> = {
+  readonly [
+    Name in keyof Instance as Instance[Name] extends (...args: never[]) => void ? Name : never
+  ]: Instance[Name] extends (...args: infer Args) => infer Result
+    ? {
+        readonly input: StandardSchemaV1<Args extends [] ? undefined : Args[0]>;
+        readonly result: StandardSchemaV1<Awaited<Result>>;
+      }
+    : never;
+};
+
+/** Decorators do not change the type of a class, so each public method counts as a signal, a query and an update. */
+interface MethodContract<Instance, In> {
+  readonly input: StandardSchemaV1<In>;
+  readonly signals: { readonly [Name in keyof MethodSchemas<Instance>]: Field<MethodSchemas<Instance>[Name], 'input'> };
+  readonly queries: MethodSchemas<Instance>;
+  readonly updates: MethodSchemas<Instance>;
+}
+
+type Field<T, Name> = Name extends keyof T ? T[Name] : unknown;
+type NamesOf<Declared> = unknown extends Declared ? string : keyof NonNullable<Declared> & string;
+type Entry<Declared, N> = Field<NonNullable<Declared>, N>;
+
+/** `N` if it is `string` or a pattern. Such a name is checked at runtime. */
+type WideName<N extends string> = Partial<Record<N, never>> extends Record<N, unknown> ? N : never;
+/** Adds `Given` if it is `unknown`. Such a value is checked at runtime. */
+export type OrUnknown<Expected, Given> = Expected | (unknown extends Given ? Given : never);
+
+/** A bare result schema leaves other names open, because a query does not have to be declared. */
+type QueryNames<Declared> = [Extract<Declared[keyof Declared], StandardSchemaV1>] extends [never]
+  ? NamesOf<Declared>
+  : string;
+
+export interface QueryOptions {
+  /** How long a `WorkflowClient` waits for a worker to answer. @default 30 s */
+  readonly timeoutMs?: number | undefined;
+}
+
+interface QueryTypes<Input, Result> {
+  readonly args: undefined extends SchemaInput<Input>
+    ? [input?: SchemaInput<Input>, options?: QueryOptions]
+    : [input: SchemaInput<Input>, options?: QueryOptions];
+  readonly received: SignalPayload<Input>;
+  readonly answer: SchemaInput<Result>;
+  readonly result: SignalPayload<Result>;
+}
+
+type QueryTypesOf<Declared> = Declared extends StandardSchemaV1
+  ? QueryTypes<unknown, Declared>
+  : QueryTypes<Field<Declared, 'input'>, Field<Declared, 'result'>>;
+
+interface CallTypes<Signals, Queries, N> {
+  readonly signalName: NamesOf<Signals>;
+  readonly sent: SchemaInput<Entry<Signals, N>>;
+  readonly received: SignalPayload<Entry<Signals, N>>;
+  readonly queryName: QueryNames<Queries>;
+  readonly query: QueryTypesOf<Entry<Queries, N>>;
+}
+
+/** The compiler resolves an index into this type from the constraints of `W` and `N`, so generic callers compile. */
+type Calls<W, N = string> = W extends unknown
+  ? N extends unknown
+    ? CallTypes<Field<ContractOf<W>, 'signals'>, Field<ContractOf<W>, 'queries'>, N>
+    : never
+  : never;
+
+export type SignalName<W, N extends string> = Calls<W>['signalName'] | WideName<N>;
+export type SignalInput<W, N> = Calls<W, N>['sent'];
+export type SignalReceived<W, N> = Calls<W, N>['received'];
+
+export type QueryName<W, N extends string> = Calls<W>['queryName'] | WideName<N>;
+export type QueryOf<W, N> = Calls<W, N>['query'];
+
+export type UpdatesOf<W> =
+  ContractOf<W> extends { readonly updates: infer U extends DeclaredUpdates } ? U : DeclaredUpdates;
+export type UpdateName<W> = keyof UpdatesOf<W> & string;
+export type UpdateInput<W, N extends UpdateName<W>> = SchemaInput<UpdatesOf<W>[N]['input']>;
+export type UpdateResult<W, N extends UpdateName<W>> = ResultOf<UpdatesOf<W>[N]>;
+
+export type NextInput<W> = InputOf<Field<ContractOf<W>, 'input'>>['input'];
+type InputOf<S> = S extends unknown ? { readonly input: SchemaInput<S> } : never;

@@ -1,0 +1,113 @@
+// The two ways to declare a workflow: `defineWorkflow` and `@Workflow`.
+import type { StandardSchemaV1 } from '@standard-schema/spec';
+import { OptionChecker } from '../../core/base/options.js';
+import type { MethodMustReturn, ParameterMustAccept } from '../../core/handler/method-checks.js';
+import { decoratedMethods, withMethods } from './decorated-methods.js';
+import {
+  WORKFLOW_CLASS,
+  isContract,
+  optionsOf,
+  type DeclaredQueries,
+  type DeclaredSignals,
+  type DeclaredUpdates,
+  type WorkflowClass,
+  type WorkflowClassRecord,
+  type WorkflowDefinition,
+  type WorkflowOptions,
+} from './definition.js';
+import type { FlowOf } from './flow-of.js';
+
+interface DefinitionOptions<
+  I extends StandardSchemaV1,
+  R extends StandardSchemaV1,
+  U extends DeclaredUpdates,
+  S extends DeclaredSignals,
+  Q extends DeclaredQueries,
+  Returned,
+> extends WorkflowOptions<I, R> {
+  readonly name: string;
+  readonly signals?: S | undefined;
+  readonly queries?: Q | undefined;
+  readonly updates?: U | undefined;
+  readonly run: (
+    flow: FlowOf<{ readonly input: I; readonly signals: S; readonly queries: Q; readonly updates: U }>,
+    input: StandardSchemaV1.InferOutput<I>,
+  ) => Promise<Returned>;
+}
+
+/**
+ * Declares a workflow without decorators.
+ *
+ * @example
+ * const checkout = defineWorkflow({
+ *   name: 'checkout',
+ *   version: 1,
+ *   input: z.object({ orderId: z.string() }),
+ *   run: (flow, { orderId }) => flow.step('charge', ({ idempotencyKey }) => charge(orderId, idempotencyKey)),
+ * });
+ */
+export function defineWorkflow<
+  I extends StandardSchemaV1,
+  R extends StandardSchemaV1 = StandardSchemaV1,
+  U extends DeclaredUpdates = DeclaredUpdates,
+  S extends DeclaredSignals = DeclaredSignals,
+  Q extends DeclaredQueries = DeclaredQueries,
+  Returned extends StandardSchemaV1.InferInput<R> = StandardSchemaV1.InferInput<R>,
+>(
+  options: DefinitionOptions<I, R, U, S, Q, Returned>,
+): WorkflowDefinition<
+  StandardSchemaV1.InferInput<I>,
+  StandardSchemaV1.InferOutput<R> & (StandardSchemaV1 extends R ? Returned : unknown),
+  U,
+  S,
+  Q
+> {
+  const check = new OptionChecker('defineWorkflow');
+  check.object('options', options, '{ name, version, input, run }');
+  check.throwIfAny();
+  const { name, run, ...rest } = options;
+  return { kind: 'workflow', name, options: rest, run: run as unknown as WorkflowDefinition['run'] };
+}
+
+/** Names the cause of a mismatch first; see `Verdict`. The last member lets the compiler infer `Class`. */
+type WorkflowDecorator<Input, Result> = <Class>(
+  workflowClass: ClassVerdict<Class, Input, Result>['type'] | (Class extends never ? Class : never),
+) => void;
+
+type ClassVerdict<Class, Input, Result> =
+  Class extends WorkflowClass<Input, Result>
+    ? { readonly type: WorkflowClass<Input, Result> }
+    : Class extends WorkflowClass<Input>
+      ? { readonly type: MethodMustReturn<Promise<Result>> }
+      : Class extends WorkflowClass
+        ? { readonly type: ParameterMustAccept<Input> }
+        : { readonly type: 'a workflow class needs a method async run(flow, input)' };
+
+/**
+ * Marks a class for `Workflows.start({ definitions: [...] })`. Its `run` method receives the parsed `input` and must
+ * return a value that matches `result`. The class is resolved for each execution, including each replay.
+ *
+ * @example
+ * ```ts
+ * @Workflow('reminder', { version: 1, input: z.string() })
+ * class Reminder {
+ *   async run(flow: Flow, email: string) {
+ *     await flow.sleep('wait', days(3));
+ *     await flow.step('send', () => sendReminder(email));
+ *   }
+ * }
+ * ```
+ */
+export function Workflow<I extends StandardSchemaV1, R extends StandardSchemaV1 = StandardSchemaV1>(
+  name: string,
+  options: WorkflowOptions<I, R>,
+): WorkflowDecorator<StandardSchemaV1.InferOutput<I>, StandardSchemaV1.InferInput<R>> {
+  const hasContract = isContract(options) && options.name === name;
+  const own = hasContract ? optionsOf(options) : options;
+  return (given: unknown, context?: ClassDecoratorContext) => {
+    const workflowClass = given as object;
+    const methods = decoratedMethods(workflowClass, context?.metadata);
+    const record: WorkflowClassRecord = { name, options: hasContract ? own : withMethods(own, methods), methods };
+    Object.defineProperty(workflowClass, WORKFLOW_CLASS, { value: record, configurable: true });
+  };
+}

@@ -1,0 +1,38 @@
+// The `flow` argument with the types of one workflow.
+import type { StandardSchemaV1 } from '@standard-schema/spec';
+import type {
+  NextInput,
+  OrUnknown,
+  QueryName,
+  QueryOf,
+  SignalName,
+  SignalReceived,
+  TypedBy,
+  UpdatesOf,
+} from './contract-types.js';
+import type { SignalOptions, SignalPayload, WorkflowContext } from './definition.js';
+
+type Received<W, N, S> = S extends StandardSchemaV1 ? SignalPayload<S> : SignalReceived<W, N>;
+
+/**
+ * A `flow` whose signals, queries, updates and input are those of `W`: the type of a contract, or the workflow's own
+ * class. As the first parameter of a class's `run` method, it also types the calls that name the class.
+ *
+ * @example
+ * async run(flow: FlowOf<typeof orderContract>, order: Order) {}
+ */
+export interface FlowOf<W> extends WorkflowContext<UpdatesOf<W>>, TypedBy<W> {
+  signal<S extends StandardSchemaV1 | undefined = undefined, N extends string = string>(
+    name: SignalName<W, N>,
+    options: SignalOptions<S> & { readonly timeoutMs: number },
+  ): Promise<Received<W, N, S> | undefined>;
+  signal<S extends StandardSchemaV1 | undefined = undefined, N extends string = string>(
+    name: SignalName<W, N>,
+    options?: SignalOptions<S>,
+  ): Promise<Received<W, N, S>>;
+  query<N extends string>(
+    name: QueryName<W, N>,
+    answer: (input: QueryOf<W, N>['received']) => QueryOf<W, N>['answer'] | Promise<QueryOf<W, N>['answer']>,
+  ): void;
+  continueAsNew<Given>(input: OrUnknown<NextInput<W>, Given>): Promise<never>;
+}

@@ -1,0 +1,107 @@
+// Queries from a client, which has no workflow code. The request is a short-lived store record that a worker leases,
+// answers and ends. It therefore works on every store, also for an ended workflow, and never enters the history.
+import { PulseworkError, toError, type ErrorCode } from '../core/base/errors.js';
+import { seconds } from '../core/base/options.js';
+import type { WorkflowKey, WorkflowVersion } from '../ports/workflow-store.js';
+import type { ClientHost } from './client-host.js';
+import { WorkflowError, describeKey, notFound } from './define/workflow-errors.js';
+import { answerQuery, queryResult, type QueryCall } from './query.js';
+import type { ActivationParts } from './worker/activation-parts.js';
+import type { Activity } from './worker/activations.js';
+import { Lease } from './worker/lease.js';
+import { resultOf } from './workflow-handle.js';
+
+const PREFIX = 'pulsework/query/';
+const DEFAULT_TIMEOUT_MS = seconds(30);
+
+interface QueryRequest extends Omit<QueryCall, 'timeoutMs'> {
+  readonly expiresMs: number;
+}
+
+/** Stored as JSON text, so that `resultOf` leaves the value in its stored form. */
+type QueryReply = { readonly value?: unknown } | { readonly code: ErrorCode; readonly message: string };
+
+/** A request has the version of its workflow, so only a worker with that code leases it. */
+export function queryVersion({ name, version }: WorkflowVersion): WorkflowVersion {
+  return { name: PREFIX + name, version };
+}
+
+/** A request is announced on its workflow's event topic, as a wake-up with the request's id. */
+export function isQueryWakeUp({ id }: WorkflowKey): boolean {
+  return id.startsWith(PREFIX);
+}
+
+export function requestKeyOf({ name, id }: WorkflowKey): WorkflowKey {
+  return { name: PREFIX + name, id };
+}
+
+export async function queryWorker(host: ClientHost, call: QueryCall): Promise<unknown> {
+  const { timeoutMs = DEFAULT_TIMEOUT_MS, ...question } = call;
+  const { key } = call;
+  const record = await host.storeOnce('reading a workflow', (store) => store.get(key));
+  if (record === undefined) throw notFound(key);
+  const { version } = record;
+  const announced = { name: key.name, id: PREFIX + host.newSeed() };
+  const requestKey = requestKeyOf(announced);
+  const nowMs = host.clock.now();
+  const input: QueryRequest = { ...question, expiresMs: nowMs + timeoutMs };
+  await host.storeOnce('storing a query', (store) =>
+    store.start(requestKey, { version, input, seed: 'query', attributes: {} }, nowMs),
+  );
+  host.wake(announced, false);
+  const text = await resultOf(host, requestKey, { timeoutMs }).catch((cause: unknown) => {
+    if (cause instanceof PulseworkError && cause.code === 'ALREADY_CLOSED') throw cause;
+    const message = `query ${JSON.stringify(call.name)} of workflow ${describeKey(key)} had no answer within ${timeoutMs} ms; check that a worker with version ${version} is running`;
+    throw new PulseworkError('CALL_TIMED_OUT', message, { cause });
+  });
+  await deleteRequest(host, requestKey);
+  const reply = JSON.parse(text as string) as QueryReply;
+  if ('code' in reply) throw new WorkflowError(reply.code, reply.message, { workflow: key });
+  const versions = host.versions(key.name);
+  return queryResult(versions.find(({ options }) => options.version === version) ?? versions[0], call, reply.value);
+}
+
+/** If this fails, the request is purged like any ended workflow. */
+async function deleteRequest(host: Pick<ClientHost, 'storeOnce'>, key: WorkflowKey): Promise<void> {
+  await host.storeOnce('deleting a query', async (store) => store.delete?.(key)).catch(() => undefined);
+}
+
+/** Returns undefined unless the key is that of a request. */
+export function queryActivity(key: WorkflowKey, parts: ActivationParts): Activity | undefined {
+  if (!key.name.startsWith(PREFIX)) return undefined;
+  const ignore = (): void => undefined;
+  const lease = new Lease(key, parts, ignore);
+  const activity = {
+    wasAcquired: false,
+    wasWoken: false,
+    wake: ignore,
+    drain: ignore,
+    interrupt: ignore,
+    abandon: () => lease.lose(),
+    async run(): Promise<undefined> {
+      const acquired = await lease.acquire(undefined, false);
+      if (acquired === undefined) return;
+      activity.wasAcquired = true;
+      const request = acquired.record.input as QueryRequest;
+      const isExpired = (): boolean => parts.clock.now() > request.expiresMs;
+      try {
+        const result = isExpired() ? undefined : JSON.stringify(await replyTo(request, parts));
+        await lease.write({ entries: [], outgoing: [], consumed: [], change: { status: 'completed', result } });
+      } finally {
+        lease.end();
+      }
+      parts.onEnded(key);
+      if (isExpired()) await deleteRequest(parts, key);
+    },
+  };
+  return activity;
+}
+
+async function replyTo(request: QueryRequest, parts: ActivationParts): Promise<QueryReply> {
+  try {
+    return { value: (await answerQuery(parts, request)).value };
+  } catch (error) {
+    const code = error instanceof PulseworkError ? error.code : 'WORKFLOW_DIVERGED';
+    return { code, message: toError(error).message };
+  }
+}

@@ -1,0 +1,105 @@
+// `@Signal`, `@Query` and `@Update` methods.
+import { transformSync } from 'esbuild';
+import { testWorkflow } from 'pulsework/testing';
+import { Query, Signal, Update, Workflow, workflowContract, type FlowOf, type WorkflowClass } from 'pulsework/workflow';
+import { expect, it } from 'vitest';
+import { z } from 'zod';
+
+const SOURCE = `
+  class Counting {
+    total = 0;
+    @Query({ input: z.number() }) times(factor) { return this.total * factor; }
+    @Update() add(amount) { throw new Error('overridden'); }
+  }
+  @Workflow('counter', { version: 1, input: z.number() })
+  class Counter extends Counting {
+    @Update({ input: z.coerce.number(), validate: (amount, counter) => counter.total + amount <= 10 })
+    async add(amount, flow) { return (this.total += await flow.step('add', () => amount)); }
+    async run(flow, goal) {
+      await flow.condition('reached', () => this.total >= goal);
+      return this.total;
+    }
+  }`;
+
+function compiled(experimentalDecorators: boolean): WorkflowClass {
+  const tsconfigRaw = { compilerOptions: { experimentalDecorators } };
+  const { code } = transformSync(SOURCE, { loader: 'ts', target: 'es2022', tsconfigRaw });
+  const imports = { Query, Signal, Update, Workflow, z };
+  // oxlint-disable-next-line typescript/no-implied-eval -- the test runner compiles only one decorator mode
+  const load = new Function(...Object.keys(imports), `${code}; return Counter;`) as (...args: unknown[]) => never;
+  return load(...Object.values(imports));
+}
+
+it.each([true, false])('own and inherited methods work and replay (experimentalDecorators: %s)', async (mode) => {
+  const Counter = compiled(mode);
+  await using test = await testWorkflow(Counter);
+  for (const id of ['a', 'b']) await test.start('counter', { id, input: 10 });
+  expect(await test.update('counter', 'a', 'add', '4')).toBe(4);
+  await expect(test.update('counter', 'a', 'add', 7)).rejects.toMatchObject({ code: 'WORKFLOW_VALUE_INVALID' });
+  test.kill();
+  await test.restart();
+  expect([await test.query('counter', 'a', 'times', 3), await test.query('counter', 'b', 'times', 3)]).toEqual([12, 0]);
+  await test.update('counter', 'a', 'add', 6);
+  expect(await test.result('counter', 'a')).toBe(10);
+  expect(test.steps).toEqual(['add', 'add']);
+});
+
+const contract = workflowContract({
+  name: 'cart',
+  version: 1,
+  input: z.null(),
+  updates: { add: { input: z.string().transform(Number) } },
+});
+
+@Workflow(contract.name, contract)
+class Cart {
+  @Update()
+  add(cents: number): number {
+    return cents + 1;
+  }
+
+  run(flow: FlowOf<typeof contract>): Promise<boolean> {
+    return flow.condition('never', () => false);
+  }
+}
+
+it('a method without schemas uses those of the contract', async () => {
+  await using test = await testWorkflow(Cart);
+  await test.start(contract, { id: 'a', input: null });
+  expect(await test.update(contract, 'a', 'add', '4')).toBe(5);
+});
+
+it('startup fails if a method disagrees with the contract', async () => {
+  @Workflow(contract.name, contract)
+  class Wrong {
+    @Update({ input: z.number() })
+    add(): void {}
+
+    @Signal()
+    clsoe(): void {}
+
+    async run(): Promise<void> {}
+  }
+  const starting = testWorkflow(Wrong);
+  await expect(starting).rejects.toThrow('@Update method "add" has other schemas than "updates.add"');
+  await expect(starting).rejects.toThrow('@Signal method "clsoe" is not in the contract');
+});
+
+it('startup fails if all workflows would share one instance', async () => {
+  const cart = new Cart();
+  await expect(testWorkflow(Cart, { resolve: () => cart })).rejects.toThrow('returned the same instance twice');
+});
+
+it('a decorator on a static method throws', () => {
+  const define = (): unknown => {
+    class Wrong {
+      // @ts-expect-error -- the method is static
+      @Query()
+      static total(): void {}
+
+      async run(): Promise<void> {}
+    }
+    return Wrong;
+  };
+  expect(define).toThrow('@Query on "total" must be on a public instance method');
+});
