@@ -34,6 +34,7 @@ export type { BatchHandlerFunction, BatchLimits, BatchOptions, BatchOutcome } fr
 export type { DeliveryPauseOptions } from './core/handler/delivery-pause.js';
 export type { FairnessMessage, FairnessOptions } from './core/handler/fairness.js';
 export { HANDLER_CLASS, defineHandler } from './core/handler/handler-definition.js';
+export type { CheckedDecorator } from './core/handler/method-checks.js';
 export type {
   BatchHandlerDefinitionOptions,
   DeadLetterRefusal,

@@ -17,14 +17,19 @@ import { memoryWorkflowStore } from '../../stores/memory/memory-workflow-store.j
 import { consoleLogger } from '../../system/console-logger.js';
 import { systemGlobalGuard } from '../../system/global-guard.js';
 import { embedded } from '../../transports/embedded/embedded-transport.js';
+import type {
+  OrUnknown,
+  QueryName,
+  QueryOf,
+  SignalInput,
+  SignalName,
+  UpdateInput,
+  UpdateName,
+  UpdateResult,
+} from '../../workflow/define/contract-types.js';
 import {
   referencedName,
   type RunningStep,
-  type SignalInput,
-  type SignalName,
-  type UpdateInput,
-  type UpdateName,
-  type UpdateResult,
   type WorkflowInput,
   type WorkflowReference,
   type WorkflowResult,
@@ -147,22 +152,22 @@ export class WorkflowTest implements AsyncDisposable {
     return handle;
   }
 
-  async signal(
-    workflow: WorkflowReference,
+  async signal<W extends WorkflowReference, N extends string, Given = unknown>(
+    workflow: W,
     id: string,
-    name: string,
-    payload?: unknown,
+    name: SignalName<W, N>,
+    payload?: OrUnknown<SignalInput<W, N>, Given>,
     options?: SignalSendOptions,
   ): Promise<void> {
-    await this.#advanceUntilSettled(this.workflows.signal(workflow, id, name, payload, options));
+    await this.#advanceUntilSettled(this.workflows.signal<W, N, Given>(workflow, id, name, payload, options));
     await this.settled();
   }
 
-  signalWithStart<W extends WorkflowReference, N extends SignalName<W>>(
+  signalWithStart<W extends WorkflowReference, N extends string, Given = unknown>(
     workflow: W,
-    options: SignalWithStartOptions<WorkflowInput<W>, N, SignalInput<W, N>>,
+    options: SignalWithStartOptions<WorkflowInput<W>, SignalName<W, N>, OrUnknown<SignalInput<W, N>, Given>>,
   ): Promise<HandleOf<W>> {
-    return this.#advanceUntilSettled(this.workflows.signalWithStart(workflow, options));
+    return this.#advanceUntilSettled(this.workflows.signalWithStart<W, N, Given>(workflow, options));
   }
 
   /** Advances virtual time until the update is answered or times out. */
@@ -243,8 +248,13 @@ export class WorkflowTest implements AsyncDisposable {
     return this.#advanceUntilSettled(this.workflows.describe(workflow, id));
   }
 
-  query(workflow: WorkflowReference, id: string, name: string): Promise<unknown> {
-    return this.#advanceUntilSettled(this.workflows.query(workflow, id, name));
+  query<W extends WorkflowReference, N extends string>(
+    workflow: W,
+    id: string,
+    name: QueryName<W, N>,
+    ...args: QueryOf<W, N>['args']
+  ): Promise<QueryOf<W, N>['result']> {
+    return this.#advanceUntilSettled(this.workflows.query<W, N>(workflow, id, name, ...args));
   }
 
   history(workflow: WorkflowReference, id: string): Promise<WorkflowHistory> {
