@@ -13,6 +13,10 @@ export interface GlobalUse {
 export interface PromiseScope {
   /** Runs `code`, and the promise callbacks of this scope that it triggers. */
   run(code: () => void): void;
+  /** The value that the running code has inherited from `withContext`. */
+  readonly context: unknown;
+  /** Runs `code` with a value that it keeps across `await` and `then`. */
+  withContext<T>(context: unknown, code: () => T): T;
   /** Creates an object whose promise depends on no other promise. */
   leaf<T>(create: () => T, promiseOf: (created: T) => Promise<unknown>): T;
   /** Creates a promise that settles with the first of `entries`. */

@@ -74,7 +74,9 @@ export interface WorkflowRecord extends WorkflowKey {
   readonly run: number;
   /** How often the workflow was retried. Absent if never. */
   readonly retries?: number | undefined;
-  /** For a child that started over under the same id: the number of earlier runs, which `flow.run` does not count. */
+  /** When the workflow was last retried. Its timeout counts from then. */
+  readonly retriedMs?: number | undefined;
+  /** For a workflow that started over under the same id: the number of earlier runs, which `flow.run` does not count. */
   readonly runOffset?: number | undefined;
   readonly input?: unknown;
   readonly seed: string;

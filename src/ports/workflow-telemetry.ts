@@ -46,6 +46,8 @@ export interface ActivationObserver {
   /** Returns the properties for an outgoing message, usually its own plus a trace context. */
   propertiesOf(properties: MessageProperties): MessageProperties;
   startStep(start: StepStart): StepObserver | undefined;
+  /** Reports an event that has no step, such as a cancelled scope. `name` names the scope, signal or child. */
+  event?(what: string, name: string | undefined): void;
   ended(end: ActivationEnd): void;
 }
 

@@ -11,6 +11,8 @@ export class PromiseNode {
   enclosing: PromiseNode | undefined;
   /** Where the promise was created. V8 formats the stack only if it is read. */
   readonly origin: { stack?: string } = {};
+  /** The context of the code that created the promise. Its callback runs with the same one. */
+  context: unknown;
   hasParent = false;
   isRace = false;
   isSettled = false;

@@ -18,12 +18,24 @@ let isInstalled = false;
 
 export class SystemPromiseScope implements PromiseScope {
   readonly graph = new PromiseGraph();
+  context: unknown;
   readonly #rejections = new Map<PromiseNode, { readonly reason: unknown; readonly subscribers: number }>();
 
   run(code: () => void): void {
     install();
     this.graph.enter(undefined);
+    this.context = undefined;
     within(this, code);
+  }
+
+  withContext<T>(context: unknown, code: () => T): T {
+    const outer = this.context;
+    this.context = context;
+    try {
+      return code();
+    } finally {
+      this.context = outer;
+    }
   }
 
   leaf<T>(create: () => T, promiseOf: (created: T) => Promise<unknown>): T {
@@ -57,6 +69,7 @@ export class SystemPromiseScope implements PromiseScope {
   /** Handles the promise's rejection, which Node would otherwise report to the whole process. */
   track(promise: Promise<unknown>): PromiseNode {
     const node = new PromiseNode();
+    node.context = this.context;
     tracked.set(promise, { scope: this, node });
     const onRejected = (reason: unknown): void => {
       const { subscribers } = node;
@@ -113,7 +126,9 @@ function init(promise: Promise<unknown>, parent: Promise<unknown> | undefined): 
 function before(promise: Promise<unknown>): void {
   const known = tracked.get(promise);
   current = known?.scope;
-  current?.graph.enter(known?.node);
+  if (known === undefined) return;
+  known.scope.context = known.node.context;
+  known.scope.graph.enter(known.node);
 }
 
 function after(): void {

@@ -52,6 +52,7 @@ type TimelineItem = WorkflowProgress | (Line & { readonly kind: 'line' });
 function timelineItems(record: WorkflowRecord, journal: WorkflowHistory['journal']): readonly TimelineItem[] {
   const progress = new JournalProgress();
   const reusedCommands = new Set(journal.flatMap((entry) => ('keptMs' in entry ? entry.at : [])));
+  const awaits = new Map(journal.flatMap((entry) => ('awaits' in entry ? [[entry.at, entry.awaits] as const] : [])));
   return journal.flatMap((entry): readonly TimelineItem[] => {
     const line = ([subject, detail]: readonly [string, string]): TimelineItem => ({
       kind: 'line',
@@ -61,7 +62,15 @@ function timelineItems(record: WorkflowRecord, journal: WorkflowHistory['journal
     });
     const note = noteOf(entry);
     if (note !== undefined) return noteTexts(note, record).map(line);
+    if (entry.kind === 'cancelled' && entry.timeoutMs !== undefined)
+      return [line(['timed out', `after ${durationText(entry.timeoutMs)}; pending operations were rejected`])];
     return progress.advance(record, [entry]).flatMap((event) => {
+      if ('at' in event && !reusedCommands.has(event.at)) {
+        const awaited = awaits.get(event.at);
+        if (awaited === 'start' && event.kind === 'completed') return line([subjectText(event), 'started detached']);
+        if (awaited === 'result' && event.kind === 'asked') return line([subjectText(event), 'waiting']);
+        if (awaited === 'result' && event.kind === 'attempt-started') return [];
+      }
       if (event.kind === 'attempt-started' && event.command === 'child')
         return line([subjectText(event), 'start sent again']);
       if (!('command' in event) || !reusedCommands.has(event.at)) return event;
@@ -80,9 +89,15 @@ function noteTexts(note: JournalNote, { id }: WorkflowRecord): readonly (readonl
       return [['new path', 'some results of the earlier run no longer apply']];
     case 'attributes':
       return [['attributes', JSON.stringify(note.attributes)]];
+    case 'scope':
+      return [[`scope ${JSON.stringify(note.name)}`, note.outcome]];
+    case 'signal':
     case 'update':
       return [
-        [`update ${JSON.stringify(note.name)}`, note.keptMs === undefined ? 'received' : 'kept from the earlier run'],
+        [
+          `${note.kind} ${JSON.stringify(note.name)}`,
+          note.keptMs === undefined ? 'received' : 'kept from the earlier run',
+        ],
       ];
     case 'answers':
       return (note.isCarried ? [] : note.answers).map(({ name, error, rejected }) => [

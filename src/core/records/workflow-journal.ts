@@ -51,6 +51,8 @@ export type JournalEntry =
       readonly dueMs?: number | undefined;
       /** The id of a child. */
       readonly child?: string | undefined;
+      /** Set if the command waits only for the start of a child, or only for the result of a workflow. */
+      readonly awaits?: 'start' | 'result' | undefined;
       /** Set only on a format marker, whose `at` is -1. The following entries use this journal format. */
       readonly format?: number | undefined;
       /** A fact that belongs to no command. Set only on a format marker. */
@@ -59,6 +61,8 @@ export type JournalEntry =
       readonly place?: number | undefined;
       /** For a compensation, the `at` of its step. */
       readonly undoes?: number | undefined;
+      /** Set on a compensation that a failed or cancelled scope runs. */
+      readonly isScoped?: true | undefined;
       /** Set only on the first format marker, if the workflow had to pass its limits. */
       readonly admitted?: true | undefined;
     }
@@ -108,8 +112,8 @@ export type JournalEntry =
       readonly late?: { readonly value?: unknown } | undefined;
       readonly keptMs?: number | undefined;
     }
-  /** A cancellation reached the method. */
-  | { readonly kind: 'cancelled'; readonly atMs: number }
+  /** A cancellation reached the method. `timeoutMs` is set if the workflow's timeout caused it. */
+  | { readonly kind: 'cancelled'; readonly atMs: number; readonly timeoutMs?: number | undefined }
   /** A compensation failed permanently, so the workflow is stuck. */
   | { readonly kind: 'stuck'; readonly at: number; readonly atMs: number; readonly error: JournalError }
   /** An operator resumed the stuck workflow, which resets the compensation's attempts. */
@@ -132,6 +136,9 @@ export type CommandEntry = Extract<JournalEntry, { kind: 'command' }>;
 export type JournalNote =
   | RunOrigin
   | UpdateRequest
+  | HandledSignal
+  /** A scope was cancelled. Only timelines and traces use this note. */
+  | { readonly kind: 'scope'; readonly name: string; readonly outcome: 'cancelled' | 'timed out' }
   | { readonly kind: 'answers'; readonly answers: readonly UpdateAnswer[]; readonly isCarried?: true | undefined }
   /** All search attributes, after a change. */
   | { readonly kind: 'attributes'; readonly attributes: Readonly<Record<string, string>> }
@@ -145,6 +152,22 @@ export interface UnreadSignal {
   readonly eventId: string;
   readonly name: string;
   readonly payload?: unknown;
+  /** The start that came with the signal, if the workflow's id can be reused. */
+  readonly start?: SignalStart | undefined;
+}
+
+export interface SignalStart {
+  readonly version: number;
+  readonly input?: unknown;
+  readonly attributes: Readonly<Record<string, string>>;
+}
+
+/** A signal that was passed to its `flow.onSignal` handler. */
+export interface HandledSignal {
+  readonly kind: 'signal';
+  readonly name: string;
+  readonly value?: unknown;
+  readonly keptMs?: number | undefined;
 }
 
 export interface UpdateRequest {
@@ -175,6 +198,8 @@ export interface EarlierCommand {
 export interface ReusedResult extends EarlierCommand {
   /** Absent if the step was compensated and runs again. */
   readonly entry?: Extract<JournalEntry, { kind: 'completed' | 'failed' }> | undefined;
+  /** A scope compensated the step, and the result of that compensation is reused too. */
+  readonly isUndone?: true | undefined;
 }
 
 /** The first note of a retry or fork: everything that the run takes from the earlier one. */
@@ -186,7 +211,9 @@ export interface RunOrigin {
   /** The first value of `flow.now()`. Absent if nothing is kept. */
   readonly startedMs?: number | undefined;
   /** In their original order, so that parallel branches receive their own results. */
-  readonly results: readonly ((ReusedResult | UpdateRequest) & { readonly issues: readonly number[] })[];
+  readonly results: readonly ((ReusedResult | UpdateRequest | HandledSignal) & {
+    readonly issues: readonly number[];
+  })[];
   /** The places of the commands before the first result. Each result likewise lists the commands that it caused. */
   readonly issues: readonly number[];
   /** Above every place in use. */

@@ -5,6 +5,7 @@
 import { isCancellation, workflowCancelled } from '../define/workflow-errors.js';
 import type { Command } from './command.js';
 import type { JournalFormat } from './journal-format.js';
+import type { CancellationScope } from './scopes.js';
 
 export class Cancellation {
   /** The code has not seen the cancellation, so new operations reject and the method cannot complete. */
@@ -41,6 +42,11 @@ export class Cancellation {
     if (command.owesCancellation) this.isPending = !isCancellation(error);
     else if (command.isCancelled && isCancellation(error) && this.#format.has('cancellationPersists'))
       this.isPending = false;
+  }
+
+  /** Call in the turn in which a scope rejects. Its compensations may have outlived the request. */
+  scopeFailing({ owesCancellation }: CancellationScope, error: unknown): void {
+    if (owesCancellation) this.isPending = !isCancellation(error);
   }
 
   /** Rejects an operation that was issued while the cancellation is pending. */

@@ -8,6 +8,7 @@ import type { Redact } from '../../core/outcome/redaction.js';
 import type { Topic } from '../../core/message/topic.js';
 import type { CommandKind, JournalError } from '../../core/records/workflow-journal.js';
 import type { Compensation, RunningStep } from '../define/definition.js';
+import type { CancellationScope } from './scopes.js';
 
 export interface RemoteWork {
   readonly topic: Topic<never>;
@@ -41,6 +42,9 @@ export interface ChildWork {
   readonly attributes: Readonly<Record<string, string>>;
   /** The run that this one retries started the child too, so the child is retried instead of started. */
   readonly resumes: boolean;
+  /** Unset for a child that is started and then awaited. `result` starts nothing. */
+  readonly awaits?: 'start' | 'result' | undefined;
+  readonly compensate?: PlannedCompensation | undefined;
 }
 
 export interface PublishWork {
@@ -49,19 +53,40 @@ export interface PublishWork {
   readonly options: MessageOptions | undefined;
 }
 
+/** A signal or cancellation for another workflow. */
+export interface EventWork {
+  readonly workflow: string;
+  readonly id: string;
+  readonly event:
+    | { readonly kind: 'cancel' }
+    | { readonly kind: 'signal'; readonly name: string; readonly payload: unknown };
+}
+
 /** The arguments of each kind of command. */
 export type CommandWork =
-  | { readonly command: 'step' | 'compensate'; readonly step: StepWork; readonly undoes?: number }
-  | { readonly command: 'sleep'; readonly until: number | Date }
+  | {
+      readonly command: 'step' | 'compensate';
+      readonly step: StepWork;
+      readonly undoes?: number;
+      readonly isScoped?: true;
+    }
+  | {
+      readonly command: 'sleep';
+      readonly until: number | Date;
+      /** Set on the deadline of a scope. */
+      readonly expire?: (deadline: Command) => void;
+    }
   | {
       readonly command: 'signal';
       readonly schema: StandardSchemaV1 | undefined;
       /** Set by `flow.condition`, which waits for this instead of a signal. */
       readonly condition?: () => boolean;
+      /** Set by `flow.handlersFinished`. Its condition counts only once no event in the inbox can be applied. */
+      readonly drainsInbox?: true;
       readonly timeoutMs: number | undefined;
     }
   | { readonly command: 'child'; readonly child: ChildWork }
-  | { readonly command: 'publish'; readonly publish: PublishWork }
+  | { readonly command: 'publish'; readonly publish: PublishWork | EventWork }
   | { readonly command: 'patched' };
 
 export class Command {
@@ -108,6 +133,14 @@ export class Command {
   isStartDeferred = false;
   /** The stored result of the latest attempt that succeeded after its timeout. */
   late: { readonly value?: unknown } | undefined;
+  /** The innermost scope of the code that issued the command. */
+  scope: CancellationScope | undefined;
+  /** Its scope has stopped the command, which rejects with this error whatever its result is. */
+  stopReason: Error | undefined;
+  /** The promise has rejected, but the command stays open until its result is recorded. */
+  isAbandoned = false;
+  /** The child has been told to cancel. */
+  isCancelSent = false;
   /** Applied to this command's errors before they are recorded. */
   readonly redact: Redact | undefined;
   readonly #result: Deferred<unknown> = deferred();
@@ -131,6 +164,28 @@ export class Command {
     return this.work.command === 'step' || this.work.command === 'compensate' ? this.work.step : undefined;
   }
 
+  get child(): ChildWork | undefined {
+    return this.work.command === 'child' ? this.work.child : undefined;
+  }
+
+  get compensate(): PlannedCompensation | undefined {
+    return (this.step ?? this.child)?.compensate;
+  }
+
+  /** Whether the command starts a child, and that start has been sent or goes out with the command. */
+  get hasStartedChild(): boolean {
+    return this.kind === 'child' && !this.isWait && (!this.isStartDeferred || this.attempts > 0);
+  }
+
+  /** Whether a child may still complete after its cancellation, and would then need its compensation. */
+  get mayNeedChildCompensation(): boolean {
+    return this.hasStartedChild && this.compensate !== undefined;
+  }
+
+  get isDeadline(): boolean {
+    return this.work.command === 'sleep' && this.work.expire !== undefined;
+  }
+
   /** The schema for a signal payload or remote step result. */
   get resultSchema(): StandardSchemaV1 | undefined {
     return this.work.command === 'signal' ? this.work.schema : this.step?.remote?.result;
@@ -143,12 +198,19 @@ export class Command {
 
   /** Whether the command can be withdrawn without side effects. */
   get isWait(): boolean {
-    return this.kind === 'sleep' || this.kind === 'signal';
+    return this.kind === 'sleep' || this.kind === 'signal' || this.child?.awaits === 'result';
   }
 
   resolve(value: unknown): void {
     this.state = 'settled';
+    if (this.stopReason !== undefined) return this.#result.reject(this.stopReason);
+    if (this.work.command === 'sleep') this.work.expire?.(this);
     this.#result.resolve(value);
+  }
+
+  abandon(error: Error): void {
+    this.isAbandoned = true;
+    this.#result.reject(error);
   }
 
   reject(error: Error): void {

@@ -1,21 +1,22 @@
-// Completed steps that have a compensation, in completion order.
+// Completed steps and children that have a compensation, in completion order.
 import type { RunningStep } from '../define/definition.js';
 import { snapshot } from '../define/plain-value.js';
 import type { Command, PlannedCompensation, StepWork } from './command.js';
+import type { CancellationScope } from './scopes.js';
 
 export class Compensations {
   readonly #done: { readonly command: Command; readonly value: unknown }[] = [];
 
   add(command: Command, value: unknown): void {
-    if (command.step?.compensate !== undefined) this.#done.push({ command, value: snapshot(value) });
+    if (command.compensate !== undefined) this.#done.push({ command, value: snapshot(value) });
   }
 
-  /** Most recently completed step first. */
-  reversed(): readonly { readonly command: Command; readonly undo: StepWork }[] {
-    return this.#done.toReversed().flatMap(({ command, value }) => {
-      const compensate = command.step?.compensate;
-      return compensate === undefined ? [] : [{ command, undo: compensationWork(compensate, value) }];
-    });
+  /** Removes and returns the most recently completed step. @param scope @default the whole workflow */
+  takeLast(scope?: CancellationScope): { readonly command: Command; readonly undo: StepWork } | undefined {
+    const index = this.#done.findLastIndex(({ command }) => scope?.contains(command.scope) ?? true);
+    const [done] = index < 0 ? [] : this.#done.splice(index, 1);
+    const compensate = done?.command.compensate;
+    return done && compensate && { command: done.command, undo: compensationWork(compensate, done.value) };
   }
 }
 

@@ -3,9 +3,17 @@ import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { describeValue, toError } from '../../core/base/errors.js';
 import { OptionChecker } from '../../core/base/options.js';
 import { isTopic, topic as topicNamed } from '../../core/message/topic.js';
-import { commandText, type Command, type CommandWork } from './command.js';
-import { isWorkflowName, referencedName, type Flow, type StepOptions } from '../define/definition.js';
-import { isStringMap } from '../events/event-message.js';
+import { checkTarget, childWork, resultWork, signalEvent, type ChildArguments } from './child-commands.js';
+import { Command, commandText, type CommandWork, type EventWork } from './command.js';
+import { branchContext, type CancellationScope, type Scopes } from './scopes.js';
+import type { SignalHandlers } from './signal-handlers.js';
+import {
+  referencedName,
+  type ExternalWorkflow,
+  type Flow,
+  type ScopeOptions,
+  type StepOptions,
+} from '../define/definition.js';
 import { plainValue, snapshot } from '../define/plain-value.js';
 import { uuidOf, type SeededValues } from './seeded-values.js';
 import { createStepWork, type StepArgument } from './step-command.js';
@@ -30,6 +38,8 @@ interface FlowHost {
   readonly promises: PromiseScope;
   readonly isTurn: boolean;
   readonly updates: Updates;
+  readonly signalHandlers: SignalHandlers;
+  readonly scopes: Scopes;
   readonly reused: ReusedResults | undefined;
   setAttributes(changes: Readonly<Record<string, string | undefined>>): void;
   issue(name: string, work: CommandWork): Command;
@@ -38,8 +48,10 @@ interface FlowHost {
   block(reason: string): void;
 }
 
-/** The commands behind each flow promise, so that a race can withdraw its losing waits. */
-const COMMANDS = new WeakMap<object, readonly Command[]>();
+type Operation = Command | CancellationScope;
+
+/** The operations behind each flow promise, so that a race can cancel its losers. */
+const OPERATIONS = new WeakMap<object, readonly Operation[]>();
 
 export function createFlow(execution: FlowHost): Flow {
   const { record, values } = execution;
@@ -65,6 +77,10 @@ export function createFlow(execution: FlowHost): Flow {
       issueCommand(execution, name, () => signalWork(execution, name, options)),
     child: (workflow: unknown, input: unknown, options: ChildArguments = {}) =>
       issueCommand(execution, referencedName(workflow) ?? '', () => childWork(execution, workflow, input, options)),
+    startChild: (workflow: unknown, input: unknown, options: ChildArguments = {}) =>
+      startChild(execution, workflow, input, options),
+    handle: (workflow: unknown, id: string) => createHandle(execution, workflow, id),
+    scope: (name: string, run: () => unknown, options: ScopeOptions = {}) => createScope(execution, name, run, options),
     publish: (to: unknown, payload: unknown, options: unknown) => {
       const topic = typeof to === 'string' ? topicNamed(to) : to;
       const name = isTopic(topic) ? topic.name : '';
@@ -80,7 +96,7 @@ export function createFlow(execution: FlowHost): Flow {
       if (!Array.isArray(promises))
         return blockWorkflow(execution, `flow.all() expects an array, got ${describeValue(promises)}`);
       blockIfWithdrawn(execution, 'all', promises);
-      return linkCommands(promises, Promise.all(promises));
+      return linkOperations(promises, Promise.all(promises));
     },
     race: (entries: Readonly<Record<string, PromiseLike<unknown>>>) => createRace(execution, entries),
     now: () => execution.nowMs,
@@ -89,6 +105,9 @@ export function createFlow(execution: FlowHost): Flow {
     query: (name: string, answer: () => unknown) => registerQuery(execution, name, answer),
     onUpdate: (name: string, handle: UpdateHandler['handle'], options: Partial<UpdateHandler> = {}) =>
       checkedCall(execution, 'onUpdate', () => registerUpdate(execution, name, handle, options)),
+    onSignal: (name: string, handler: (payload: unknown) => unknown) =>
+      checkedCall(execution, 'onSignal', () => registerSignal(execution, name, handler)),
+    handlersFinished: () => waitForHandlers(execution),
     condition: (name: string, condition: () => boolean, options = {}) =>
       waitForCondition(execution, name, condition, options),
     setAttributes: (changes: Readonly<Record<string, string | undefined>>) => setAttributes(execution, changes),
@@ -102,11 +121,6 @@ export function createFlow(execution: FlowHost): Flow {
     continueAsNew: (input: unknown) => continueAsNew(execution, input),
   };
   return flow as unknown as Flow;
-}
-
-interface ChildArguments {
-  readonly id?: string | undefined;
-  readonly attributes?: Readonly<Record<string, string>> | undefined;
 }
 
 function isName(name: unknown): name is string {
@@ -160,6 +174,29 @@ function registerUpdate(
   execution.updates.handlers.set(name, { handle, validate: options.validate });
 }
 
+function registerSignal(execution: FlowHost, name: string, handler: (payload: unknown) => unknown): void {
+  const check = new OptionChecker(`signal ${JSON.stringify(name)}`);
+  check.required({ name, handler }, { name: 'a non-empty string', handler: 'a function' });
+  check.nonEmptyString('name', name);
+  check.function('handler', handler);
+  checkDeclaredSignal(execution, name, check);
+  check.throwIfAny();
+  execution.signalHandlers.handlers.set(name, handler);
+}
+
+function waitForHandlers(execution: FlowHost): Promise<unknown> {
+  const wait = issueCommand(execution, 'handlers finished', () => {
+    if (branchContext(execution.promises)?.isHandler === true)
+      throw new TypeError('handlersFinished() was called in a signal or update handler, which would wait for itself');
+    const condition = (): boolean => execution.signalHandlers.isIdle && execution.updates.isIdle;
+    return { command: 'signal', schema: undefined, timeoutMs: undefined, condition, drainsInbox: true };
+  });
+  return linkOperations(
+    [wait],
+    wait.then(() => undefined),
+  );
+}
+
 function setAttributes(execution: FlowHost, changes: Readonly<Record<string, string | undefined>>): void {
   checkedCall(execution, 'setAttributes', () => execution.setAttributes(checkedAttributes(changes)));
 }
@@ -187,7 +224,7 @@ function waitForCondition(
     check.throwIfAny();
     return { command: 'signal', schema: undefined, timeoutMs, condition };
   });
-  return linkCommands(
+  return linkOperations(
     [wait],
     wait.then((value) => value === true),
   );
@@ -198,7 +235,7 @@ function issueCommand(execution: FlowHost, name: string, createWork: () => Comma
   try {
     if (!isName(name)) throw new TypeError(`the name must be a non-empty string, got ${describeValue(name)}`);
     const command = execution.issue(name, createWork());
-    COMMANDS.set(command.promise, [command]);
+    OPERATIONS.set(command.promise, [command]);
     return command.promise;
   } catch (error) {
     return blockWorkflow(execution, `invalid flow call: ${toError(error).message}`);
@@ -230,52 +267,83 @@ function signalWork(
   checkSchema('payload', options.payload, check);
   const timeoutMs = notNegative(options.timeoutMs);
   check.durationMs('timeoutMs', timeoutMs);
+  checkDeclaredSignal(execution, name, check);
+  check.throwIfAny();
+  return { command: 'signal', schema: options.payload ?? execution.workflow.options.signals?.[name], timeoutMs };
+}
+
+function checkDeclaredSignal(execution: FlowHost, name: string, check: OptionChecker): void {
   const { signals } = execution.workflow.options;
   if (signals !== undefined && !Object.hasOwn(signals, name))
     check.problem(
       `the workflow definition does not declare this signal; declared signals: ${Object.keys(signals).join(', ') || 'none'}`,
     );
-  check.throwIfAny();
-  return { command: 'signal', schema: options.payload ?? signals?.[name], timeoutMs };
 }
 
-function childWork(execution: FlowHost, workflow: unknown, input: unknown, options: ChildArguments): CommandWork {
-  const name = referencedName(workflow);
-  if (name === undefined)
-    throw new TypeError(`child() takes a workflow's name, definition or class, got ${describeValue(workflow)}`);
-  const { name: ownName, id, run } = execution.record;
-  const check = new OptionChecker(`child ${JSON.stringify(name)}`);
-  if (!isWorkflowName(name)) check.problem('a workflow name may contain only letters, digits, ".", "_" and "-"');
-  check.options(options, ['id', 'attributes']);
-  check.nonEmptyString('id', options.id);
-  if (name === ownName && options.id === id)
-    check.problem(`"id" must differ from the id of the parent workflow, which would otherwise wait for itself`);
-  if (options.attributes !== undefined && !isStringMap(options.attributes))
-    check.problem('"attributes" must be an object with string values');
-  check.throwIfAny();
-  const earlierId = execution.reused?.earlierChild(name);
-  const own = options.id ?? earlierId ?? `${ownName}/${id}/${run}/${execution.commands.length}`;
-  const plain = plainValue(input, `the input of child ${JSON.stringify(name)}`);
+function createScope(execution: FlowHost, name: string, run: () => unknown, options: ScopeOptions): Promise<unknown> {
+  let scope: CancellationScope | undefined;
+  checkedCall(execution, 'scope', () => {
+    const check = new OptionChecker(`scope ${JSON.stringify(name)}`);
+    check.required({ name, run }, { name: 'a non-empty string', run: 'a function' });
+    check.nonEmptyString('name', name);
+    check.function('run', run);
+    check.options(options, ['timeoutMs']);
+    const timeoutMs = notNegative(options.timeoutMs);
+    check.durationMs('timeoutMs', timeoutMs);
+    check.throwIfAny();
+    scope = execution.scopes.start(name, run, timeoutMs);
+  });
+  const cancel = (): void => checkedCall(execution, 'scope().cancel', () => scope && execution.scopes.cancel(scope));
+  const promise = Object.assign(scope?.result.promise ?? new Promise(() => undefined), { cancel });
+  if (scope !== undefined) OPERATIONS.set(promise, [scope]);
+  return promise;
+}
+
+function startChild(execution: FlowHost, workflow: unknown, input: unknown, options: ChildArguments): Promise<unknown> {
+  const started = issueCommand(execution, referencedName(workflow) ?? '', () =>
+    childWork(execution, workflow, input, options, 'start'),
+  );
+  // The result is the child's id, so that a retry that reuses it addresses the same child.
+  return linkOperations(
+    [started],
+    started.then((id) => createHandle(execution, workflow, id as string)),
+  );
+}
+
+function createHandle(execution: FlowHost, workflow: unknown, id: string): ExternalWorkflow {
+  const name = referencedName(workflow) ?? '';
+  checkedCall(execution, 'handle', () => checkTarget(workflow, id));
+  const send = (label: string, event: () => EventWork['event']): Promise<void> =>
+    issueCommand(execution, label, () => ({
+      command: 'publish',
+      publish: { workflow: name, id, event: event() },
+    })) as Promise<void>;
   return {
-    command: 'child',
-    child: { name, id: own, input: plain, attributes: { ...options.attributes }, resumes: own === earlierId },
+    id,
+    result: () => issueCommand(execution, `result of ${name}`, () => resultWork(execution, name, id)),
+    signal: (signal, payload) => send(`${name}: signal ${signal}`, () => signalEvent(signal, payload)),
+    cancel: () => send(`${name}: cancel`, () => ({ kind: 'cancel' })),
   };
 }
 
-function commandsOf(promise: unknown): readonly Command[] {
-  return COMMANDS.get(Object(promise) as object) ?? [];
+function operationsOf(promise: unknown): readonly Operation[] {
+  return OPERATIONS.get(Object(promise) as object) ?? [];
 }
 
-/** Associates `promise` with the commands behind `these`. */
-function linkCommands<T extends Promise<unknown>>(promises: readonly unknown[], promise: T): T {
-  COMMANDS.set(promise, promises.flatMap(commandsOf));
+/** Associates `promise` with the operations behind `promises`. */
+function linkOperations<T extends Promise<unknown>>(promises: readonly unknown[], promise: T): T {
+  OPERATIONS.set(promise, promises.flatMap(operationsOf));
   return promise;
 }
 
 /** Blocks the workflow if it reuses a withdrawn wait, which would otherwise hang silently. */
 function blockIfWithdrawn(execution: FlowHost, call: 'all' | 'race', promises: readonly unknown[]): void {
   const withdrawn = promises
-    .flatMap((each) => commandsOf(each).filter(({ promise }) => promise === each))
+    .flatMap((each) =>
+      operationsOf(each)
+        .filter((command) => command instanceof Command)
+        .filter(({ promise }) => promise === each),
+    )
     .find(({ state }) => state === 'withdrawn');
   if (withdrawn === undefined) return;
   const what = commandText(withdrawn);
@@ -302,8 +370,10 @@ function createRace(execution: FlowHost, entries: Readonly<Record<string, Promis
   const race = (): Promise<unknown> =>
     new Promise((resolve, reject) => {
       const won = (settle: () => void): void => {
-        for (const command of waits.flatMap(commandsOf))
-          if (command.state === 'open' && command.isWait) command.state = 'withdrawn';
+        for (const operation of waits.flatMap(operationsOf)) {
+          if (!(operation instanceof Command)) execution.scopes.cancel(operation);
+          else if (operation.state === 'open' && operation.isWait) operation.state = 'withdrawn';
+        }
         settle();
       };
       for (const winner of names)
@@ -312,5 +382,5 @@ function createRace(execution: FlowHost, entries: Readonly<Record<string, Promis
           (error: unknown) => won(() => reject(toError(error))),
         );
     });
-  return linkCommands(waits, execution.promises.race(waits, race));
+  return linkOperations(waits, execution.promises.race(waits, race));
 }

@@ -6,6 +6,7 @@ import {
   noteOf,
   originOf,
   type CommandEntry,
+  type HandledSignal,
   type JournalEntry,
   type JournalNote,
 } from '../../core/records/workflow-journal.js';
@@ -26,9 +27,12 @@ import {
   acceptsCommands,
   closingAction,
   isFailure,
+  stoppingAction,
   type Ending,
   type RunState,
 } from './run-state.js';
+import { Scopes, type BranchContext, type CancellationScope } from './scopes.js';
+import { SignalHandlers } from './signal-handlers.js';
 import { SearchAttributes } from './search-attributes.js';
 import { Updates } from './updates.js';
 import { SeededValues } from './seeded-values.js';
@@ -44,11 +48,14 @@ import {
   isProgrammingError,
   isCancellation,
   methodProblem,
+  timedOut,
   workflowCancelled,
 } from '../define/workflow-errors.js';
 
 /** Average memory per entry, including the command and its promise but not the result. */
 const ENTRY_BYTES = 500;
+
+const IN_HANDLER: BranchContext = { isHandler: true };
 
 /** The services that an execution needs. */
 export interface ExecutionHost {
@@ -71,7 +78,11 @@ export class Execution {
   readonly queries = new Map<string, () => unknown>();
   /** Children abandoned since the last entry. They must be sent a cancel event. */
   readonly abandoned: Command[] = [];
+  /** Steps that a scope has stopped since the last entry. Their running attempts must be aborted. */
+  readonly stopped: Command[] = [];
   readonly promises: PromiseScope;
+  readonly scopes: Scopes;
+  readonly signalHandlers: SignalHandlers = new SignalHandlers();
   readonly updates: Updates;
   readonly attributes: SearchAttributes;
   /** Set in a retry or fork. */
@@ -94,6 +105,8 @@ export class Execution {
   #timeMs: number;
   #isTurn = false;
   #state: RunState = { phase: 'running' };
+  /** Set if the workflow's timeout caused its cancellation. */
+  #timeoutError: Error | undefined;
   /** Resumes `#close` once no command is open. */
   #onSettled: (() => void) | undefined;
   /** Why the workflow is blocked. */
@@ -108,6 +121,16 @@ export class Execution {
     this.#timeMs = record.runStartedMs;
     this.updates = new Updates(host.redact, (problem) => (this.problem ??= problem));
     this.attributes = new SearchAttributes(record.attributes);
+    this.scopes = new Scopes({
+      promises: this.promises,
+      open: () => this.open,
+      issue: (name, work) => this.issue(name, work),
+      stop: (command, reason) => this.#stop(command, reason),
+      nextCompensation: (scope) => this.#nextCompensation(scope),
+      onBug: (error) => (this.problem ??= methodProblem(error)),
+      onDeadline: (error, { at }) => this.#causes.add(error, at),
+      onFailed: (scope, error) => this.#cancellation.scopeFailing(scope, error),
+    });
   }
 
   /** Whether a rule applies to this journal. */
@@ -180,6 +203,7 @@ export class Execution {
     return this.open.filter((command) => command === current);
   }
 
+  /** Whether updates and signals may start their handlers. */
   get acceptsUpdates(): boolean {
     if (this.#state.phase !== 'running' || this.#cancellation.isPending) return false;
     return !this.cancelled.aborted || !this.open.some(({ owesCancellation }) => owesCancellation);
@@ -205,9 +229,9 @@ export class Execution {
     const method = await this.workflow.method().catch((error: unknown) => void (this.problem = toError(error)));
     if (method === undefined) return;
     // A run that inherited a cancellation is cancelled before its method starts.
-    const isCancelled =
-      this.reused === undefined && this.has('inheritsCancellation') && journal[1]?.kind === 'cancelled';
-    if (isCancelled) this.#cancel();
+    const [, second] = journal;
+    const isCancelled = this.reused === undefined && this.has('inheritsCancellation') && second?.kind === 'cancelled';
+    if (isCancelled) this.#cancel(second.timeoutMs);
     const start = isCancelled ? 2 : Number(this.reused !== undefined);
     this.#replayRemaining -= start;
     await this.#runTurn(() => void this.#runMethod(method, input.value));
@@ -229,7 +253,10 @@ export class Execution {
   /** Returns the entry for a finished attempt. A result that cannot be stored blocks the workflow instead. */
   attemptEntry(command: Command, end: AttemptEnd, facts: StepEnvironment): JournalEntry | undefined {
     try {
-      return attemptEndEntry(command, end, facts);
+      const entry = attemptEndEntry(command, end, facts);
+      if (entry?.kind !== 'attempt-failed' || command.stopReason === undefined || !command.isCancelled) return entry;
+      const { at, atMs, error, late } = entry;
+      return { kind: 'failed', at, atMs, error, ...(late && { late }) };
     } catch (error) {
       const problem = `${toError(error).message}; correct the step, and it runs again with the same idempotency key`;
       rememberUnstorable(this.workflow, this.record, { at: command.at, problem });
@@ -263,7 +290,7 @@ export class Execution {
     if (entry.kind === 'completed' && entry.value !== undefined) this.#characters += JSON.stringify(entry.value).length;
     if (entry.kind !== 'command')
       this.#timeMs = Math.max(this.#timeMs, ('keptMs' in entry ? entry.keptMs : undefined) ?? entry.atMs);
-    if (entry.kind === 'cancelled') return this.#cancellationTurn(() => this.#cancel());
+    if (entry.kind === 'cancelled') return this.#cancellationTurn(() => this.#cancel(entry.timeoutMs));
     if (entry.kind === 'resumed') this.#resume();
     else if (entry.kind !== 'ended') await this.#applyTo(this.commands[entry.at], entry);
   }
@@ -271,9 +298,10 @@ export class Execution {
   /** Registers a command and compares it with the journal, if it is recorded there. */
   issue(name: string, work: CommandWork): Command {
     if (!this.#isTurn) return this.#outOfTurn(name, work);
+    const scope = this.scopes.current;
     if (work.command !== 'compensate' && work.command !== 'patched') {
       // The command never settles. A rejection would make a retry loop in the branch spin.
-      if (!acceptsCommands(this.#state, this)) return this.#newCommand(name, work);
+      if (!acceptsCommands(this.#state, this) || scope?.acceptsCommands === false) return this.#newCommand(name, work);
       if (this.#cancellation.isPending) {
         const intercepted = this.#newCommand(name, work);
         this.#cancellation.intercept(intercepted);
@@ -282,6 +310,7 @@ export class Execution {
     }
     if (work.command !== 'patched') this.#skipRemovedPatches();
     const command = this.#newCommand(name, work);
+    command.scope = scope;
     this.#compare(command);
     this.commands.push(command);
     this.#open.push(command);
@@ -328,8 +357,8 @@ export class Execution {
   }
 
   /** Whether the start of this child goes through the broker, which may drop it. */
-  isRemoteChild({ name }: Command): boolean {
-    return this.#host.names?.includes(name) === false;
+  isRemoteChild({ child }: Command): boolean {
+    return child !== undefined && this.#host.names?.includes(child.name) === false;
   }
 
   #inherit(journal: readonly JournalEntry[]): void {
@@ -345,6 +374,8 @@ export class Execution {
     this.#entries += 1;
     this.#characters += JSON.stringify(note).length;
     if (note.kind === 'answers') this.updates.recorded(note.answers);
+    if (note.kind === 'scope') this.scopes.noteRecorded();
+    if (note.kind === 'signal') return this.#handleSignal(note, atMs);
     if (note.kind !== 'update') return;
     const input = await checkedStored(this.workflow.options.updates?.[note.name]?.input, note.value);
     if ('problem' in input) {
@@ -352,7 +383,26 @@ export class Execution {
       return;
     }
     this.#timeMs = Math.max(this.#timeMs, note.keptMs ?? atMs);
-    await this.#runTurn(() => void this.#watched(() => this.updates.run(note, input.value)));
+    await this.#runHandler(() => this.updates.run(note, input.value));
+  }
+
+  async #handleSignal({ name, value, keptMs }: HandledSignal, atMs: number): Promise<void> {
+    const payload = this.signalHandlers.handlers.has(name)
+      ? await checkedStored(this.workflow.options.signals?.[name], value)
+      : { problem: 'the code registered no handler for it' };
+    if ('problem' in payload) {
+      this.block(`recorded signal ${JSON.stringify(name)} no longer matches the code: ${payload.problem}`);
+      return;
+    }
+    this.#timeMs = Math.max(this.#timeMs, keptMs ?? atMs);
+    // The main line receives a cancellation itself, and may handle it.
+    const onError = (error: unknown): void =>
+      this.cancelled.aborted && isCancellation(error) ? undefined : this.#threw(error);
+    await this.#runHandler(() => this.signalHandlers.run(name, payload.value, onError));
+  }
+
+  #runHandler(run: () => Promise<void>): Promise<void> {
+    return this.#runTurn(() => void this.promises.withContext(IN_HANDLER, () => this.#watched(run)));
   }
 
   /** Runs workflow code under the determinism guard. */
@@ -425,8 +475,8 @@ export class Execution {
         return this.#complete(command, entry);
       case 'failed': {
         command.inDoubt = false;
-        const error = failureOf(command, entry);
-        this.#causes.add(error, command.at);
+        const error = command.stopReason ?? failureOf(command, entry);
+        if (command.stopReason === undefined) this.#causes.add(error, command.at);
         return this.#cancellationTurn(() => this.#fail(command, error));
       }
     }
@@ -436,7 +486,10 @@ export class Execution {
     Object.assign(command, { inDoubt: false, nextMs: entry.nextMs, dueMs: undefined });
     if (entry.spent) Object.assign(command, { failures: command.failures + 1, uncountedFailures: 0 });
     else command.uncountedFailures += 1;
-    if (command.isCancelled && this.has('cancellationPersists'))
+    const { stopReason } = command;
+    if (stopReason !== undefined && command.step?.rerunsOnCancel !== true)
+      await this.#cancellationTurn(() => this.#fail(command, stopReason));
+    else if (command.isCancelled && this.has('cancellationPersists'))
       await this.#cancellationTurn(() => this.#fail(command, workflowCancelled()));
     // The end of the turn withdraws the step.
     else if (!acceptsCommands(this.#state, this)) await this.#runTurn();
@@ -450,6 +503,7 @@ export class Execution {
     command.state = 'settled';
     const step = compensationWork(compensate, revivedValue(command.late.value));
     const compensation = this.issue(command.name, { command: 'compensate', step, undoes: command.at });
+    compensation.scope = command.scope;
     compensation.owesCancellation = command.owesCancellation && !isCancellation(error);
     void compensation.promise.then(() => command.reject(error));
   }
@@ -463,7 +517,7 @@ export class Execution {
       return;
     }
     const { value } = checked;
-    if (command.work.command === 'step' && entry.shared !== true) this.#compensations.add(command, value);
+    if (entry.shared !== true) this.#compensations.add(command, value);
     this.#cancellation.settling(command);
     return this.#runTurn(() => command.resolve(value));
   }
@@ -477,6 +531,12 @@ export class Execution {
     const intercepted = this.#cancellation.endTurn();
     if (intercepted.length > 0) return this.#runTurn(() => intercepted.forEach(rejectAsCancelled));
     if (this.has('bugBlocksAtOnce') && this.#blockOnBug(true)) return;
+    // A failed run compensates the steps of all scopes itself.
+    const scopeAction =
+      this.scopes.wasUsed && !isFailure(this.#state.ending) && this.problem === undefined
+        ? this.scopes.nextAction()
+        : undefined;
+    if (scopeAction !== undefined) return this.#runTurn(scopeAction);
     const onSettled = this.#onSettled;
     if (onSettled !== undefined) this.#withdrawPending();
     if (onSettled !== undefined && this.open.length === 0) {
@@ -504,10 +564,17 @@ export class Execution {
       // Pending branches may still change the returned object.
       void this.#close({ kind: 'completed', value: this.has('copiesResultOnReturn') ? snapshot(value) : value });
     } catch (error) {
-      if (isProgrammingError(error)) this.problem ??= methodProblem(error);
-      if (this.problem !== undefined) return;
-      void this.#close({ kind: isCancellation(error) ? 'cancelled' : 'failed', error, causes: this.#causes.of(error) });
+      this.#threw(error);
     }
+  }
+
+  /** The method or a signal handler threw. */
+  #threw(error: unknown): void {
+    if (isProgrammingError(error)) this.problem ??= methodProblem(error);
+    if (this.problem !== undefined) return;
+    const causes = this.#causes.of(error);
+    if (isCancellation(error)) void this.#close({ kind: 'cancelled', error: this.#timeoutError ?? error, causes });
+    else void this.#close({ kind: 'failed', error, causes });
   }
 
   /** The only way out of the `running` phase. The first ending wins. */
@@ -515,12 +582,14 @@ export class Execution {
     if (this.#state.phase !== 'running') return;
     this.#state = { phase: 'closing', ending };
     if (ending.kind !== 'completed' && this.has('exitFailsUpdates')) this.updates.close();
+    if (!isFailure(ending)) this.signalHandlers.close();
     await this.#pendingWork(ending);
     if (ending.kind === 'completed' && this.has('bugBlocksOnReturn') && this.#blockOnBug(false)) return;
     if (isFailure(ending)) {
       this.#state = { phase: 'compensating', ending };
-      for (const { command, undo } of this.#compensations.reversed())
-        await this.issue(command.name, { command: 'compensate', step: undo, undoes: command.at }).promise;
+      for (let next; (next = this.#compensations.takeLast());)
+        await this.issue(next.command.name, { command: 'compensate', step: next.undo, undoes: next.command.at })
+          .promise;
     }
     this.#state = { phase: 'ended', ending };
   }
@@ -529,19 +598,52 @@ export class Execution {
   async #pendingWork({ kind }: Ending): Promise<void> {
     // After `continueAsNew`, the rest of the turn may still use its waits.
     if (kind !== 'continued') this.#withdrawPending();
-    if (kind === 'continued' || this.has('closesAtEndOfTurn'))
+    if (kind === 'continued' || this.has('closesAtEndOfTurn') || this.scopes.wasUsed)
       await new Promise<void>((resolve) => (this.#onSettled = resolve));
-    while (this.open.length > 0) await Promise.allSettled(this.open.map(({ promise }) => promise));
+    while (this.open.some(({ isAbandoned }) => !isAbandoned))
+      await Promise.allSettled(this.open.map(({ promise }) => promise));
   }
 
   #withdrawPending(): void {
     const { ending } = this.#state;
+    if (ending === undefined) return;
+    const keepsDeadlines = this.scopes.wasUsed && !isFailure(ending);
     for (const command of this.open) {
-      if (ending === undefined || closingAction(command, ending, this) === 'await') continue;
+      const action = keepsDeadlines && command.isDeadline ? 'await' : closingAction(command, ending, this);
+      if (action === 'await') continue;
+      this.#cancelChild(command);
+      if (action === 'cancel') continue;
       command.state = 'withdrawn';
-      if (command.kind === 'child') this.abandoned.push(command);
       if (command.late !== undefined) this.#compensations.add(command, revivedValue(command.late.value));
     }
+    if (keepsDeadlines) this.scopes.withdrawIdleDeadlines();
+  }
+
+  #cancelChild(command: Command): void {
+    if (command.kind !== 'child' || command.isWait || command.isCancelSent) return;
+    command.isCancelSent = true;
+    this.abandoned.push(command);
+  }
+
+  /** Stops a command of a cancelled or failed scope. */
+  #stop(command: Command, reason: Error): void {
+    if (command.stopReason !== undefined) return;
+    const { kind, step, inDoubt, isSent } = command;
+    command.stopReason = reason;
+    command.isCancelled = kind === 'step' && !isSent && step?.rerunsOnCancel !== true;
+    if (inDoubt) this.stopped.push(command);
+    this.#cancelChild(command);
+    // A retry or fork waits for each result that the earlier run waited for, so that it issues the same commands.
+    const action = stoppingAction(command, this.reused?.hasResultFor(command) === true);
+    if (action === 'abandon') command.abandon(reason);
+    else if (action === 'reject') this.#fail(command, reason);
+  }
+
+  #nextCompensation(scope: CancellationScope): (() => void) | undefined {
+    const next = this.#compensations.takeLast(scope);
+    if (next === undefined) return undefined;
+    const work = { command: 'compensate', step: next.undo, undoes: next.command.at, isScoped: true } as const;
+    return () => void (this.issue(next.command.name, work).scope = scope);
   }
 
   /** Runs a turn that may deliver the cancellation. */
@@ -551,15 +653,23 @@ export class Execution {
   }
 
   /** Rejects pending waits once. A running step is aborted, and its result is recorded first. */
-  #cancel(): void {
+  #cancel(timeoutMs: number | undefined): void {
+    if (timeoutMs !== undefined) this.#timeoutError = timedOut('the workflow', timeoutMs);
     this.#cancellation.request(this.commands.length);
+    this.scopes.workflowCancelled();
     for (const command of this.open) {
+      if (command.isDeadline) continue;
+      this.#cancelChild(command);
       command.isCancelled = command.kind === 'step' && !command.isSent && command.step?.rerunsOnCancel !== true;
-      if (command.kind === 'compensate' || command.kind === 'publish' || command.inDoubt) {
+      if (
+        command.kind === 'compensate' ||
+        command.kind === 'publish' ||
+        command.inDoubt ||
+        command.mayNeedChildCompensation
+      ) {
         this.#cancellation.postpone(command);
         continue;
       }
-      if (command.kind === 'child') this.abandoned.push(command);
       this.#cancellation.isPending = false;
       this.#fail(command, workflowCancelled());
     }
@@ -605,6 +715,7 @@ function jitterOf({ at }: Command, attempt: number, seed: string): number {
 }
 
 function failureOf(command: Command, { error }: Extract<JournalEntry, { kind: 'failed' }>): Error {
+  if (command.child?.awaits === 'result') return childFailed(command.child.name, error);
   if (error.code === 'WORKFLOW_CANCELLED') return workflowCancelled();
   if (command.kind === 'child') return childFailed(command.name, error);
   if (command.kind !== 'publish') return stepFailed(command.name, error);

@@ -5,7 +5,9 @@ import {
   noteOf,
   type JournalEntry,
   type EarlierCommand,
+  type HandledSignal,
   type RunOrigin,
+  type UpdateRequest,
 } from '../../core/records/workflow-journal.js';
 import { commandText, type Command } from './command.js';
 
@@ -37,8 +39,17 @@ export class ReusedResults {
 
   issued(command: Command): void {
     command.isStartDeferred = this.isActive;
-    if (command.kind !== 'patched' && command.kind !== 'compensate') command.place = this.#expected.pop();
+    const { work } = command;
+    const hasPlace = work.command === 'compensate' ? work.isScoped === true : work.command !== 'patched';
+    if (hasPlace) command.place = this.#expected.pop();
     if (command.place !== undefined) this.#commands.set(command.place, command);
+  }
+
+  /** Whether the command will receive a result of the earlier run. */
+  hasResultFor(command: Command): boolean {
+    return this.#pending.some(
+      (next) => 'place' in next && next.entry !== undefined && this.#commandFor(next) === command,
+    );
   }
 
   wasPublished(command: Command): boolean {
@@ -54,13 +65,13 @@ export class ReusedResults {
   nextEntry(
     atMs: number,
     block: (problem: string) => void,
-    hasHandler: (update: string) => boolean,
+    hasHandler: (message: UpdateRequest | HandledSignal) => boolean,
   ): JournalEntry | undefined {
     const next = this.#pending.at(-1);
     if (next === undefined) return undefined;
     const isCertain = this.#isOnPath && this.origin.results.length - this.#pending.length < this.origin.certain;
-    // Only the path that followed the failure may have registered the handler of a later update.
-    if (!('place' in next)) return noteEntry(isCertain || hasHandler(next.name) ? next : { kind: 'new-path' }, atMs);
+    // Only the path that followed the failure may have registered the handler of a later update or signal.
+    if (!('place' in next)) return noteEntry(isCertain || hasHandler(next) ? next : { kind: 'new-path' }, atMs);
     const command = this.current;
     if (command?.state === 'open') return next.entry && { ...next.entry, at: command.at, atMs };
     if (!isCertain) return noteEntry({ kind: 'new-path' }, atMs);
@@ -73,12 +84,13 @@ export class ReusedResults {
 
   /** Call before the entry advances the method. */
   applied(entry: JournalEntry): void {
-    const note = noteOf(entry);
+    const noted = noteOf(entry)?.kind;
     const isCurrent = (entry.kind === 'completed' || entry.kind === 'failed') && entry.at === this.current?.at;
-    if (isCurrent || note?.kind === 'update') this.#expected = this.#pending.pop()?.issues.toReversed() ?? [];
+    if (isCurrent || noted === 'update' || noted === 'signal')
+      this.#expected = this.#pending.pop()?.issues.toReversed() ?? [];
     if (isCurrent && entry.kind === 'failed' && entry.keptMs === undefined) this.#leavePath();
     else if (entry.kind === 'cancelled') this.#leavePath(() => true);
-    else if (note?.kind === 'new-path') this.#leavePath(() => this.current?.state !== 'open');
+    else if (noted === 'new-path') this.#leavePath(() => this.current?.state !== 'open');
   }
 
   /** Branches that did not change still receive their results. */

@@ -5,8 +5,10 @@ import {
   noteOf,
   originOf,
   type CommandEntry,
+  type HandledSignal,
   type JournalEntry,
   type JournalError,
+  type JournalNote,
   type EarlierCommand,
   type ReusedResult,
   type UpdateRequest,
@@ -50,7 +52,16 @@ export function flowRun({ run, retries = 0, runOffset = 0 }: WorkflowRecord, for
 
 export function retriedWorkflow(source: Source, next: NextRun): RestoredWorkflow {
   const { run, retries = 0, runOffset, createdMs, parent, parentSeed, context, seed } = source.record;
-  const own = { run: run + 1, retries: retries + 1, runOffset, createdMs, parent, parentSeed, context };
+  const own = {
+    run: run + 1,
+    retries: retries + 1,
+    retriedMs: next.nowMs,
+    runOffset,
+    createdMs,
+    parent,
+    parentSeed,
+    context,
+  };
   const journal = [noteEntry(plannedOrigin(source, next.from), next.nowMs)];
   const inbox = next.from === undefined ? unreadSignals(source) : [];
   return { record: { ...newRecord(source, next), ...own, ...next.changes }, journal, inbox, replacesSeed: seed };
@@ -71,8 +82,9 @@ export function forkedWorkflow(source: Source, next: NextRun): RestoredWorkflow 
 
 /** Forks do not know of each other, so only the workflow that ran a step may compensate it. */
 function markedAsShared(result: RunOrigin['results'][number], { id, status }: WorkflowRecord): typeof result {
-  if (!('place' in result) || result.command !== 'step' || result.entry?.kind !== 'completed') return result;
-  if (result.entry.shared === true) return result;
+  if (!('place' in result) || result.entry?.kind !== 'completed') return result;
+  if (result.command !== 'step' && result.command !== 'child') return result;
+  if (result.entry.shared === true || result.isUndone === true) return result;
   // A terminated workflow compensates its steps if it is retried and then fails.
   const mayCompensate = !hasEnded(status) || status === 'terminated';
   return { ...result, entry: { ...result.entry, shared: true, ...(mayCompensate && { compensableBy: id }) } };
@@ -150,6 +162,8 @@ class ReusePlan {
   /** The commands without a result so far. */
   readonly #commands: Map<number, EarlierCommand & { readonly id: string | undefined }> = new Map();
   readonly #compensated: ReadonlySet<number>;
+  /** Where `results` has each compensated step, and the result that the step had. */
+  readonly #undone: Map<number, { readonly index: number; readonly entry: Settlement }> = new Map();
   readonly #all: readonly CommandEntry[];
   readonly #firstPlace: number;
   /** The `issues` of the latest result. */
@@ -167,7 +181,7 @@ class ReusePlan {
       if (isCommand(entry) && entry.at < point.fromAt) this.#command(entry);
       else if (isSettlement(entry)) this.#settlement(entry, isBeforePoint && !point.failures.has(entry));
       else if (entry.kind === 'cancelled') this.#isCauseReused = false;
-      else if (note?.kind === 'update') this.#update(note, entry.atMs, isBeforePoint || point.updates.has(note.id));
+      else if (isHandled(note)) this.#handled(note, entry.atMs, isBeforePoint || outlastsPoint(note, point));
       this.#isCertain &&= this.#isCauseReused && isBeforePoint;
       if (this.#isCertain) this.certain = this.results.length;
     }
@@ -180,18 +194,18 @@ class ReusePlan {
       if (id !== undefined) this.children.push({ ...command, id });
   }
 
-  #add(result: ReusedResult | UpdateRequest): void {
+  #add(result: ReusedResult | UpdateRequest | HandledSignal): void {
     this.#issues = [];
     this.results.push({ ...result, issues: this.#issues });
   }
 
-  #update(update: UpdateRequest, atMs: number, isReused: boolean): void {
+  #handled(message: UpdateRequest | HandledSignal, atMs: number, isReused: boolean): void {
     this.#isCauseReused = isReused;
-    if (isReused) this.#add({ keptMs: atMs, ...update });
+    if (isReused) this.#add({ keptMs: atMs, ...message });
   }
 
-  #command({ at, command, name, child, place = this.#firstPlace + at }: CommandEntry): void {
-    if (!this.#isCauseReused || command === 'compensate') return;
+  #command({ at, command, name, child, isScoped, place = this.#firstPlace + at }: CommandEntry): void {
+    if (!this.#isCauseReused || (command === 'compensate' && isScoped !== true)) return;
     if (command === 'patched') this.patches.push(name);
     else {
       this.#commands.set(at, { place, command, name, id: child });
@@ -201,9 +215,11 @@ class ReusePlan {
 
   #settlement(entry: Settlement, reusesFailure: boolean): void {
     // A late result is compensated before its failure reaches the method, so the failure remains the cause.
-    if (this.#all[entry.at]?.command === 'compensate') return;
+    const issued = this.#all[entry.at];
+    if (issued?.command === 'compensate' && issued.isScoped !== true) return;
     const known = this.#commands.get(entry.at);
     this.#isCauseReused = known !== undefined && (reusesFailure || !isFailure(entry, known));
+    if (this.#isCauseReused && issued?.undoes !== undefined) this.#keepUndone(issued.undoes);
     if (known === undefined) return;
     this.#commands.delete(entry.at);
     const { id, ...command } = known;
@@ -211,8 +227,18 @@ class ReusePlan {
     else if (id !== undefined) this.children.push({ ...command, id });
   }
 
+  /** The workflow went on after its scope had undone this step, so neither the step nor its compensation runs again. */
+  #keepUndone(at: number): void {
+    const undone = this.#undone.get(at);
+    const result = undone && this.results[undone.index];
+    if (undone === undefined || result === undefined || !('place' in result)) return;
+    const { entry, index } = undone;
+    this.results[index] = { ...result, entry: { ...entry, keptMs: entry.keptMs ?? entry.atMs }, isUndone: true };
+  }
+
   #reuse(command: EarlierCommand, entry: Settlement): void {
     if (entry.kind === 'completed' && this.#compensated.has(entry.at)) {
+      this.#undone.set(entry.at, { index: this.results.length, entry });
       this.#add(command);
       this.#isCertain = false;
       return;
@@ -225,9 +251,18 @@ class ReusePlan {
   }
 }
 
-/** A sleep counts, because it is a timeout when it wins a race. */
+function isHandled(note: JournalNote | undefined): note is UpdateRequest | HandledSignal {
+  return note?.kind === 'update' || note?.kind === 'signal';
+}
+
+/** A plain retry keeps all signals, like those that `flow.signal` received. */
+function outlastsPoint(message: UpdateRequest | HandledSignal, { updates, fromAt }: ResumePoint): boolean {
+  return message.kind === 'update' ? updates.has(message.id) : fromAt === Infinity;
+}
+
+/** A sleep counts, because it is a timeout when it wins a race. A compensation follows from the failure of its scope. */
 function isFailure(entry: Settlement, { command }: EarlierCommand): boolean {
-  return entry.kind === 'failed' || entry.timedOut === true || command === 'sleep';
+  return entry.kind === 'failed' || entry.timedOut === true || command === 'sleep' || command === 'compensate';
 }
 
 /** Returns the numbers of the steps whose compensation has begun. */
@@ -266,9 +301,11 @@ function pointOfFailure({ record, journal }: Source): ResumePoint {
   const updates = new Set(journal.flatMap(answersIn).flatMap(({ id, error }) => (error === undefined ? id : [])));
   const point = { index: cancelIndex(journal), fromAt: Infinity, failures: new Set<JournalEntry>(), updates };
   const commands = journal.filter(isCommand);
-  const settlements = journal.filter(isSettlement).filter(({ at }) => commands[at]?.command !== 'compensate');
+  const settlements = journal
+    .filter(isSettlement)
+    .filter((entry) => commands[entry.at]?.command !== 'compensate' && !wasStopped(entry));
   const causes = journal.find((entry) => entry.kind === 'ended')?.causes ?? causesByMessage(record.error, journal);
-  const isCause = (entry: JournalEntry): boolean => entry.kind === 'failed' && causes.includes(entry.at);
+  const isCause = (entry: JournalEntry): boolean => isSettlement(entry) && causes.includes(entry.at);
   const cause = settlements.findLast(isCause) ?? settlements.at(-1);
   if (record.status !== 'failed' || cause === undefined) return point;
   const index = journal.indexOf(cause);
@@ -278,6 +315,10 @@ function pointOfFailure({ record, journal }: Source): ResumePoint {
     if (isCause(entry) || (entry.kind === 'failed' && next.kind !== 'command')) point.failures.add(entry);
   }
   return { ...point, index: Math.min(point.index, index) };
+}
+
+function wasStopped(entry: Settlement): boolean {
+  return entry.kind === 'failed' && entry.error.code === 'WORKFLOW_SCOPE_CANCELLED';
 }
 
 /** For older histories, and for code that copied a step's message into a new error. A step's name outranks its text. */

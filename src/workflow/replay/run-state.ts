@@ -23,12 +23,27 @@ export function isFailure(ending: Ending | undefined): boolean {
   return ending?.kind === 'failed' || ending?.kind === 'cancelled';
 }
 
-/** Decides what a closing run does with an open command. `withdraw` also cancels a child. */
-export function closingAction(command: Command, ending: Ending, rules: Rules): 'await' | 'withdraw' {
+/** Decides what a closing run does with an open command. `withdraw` also cancels a child, and `cancel` then awaits it. */
+export function closingAction(command: Command, ending: Ending, rules: Rules): 'await' | 'withdraw' | 'cancel' {
+  // The cleanup code of a scope that has just lost a race must still run.
+  if (command.scope?.hasUndeliveredCancellation === true && !isFailure(ending)) return 'await';
   if (command.isWait) return 'withdraw';
   if (!isFailure(ending)) return 'await';
+  if (command.mayNeedChildCompensation) return 'cancel';
   const isIdleStep = command.kind === 'step' && !command.inDoubt && rules.has('failureStopsWork');
   return isIdleStep || command.kind === 'child' ? 'withdraw' : 'await';
+}
+
+/**
+ * Decides what a cancelled or failed scope does with an open command. It awaits only a result that it may have to undo.
+ * `abandon` rejects the promise, but keeps the command open until its result is recorded.
+ * @param isReused a retry or fork has a result for the command
+ */
+export function stoppingAction(command: Command, isReused: boolean): 'await' | 'abandon' | 'reject' {
+  const { kind, inDoubt, isSent, compensate, step } = command;
+  const mayNeedUndo = compensate !== undefined || step?.rerunsOnCancel === true;
+  if (mayNeedUndo && (inDoubt || isReused || command.hasStartedChild)) return 'await';
+  return isReused || kind === 'publish' || (inDoubt && !isSent) ? 'abandon' : 'reject';
 }
 
 /** Whether the workflow code may still issue commands. */

@@ -25,7 +25,7 @@ interface RemoteCompensationArgument extends StepPolicy {
 /** The second argument of `flow.step`. */
 export type StepArgument = ((context: RunningStep) => unknown) | RemoteStepArgument;
 
-type CompensationArgument = NonNullable<StepOptions<never>['compensate']> | RemoteCompensationArgument;
+export type CompensationArgument = NonNullable<StepOptions<never>['compensate']> | RemoteCompensationArgument;
 
 /** @throws ConfigurationError listing every problem */
 export function createStepWork(name: string, work: StepArgument, options: StepOptions<never>): StepWork {
@@ -62,7 +62,7 @@ function checkRemote(work: unknown, check: OptionChecker): void {
     check.problem(`"result" must be a Standard Schema (zod, valibot, arktype, ...), got ${describeValue(result)}`);
 }
 
-function checkCompensation(compensate: CompensationArgument, check: OptionChecker): void {
+export function checkCompensation(compensate: CompensationArgument, check: OptionChecker): void {
   if (typeof compensate === 'function') return;
   const place = 'compensate.';
   if (!check.object('compensate', compensate, 'a function, { run, redelivery, timeoutMs } or { topic, input }')) return;
@@ -93,7 +93,7 @@ function plannedPolicy({ redelivery, timeoutMs, heartbeatTimeoutMs }: StepPolicy
   return { policy: resolveRedeliveryPolicy(redelivery), timeoutMs, heartbeatTimeoutMs };
 }
 
-function plannedCompensation(compensate: CompensationArgument): PlannedCompensation {
+export function plannedCompensation(compensate: CompensationArgument): PlannedCompensation {
   if (typeof compensate === 'function') return { run: compensate, ...plannedPolicy({}) };
   if (!('topic' in compensate)) return { run: compensate.run, ...plannedPolicy(compensate) };
   const remote = (done: never): RemoteWork => remoteWork(compensate, () => compensate.input(snapshot(done)));

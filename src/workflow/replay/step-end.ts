@@ -40,7 +40,9 @@ export function attemptEndEntry(
   const { nowMs: atMs } = environment;
   switch (end.kind) {
     case 'interrupted':
-      return command.isCancelled ? permanentFailure(command, workflowCancelled(), atMs) : undefined;
+      return command.isCancelled
+        ? permanentFailure(command, command.stopReason ?? workflowCancelled(), atMs)
+        : undefined;
     case 'timed-out': {
       const { late } = end;
       const needsUndo = late !== undefined && !isOutcome(late.value) && command.step?.compensate !== undefined;

@@ -30,6 +30,10 @@ export class Updates {
     this.#block = block;
   }
 
+  get isIdle(): boolean {
+    return [...this.#open.values()].every(({ result }) => result !== undefined);
+  }
+
   has(id: string): boolean {
     return this.#open.has(id) || this.answers.has(id);
   }

@@ -19,6 +19,7 @@ export class ActivationLog {
   stepEnded(command: Command, entry: JournalEntry): void {
     if (entry.kind !== 'failed' && entry.kind !== 'attempt-failed' && entry.kind !== 'stuck') return;
     if (entry.error.code === 'WORKFLOW_CANCELLED' && command.isCancelled) return;
+    if (command.stopReason !== undefined && entry.error.message === command.stopReason.message) return;
     const level = entry.kind === 'attempt-failed' ? 'warn' : 'error';
     const what =
       entry.kind === 'stuck'
@@ -32,7 +33,7 @@ export class ActivationLog {
   reused(command: Command, entry: JournalEntry, commands: readonly Command[]): void {
     if (entry.kind !== 'completed' || command.isWait) return;
     const step = commandText(command);
-    if (entry.compensableBy !== undefined && command.step?.compensate !== undefined) {
+    if (entry.compensableBy !== undefined && command.compensate !== undefined) {
       const what =
         'workflow fork reuses a step that only its original compensates: the original can still undo the step, and the fork never will';
       this.#write('warn', what, { step, original: entry.compensableBy });
@@ -85,6 +86,16 @@ export class ActivationLog {
       count: signals.length,
       eventIds,
     });
+  }
+
+  unfinishedHandlers(signals: readonly string[]): void {
+    if (signals.length === 0) return;
+    const what = 'workflow run ended while signal handlers were running; await flow.handlersFinished() first';
+    this.#write('warn', what, { signals: [...new Set(signals)], count: signals.length });
+  }
+
+  timedOut(timeoutMs: number | undefined): void {
+    this.#write('warn', 'workflow timed out and is cancelled', { timeoutMs });
   }
 
   lateEventsUnknown(error: Error): void {

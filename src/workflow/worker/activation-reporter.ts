@@ -1,6 +1,6 @@
 // Reports an activation to listeners and telemetry. Spans are reported live; progress events wait until they are
 // persisted. No events are allocated if nobody is listening.
-import type { JournalEntry } from '../../core/records/workflow-journal.js';
+import { noteOf, type JournalEntry } from '../../core/records/workflow-journal.js';
 import type { MessageProperties } from '../../core/message/properties.js';
 import type { WorkflowProgress } from '../../ports/workflow-progress.js';
 import type { AcquiredWorkflow, WorkflowChange, WorkflowRecord } from '../../ports/workflow-store.js';
@@ -29,6 +29,18 @@ export class ActivationReporter {
     const causes = inbox.map((event) => event.context).filter((cause) => cause !== undefined);
     this.#observer = this.#parts.telemetry.startActivation({ workflow, id, run, version, context, causes });
     if (this.#parts.feed.hasListeners) this.#parts.feed.emit({ ...this.#identity(record), kind: 'activated' });
+  }
+
+  /** Adds the entries that no step span shows to the trace. */
+  trace(entry: JournalEntry, command: Command | undefined): void {
+    const observer = this.#observer;
+    if (observer?.event === undefined) return;
+    const note = noteOf(entry);
+    if (note?.kind === 'scope') observer.event(`scope ${note.outcome}`, note.name);
+    else if (note?.kind === 'signal') observer.event('signal handled', note.name);
+    else if (entry.kind === 'cancelled' && entry.timeoutMs !== undefined) observer.event('timed out', undefined);
+    else if (entry.kind === 'completed' && command?.child?.awaits === 'start')
+      observer.event('child detached', command.name);
   }
 
   /** @param command the entry's command, before the entry is applied */

@@ -32,10 +32,12 @@ import {
   childStartMs,
   describeWaits,
   dueEntry,
+  handlersFinishedEntry,
   newEntries,
   nextWakeMs,
   readyEntry,
   stepInCrashBackoff,
+  timeoutDueMs,
 } from './new-commands.js';
 import { OutgoingRows } from './outgoing-rows.js';
 import { PendingWrite } from './pending-write.js';
@@ -44,6 +46,7 @@ import { StepHeartbeats } from './step-heartbeats.js';
 import { StepRun } from './step-run.js';
 import { TimeoutBarrier } from './timeout-barrier.js';
 import { forcedEnd, runEnd, type WorkflowEnd } from './workflow-end.js';
+import { timeoutEntry, workflowDeadlineMs } from './workflow-timeout.js';
 
 /** Retry delay for an unregistered version, with a custom store that does not filter by version. */
 const POSTPONE_MS = minutes(1);
@@ -211,16 +214,30 @@ export class Activation {
     // A cancelled workflow needs no permit to compensate.
     const needsPermits = this.#admission !== undefined && !journal.some(({ kind }) => kind === 'cancelled');
     const wait = needsPermits ? await this.#admission?.request(workflow, this.#inbox.items) : undefined;
-    if (wait !== undefined && !this.#inbox.has('cancel')) {
+    const timeout = timeoutEntry({ workflow, record }, this.#nowMs);
+    if (wait !== undefined && !this.#inbox.has('cancel') && timeout === undefined) {
       if (wait instanceof Error) return this.#block(wait);
-      return this.#release({ status: 'running', waits: [wait, ...this.#heartbeats.waits] }, undefined, phase);
+      return this.#release(
+        { status: 'running', waits: [wait, ...this.#heartbeats.waits] },
+        workflowDeadlineMs({ workflow, record }),
+        phase,
+      );
     }
-    if (wait !== undefined && journal.length === 0)
-      return this.#end(forcedEnd('cancelled', record, this.#rows, this.#nowMs));
+    if (journal.length > 0) return this.#replay(workflow, journal);
+    if (timeout !== undefined) this.#log.timedOut(timeout.timeoutMs);
+    if (wait !== undefined)
+      return this.#end(forcedEnd('cancelled', record, this.#rows, this.#nowMs, timeout?.timeoutMs));
+    return this.#replay(workflow, journal, timeout);
+  }
+
+  /** @param timeout set if the workflow has timed out before the run begins */
+  async #replay(workflow: PlannedWorkflow, journal: readonly JournalEntry[], timeout?: JournalEntry): Promise<Phase> {
+    const { record } = this.#lease;
     this.#execution = new Execution(workflow, record, this.#parts);
     // A cancellation that arrived as the previous run ended must take effect before this run does anything.
     if (journal.length === 0 && record.run > 1 && this.#inbox.has('cancel'))
       this.#add({ kind: 'cancelled', atMs: this.#nowMs });
+    else if (timeout !== undefined) this.#add(timeout);
     await this.#execution.replay(journal.length === 0 ? [...this.#batch.entries] : journal);
     await this.#apply(undefined);
     return RECOVERING;
@@ -234,14 +251,18 @@ export class Activation {
       await this.#startSteps(({ inDoubt }) => inDoubt);
       return RUNNING;
     }
-    if (await this.#consumeEvent('cancel')) return RECOVERING;
+    if ((await this.#consumeEvent('cancel')) || (await this.#timeOut())) return RECOVERING;
     // This step may have crashed earlier workers. Delay it to protect other workflows.
     const { name, nextMs } = crashed;
     // Log once per backoff: a step that was already logged is first in `waits`.
     const [known] = this.#lease.record.waits;
     if (known?.name !== name || known.untilMs !== nextMs) this.#log.backingOff(crashed);
     const open = [crashed, ...this.#execution.open.filter((each) => each !== crashed)];
-    return { kind: 'parking', change: { status: 'running', waits: this.#waits([], open) }, wakeMs: nextMs };
+    return {
+      kind: 'parking',
+      change: { status: 'running', waits: this.#waits([], open) },
+      wakeMs: Math.min(nextMs, timeoutDueMs(this.#execution)),
+    };
   }
 
   /** Processes one finished attempt, event or timer. If there is none, starts steps and waits. */
@@ -283,6 +304,7 @@ export class Activation {
   /** Records a ready result, consumes an event, starts a child or fires a timer. @returns false if none is possible */
   async #processNext(): Promise<boolean> {
     const execution = this.#execution;
+    if (execution.workflow.options.timeoutMs !== undefined && (await this.#timeOut())) return true;
     const ready = readyEntry(execution, this.#nowMs);
     if (ready !== undefined) await this.#record(ready);
     if (ready !== undefined || execution.isOver || (await this.#consumeEvent())) return true;
@@ -290,27 +312,44 @@ export class Activation {
     const environment = this.#environment;
     const child = execution.runnable.find((command) => childStartMs(command, execution) <= environment.nowMs);
     if (child !== undefined) return this.#startChild(child).then(() => true);
-    if (this.#barrier.delaysTimer(execution.runnable, environment.nowMs)) return false;
-    const due = dueEntry(execution, environment);
+    const { handlers } = execution.signalHandlers;
+    const finished = handlersFinishedEntry(execution, environment.nowMs);
+    if (finished === undefined && this.#barrier.delaysTimer(execution.runnable, handlers.size > 0, environment.nowMs))
+      return false;
+    const due = finished ?? dueEntry(execution, environment);
     if (due === undefined) return false;
     const awaited = new Set(execution.open.filter(({ kind }) => kind === 'signal').map(({ name }) => name));
-    this.#batch.beforeTimer([...awaited].filter((name) => execution.signalWait(name) !== undefined));
+    const receivable = [...awaited].filter((name) => execution.signalWait(name) !== undefined);
+    this.#batch.beforeTimer(execution.acceptsUpdates ? [...receivable, ...handlers.keys()] : receivable);
     await this.#record(due);
     return true;
+  }
+
+  /** Cancels the workflow if its timeout has expired. @returns whether it did */
+  async #timeOut(): Promise<boolean> {
+    const entry = this.#execution.acceptsCancellation ? timeoutEntry(this.#execution, this.#nowMs) : undefined;
+    if (entry === undefined) return false;
+    this.#log.timedOut(entry.timeoutMs);
+    await this.#record(entry);
+    this.#abortForCancellation();
+    return true;
+  }
+
+  #abortForCancellation(): void {
+    for (const [command, run] of this.#running) if (command.kind === 'step') run.abort(workflowCancelled());
   }
 
   /** @param kind @default any kind @returns false if no event can be applied */
   async #consumeEvent(kind?: InboxItem['kind']): Promise<boolean> {
     const applied = await this.#inbox.next(this.#execution, this.#environment, kind);
     if (applied === undefined) return false;
-    const { item, seq, entry, dropped, restartsChild, isRetained } = applied;
+    const { item, seq, entry, dropped, resends = [], isRetained } = applied;
     if (isRetained !== true) this.#batch.consumed.push(seq);
     if (item.kind === 'marker') this.#barrier.markerReceived(item.sentMs);
     if (item.kind === 'signal' && dropped !== undefined) this.#log.dropped(item, dropped);
-    if (restartsChild !== undefined) await this.#startChild(restartsChild);
+    for (const child of resends) await this.#startChild(child);
     if (entry !== undefined) await this.#record(entry);
-    if (entry?.kind === 'cancelled')
-      for (const [command, run] of this.#running) if (command.kind === 'step') run.abort(workflowCancelled());
+    if (entry?.kind === 'cancelled') this.#abortForCancellation();
     return true;
   }
 
@@ -330,6 +369,7 @@ export class Activation {
     const execution = this.#execution;
     if (entry !== undefined && execution.problem === undefined) await execution.apply(entry);
     if (execution.problem !== undefined) return;
+    for (const command of execution.stopped.splice(0)) this.#running.get(command)?.abort(toError(command.stopReason));
     const { commands, outgoing, settled } = await newEntries(execution, this.#rows, this.#parts);
     this.#batch.outgoing.push(...outgoing);
     for (const command of commands) {
@@ -344,6 +384,7 @@ export class Activation {
     const command = 'at' in entry ? this.#execution.commands[entry.at] : undefined;
     if (command !== undefined && 'keptMs' in entry) this.#log.reused(command, entry, this.#execution.commands);
     else if (command?.step !== undefined) this.#log.stepEnded(command, entry);
+    this.#reporter.trace(entry, command);
     this.#batch.entries.push(...this.#markersBefore(entry));
     this.#batch.add(entry, this.#reporter.progressFor(entry, command));
   }
@@ -464,6 +505,7 @@ export class Activation {
   async #finish(ending: Ending): Promise<Phase> {
     const end = await runEnd(this.#execution, ending, this.#rows, this.#parts);
     if ('problem' in end) return this.#block(end.problem);
+    this.#log.unfinishedHandlers(this.#execution.signalHandlers.unfinished);
     const entries = end.entries.flatMap((entry) => [...this.#markersBefore(entry), entry]);
     return this.#end({ ...end, entries });
   }

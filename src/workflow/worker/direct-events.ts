@@ -9,7 +9,7 @@ import type { PendingPublish } from '../../runtime/state/pending-settlement.js';
 import { EVENT_SUBSCRIPTION, eventTopicName, parsedEvent, type EventMessage } from '../events/event-message.js';
 import { operationOf } from '../events/update-events.js';
 import type { ActivationParts } from './activation-parts.js';
-import { isStoreDown, storeEvent, type IntakeParts } from './event-intake.js';
+import { isStoreDown, storeEvent, wakesWorkflow, type IntakeParts } from './event-intake.js';
 
 type Parts = IntakeParts & Pick<ActivationParts, 'outgoing' | 'names'>;
 
@@ -38,8 +38,8 @@ export class DirectEvents {
    */
   async store(name: string, event: EventMessage, context: MessageProperties | undefined): Promise<boolean> {
     const result = await storeEvent(name, event, context, this.#parts);
-    if (result.kind === 'child-rejected') return this.store(result.parent, result.reply, context);
-    if (result.kind === 'stored') this.#parts.dispatch({ name, id: event.id }, event.kind === 'terminate');
+    if (wakesWorkflow(event, result)) this.#parts.dispatch({ name, id: event.id }, event.kind === 'terminate');
+    if (result.kind === 'reply') return this.store(result.parent, result.reply, context);
     return result.kind === 'stored';
   }
 
@@ -72,7 +72,7 @@ export class DirectEvents {
     if (failure !== undefined) throw publishError(topic, failure);
   }
 
-  /** Stores an outgoing message if it is an event between a parent and a child, and publishes it otherwise. */
+  /** Stores an outgoing message if it is an event between workflows, and publishes it otherwise. */
   relay(pending: PendingPublish): Promise<PublishFailure | undefined> {
     const original = this.#parentOrChildEvent(pending);
     if (original === undefined) return this.#publishers.publishAll([pending], undefined);
@@ -88,8 +88,11 @@ export class DirectEvents {
   #parentOrChildEvent({ topic, message }: PublishRequest): AddressedEvent | undefined {
     const prefix = this.#parts.outgoing.fullName(eventTopicName(''));
     const event = topic.startsWith(prefix) ? parsedEvent(message.payload) : undefined;
-    if (event === undefined || (event.parent === undefined && event.kind !== 'child-ended')) return undefined;
-    return { name: topic.slice(prefix.length), event };
+    if (event === undefined) return undefined;
+    const name = topic.slice(prefix.length);
+    // A workflow that this worker does not register may belong to a service with another store.
+    const isLocal = event.kind !== 'start' && event.eventId.startsWith('workflow/') && this.#parts.names.includes(name);
+    return isLocal || event.parent !== undefined || event.kind === 'child-ended' ? { name, event } : undefined;
   }
 
   async #storeRelayed({ name, event }: AddressedEvent, properties: MessageProperties): Promise<boolean> {

@@ -12,7 +12,7 @@ import {
   type EventMessage,
 } from '../events/event-message.js';
 import { WAKE_ONLY, markerTime } from '../events/marker-event.js';
-import { deadLetterReason, isStoreDown, storeEvent, type IntakeParts } from './event-intake.js';
+import { deadLetterReason, isStoreDown, storeEvent, wakesWorkflow, type IntakeParts } from './event-intake.js';
 
 const NEWER_FORMAT_RETRY_MS = seconds(30);
 /** Longer than a deploy. Later events of the same workflow wait behind the deferred one. */
@@ -54,8 +54,10 @@ async function handle(
       const reason =
         kind === 'start' || result.kind === 'invalid' ? deadLetterReason(name, payload, result) : undefined;
       if (reason !== undefined) return poison(reason);
-      if (result.kind === 'child-rejected')
+      if (result.kind === 'reply') {
+        if (wakesWorkflow(payload, result)) parts.wake({ name, id }, false);
         return success(eventTopic(result.parent).message(result.reply, { key: result.reply.id }));
+      }
       if (result.kind === 'unknown')
         parts.logger.info('workflow event ignored', { workflow: name, id, event: kind, answer: 'unknown' });
     }

@@ -13,7 +13,7 @@ import { messageIdOf } from '../events/workflow-ids.js';
 import { retriedWorkflow } from '../replay/run-origin.js';
 import { decodeEvent } from '../events/inbox-item.js';
 import { checkedStored, type DeclaredWorkflow } from '../define/planned-workflow.js';
-import { WorkflowError, describeKey, wrongState } from '../define/workflow-errors.js';
+import { WorkflowError, describeKey, notFound, wrongState } from '../define/workflow-errors.js';
 
 /** How long a signal is kept if it arrives before its workflow starts. */
 const EARLY_SIGNAL_MS = hours(24);
@@ -37,7 +37,7 @@ export interface IntakeParts extends Pick<
 export type Intake =
   | { readonly kind: 'stored' | 'unknown'; readonly ignored?: 'exists' | 'ended' }
   | { readonly kind: 'invalid'; readonly error: Error }
-  | { readonly kind: 'child-rejected'; readonly parent: string; readonly reply: EventMessage };
+  | { readonly kind: 'reply'; readonly parent: string; readonly reply: EventMessage };
 
 const STORED: Intake = { kind: 'stored' };
 
@@ -45,6 +45,7 @@ const STORED: Intake = { kind: 'stored' };
 const LATEST_STARTS = new WeakMap<IntakeParts, { readonly atMs: number; readonly counts: Map<string, number> }>();
 
 type StartEvent = Extract<EventMessage, { kind: 'start' }>;
+type InboxMessage = Extract<EventMessage, WorkflowEvent>;
 
 /** @throws store errors */
 export async function storeEvent(
@@ -62,19 +63,57 @@ export async function storeEvent(
       if (failure !== undefined) return await appendEvent(key, failure, context, parts);
       return rejectEvent(key, event, error, parts);
     }
+    if (event.kind === 'result') return await answerResultRequest(key, event, parts);
     if (event.kind !== 'start') return await appendEvent(key, event, context, parts);
     // The store buffers an early signal, so the workflow never runs without it.
     const signal = attachedSignal(event);
     const sent = signal && (await appendEvent(key, signal, context, parts));
     if (sent?.kind === 'stored' && sent.ignored === 'ended') return sent;
-    return (await createWorkflow(key, event, context, parts)) ? STORED : await handleExisting(key, event, parts);
+    const result = (await createWorkflow(key, event, context, parts))
+      ? STORED
+      : await handleExisting(key, event, parts);
+    return result === STORED ? started(event) : result;
   } catch (error) {
     if (isPermanentError(error)) return rejectEvent(key, event, toError(error), parts);
     throw error;
   }
 }
 
-function attachedSignal({ id, signal }: StartEvent): Exclude<EventMessage, StartEvent> | undefined {
+/** Whether the event may have given its workflow something to do. */
+export function wakesWorkflow(event: EventMessage, result: Intake): boolean {
+  return event.kind !== 'result' && (result.kind === 'stored' || (event.kind === 'start' && event.detached === true));
+}
+
+/** Confirms the start of a detached child to its parent. */
+function started({ parent, parentSeed, detached }: StartEvent): Intake {
+  if (detached !== true || parent === undefined) return STORED;
+  return replyTo(parent, `started/${parent.run}/${parent.at}@${parentSeed}`, {});
+}
+
+function replyTo(
+  { name, id, run, at }: WorkflowParent,
+  eventId: string,
+  end: Pick<ChildEnd, 'value' | 'error'>,
+): Intake {
+  const payload: ChildEnd = { run, at, isReply: true, ...end };
+  return { kind: 'reply', parent: name, reply: { v: 1, id, kind: 'child-ended', eventId, payload } };
+}
+
+async function answerResultRequest(
+  key: WorkflowKey,
+  { eventId, parent }: Extract<EventMessage, { kind: 'result' }>,
+  parts: IntakeParts,
+): Promise<Intake> {
+  const record = await parts.store('reading a workflow', (store) => store.get(key));
+  // A workflow that this worker does not register may belong to a service with another store.
+  if (record === undefined && parts.versions(key.name).length === 0) return { kind: 'unknown' };
+  if (record !== undefined && !hasEnded(record.status)) return STORED;
+  const end =
+    record === undefined ? { error: journalError(notFound(key)) } : { value: record.result, error: record.error };
+  return replyTo(parent, `result/${eventId}`, end);
+}
+
+function attachedSignal({ id, signal }: StartEvent): InboxMessage | undefined {
   return signal && { v: 1, id, kind: 'signal', eventId: signal.eventId, name: signal.name, payload: signal.payload };
 }
 
@@ -102,10 +141,16 @@ export async function isStoreDown(error: unknown, parts: IntakeParts): Promise<b
 }
 
 /** Replaces the unacceptable result of a child or remote step with a failure, because the workflow is waiting for it. */
-function failedResult(event: EventMessage, error: Error): Exclude<EventMessage, StartEvent> | undefined {
+function failedResult(event: EventMessage, error: Error): InboxMessage | undefined {
   if (event.kind !== 'child-ended' && event.kind !== 'step-done') return undefined;
-  const { run, at, attempt } = event.payload as StepDone;
-  const payload = { run, at, error: journalError(error), ...(event.kind === 'step-done' && { attempt, retry: false }) };
+  const { run, at, attempt, isReply } = event.payload as StepDone & ChildEnd;
+  const payload = {
+    run,
+    at,
+    isReply,
+    error: journalError(error),
+    ...(event.kind === 'step-done' && { attempt, retry: false }),
+  };
   return { v: 1, id: event.id, kind: event.kind, eventId: `invalid/${run}/${at}/${payload.attempt ?? 0}`, payload };
 }
 
@@ -120,8 +165,7 @@ function rejectEvent(key: WorkflowKey, event: EventMessage, error: Error, { logg
     error,
   });
   const eventId = `workflow/${key.name}/${key.id}/refused/${name}/${id}/${run}/${at}`;
-  const payload: ChildEnd = { run, at, error: journalError(error) };
-  return { kind: 'child-rejected', parent: name, reply: { v: 1, id, kind: 'child-ended', eventId, payload } };
+  return replyTo(event.parent, eventId, { error: journalError(error) });
 }
 
 /** Usually a duplicate start. If this parent did not start the workflow, fail the child: it would never report back. */
@@ -132,13 +176,13 @@ async function handleExisting(key: WorkflowKey, event: StartEvent, parts: Intake
   if (existing === undefined) return STORED;
   const isSameSeed = existing.parentSeed === undefined || existing.parentSeed === event.parentSeed;
   if (isStartedBy(parent, existing) && isSameSeed)
-    return hasEnded(existing.status) ? repeatedEnd(existing, parent) : STORED;
+    return hasEnded(existing.status) && event.detached !== true ? repeatedEnd(existing, parent) : STORED;
   if (isStaleChild(existing, parent, event) && (await restartChild(key, event, parts))) return STORED;
   if (!hasEnded(existing.status) && isChildOfEarlierRun(existing, parent, event)) {
     // The child's end makes the parent send the start again.
     const about = { workflow: key.name, id: key.id, parent: describeKey(parent) };
     parts.logger.warn('child workflow starts again once its run from before the retry has ended', about);
-    return STORED;
+    return { kind: 'stored', ignored: 'exists' };
   }
   const rule = `workflow ${describeKey(key)} already exists and was not started by this parent; use a different child id`;
   return rejectEvent(key, event, new WorkflowError('WORKFLOW_FAILED', rule, { workflow: key }), parts);
@@ -148,7 +192,7 @@ async function handleExisting(key: WorkflowKey, event: StartEvent, parts: Intake
 function repeatedEnd(record: WorkflowRecord, { name, id, run, at }: WorkflowParent): Intake {
   const eventId = messageIdOf({ record, idSeed: record.seed }, 'ended');
   const payload: ChildEnd = { run, at, value: record.result, error: record.error };
-  return { kind: 'child-rejected', parent: name, reply: { v: 1, id, kind: 'child-ended', eventId, payload } };
+  return { kind: 'reply', parent: name, reply: { v: 1, id, kind: 'child-ended', eventId, payload } };
 }
 
 /** Whether the workflow is an ended child of this parent before its retry, or of a deleted parent with the same id. */
@@ -244,7 +288,7 @@ function nextStartRank(name: string, atMs: number, parts: IntakeParts): number {
 
 async function appendEvent(
   key: WorkflowKey,
-  { eventId, kind, name, payload, parent }: Exclude<EventMessage, StartEvent>,
+  { eventId, kind, name, payload, parent }: InboxMessage,
   context: MessageProperties | undefined,
   parts: IntakeParts,
 ): Promise<Intake> {

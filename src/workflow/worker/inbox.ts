@@ -7,6 +7,7 @@ import {
 } from '../../core/records/workflow-journal.js';
 import type { InboxEvent } from '../../ports/workflow-store.js';
 import { checkedStored } from '../define/planned-workflow.js';
+import type { ChildEnd } from '../events/event-message.js';
 import { decodeEvent, itemsOfKind, type InboxItem } from '../events/inbox-item.js';
 import { messageIdPrefix } from '../events/workflow-ids.js';
 import type { Command } from '../replay/command.js';
@@ -19,8 +20,8 @@ interface Effect {
   readonly entry?: JournalEntry | undefined;
   /** Why a signal was dropped. */
   readonly dropped?: string | undefined;
-  /** The start of this child must be sent again. */
-  readonly restartsChild?: Command | undefined;
+  /** The start or result request of these commands must be sent again. */
+  readonly resends?: readonly Command[] | undefined;
   /** The item stays in the inbox for the next run. */
   readonly isRetained?: boolean | undefined;
 }
@@ -135,11 +136,15 @@ async function signalEffect(
   execution: Execution,
   atMs: number,
 ): Promise<Effect | undefined> {
-  const waiting = execution.reused?.isActive === true ? undefined : execution.signalWait(name);
-  if (waiting?.work.command !== 'signal') return undefined;
-  const checked = await checkedStored(waiting.work.schema, payload);
+  if (execution.reused?.isActive === true) return undefined;
+  const waiting = execution.signalWait(name);
+  if (waiting === undefined && !(execution.signalHandlers.handlers.has(name) && execution.acceptsUpdates))
+    return undefined;
+  const schema = waiting === undefined ? execution.workflow.options.signals?.[name] : waiting.resultSchema;
+  const checked = await checkedStored(schema, payload);
   if ('problem' in checked) return { dropped: checked.problem };
   const value = payload === undefined ? {} : { value: payload };
+  if (waiting === undefined) return { entry: noteEntry({ kind: 'signal', name, ...value }, atMs) };
   return { entry: { kind: 'completed', at: waiting.at, atMs, ...value } };
 }
 
@@ -160,18 +165,30 @@ async function updateEffect(update: UpdateRequest, execution: Execution, atMs: n
 }
 
 function childEffect(
-  { eventId, end: { run, at, value, error } }: Extract<InboxItem, { kind: 'child-ended' }>,
+  { eventId, end }: Extract<InboxItem, { kind: 'child-ended' }>,
   execution: Execution,
   atMs: number,
 ): Effect {
-  if (run !== execution.record.run) {
-    // A retry's start has no effect while the child of the earlier run is unfinished. That child has now ended.
-    const isSameChild = ({ work, isStartDeferred, attempts }: Command): boolean =>
-      work.command === 'child' && eventId.startsWith(messageIdPrefix(work.child)) && (!isStartDeferred || attempts > 0);
-    return { restartsChild: execution.record.retries === undefined ? undefined : execution.open.find(isSameChild) };
-  }
-  const command = execution.commands[at];
-  if (command?.kind !== 'child' || command.state !== 'open') return {};
-  if (error !== undefined) return { entry: { kind: 'failed', at, atMs, error } };
-  return { entry: { kind: 'completed', at, atMs, ...(value !== undefined && { value }) } };
+  const isThisRun = end.run === execution.record.run;
+  // A retry's start has no effect while the child of the earlier run is unfinished.
+  const restartsChildren = !isThisRun && execution.record.retries !== undefined;
+  // A wait for a result asks again, because the event may come from an earlier workflow with the same id.
+  const resends = execution.open.filter(
+    ({ child, isWait, hasStartedChild }) =>
+      child !== undefined &&
+      (isWait || (restartsChildren && hasStartedChild)) &&
+      end.isReply !== true &&
+      eventId.startsWith(messageIdPrefix(child)),
+  );
+  return { resends, entry: isThisRun ? childEntry(execution.commands[end.at], end, atMs) : undefined };
+}
+
+function childEntry(command: Command | undefined, end: ChildEnd, atMs: number): JournalEntry | undefined {
+  if (command?.child === undefined || command.state !== 'open') return undefined;
+  const { id, awaits } = command.child;
+  // The end of a detached child may overtake the confirmation of its start.
+  if (awaits === 'start' && end.isReply !== true) return undefined;
+  const { at, error, value = awaits === 'start' ? id : undefined } = end;
+  if (error !== undefined) return { kind: 'failed', at, atMs, error };
+  return { kind: 'completed', at, atMs, ...(value !== undefined && { value }) };
 }

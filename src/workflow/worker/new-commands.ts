@@ -16,6 +16,7 @@ import type { Execution } from '../replay/execution.js';
 import type { OutgoingRows } from './outgoing-rows.js';
 import { nextAttemptMs, replyTimeoutEntry } from './remote-steps.js';
 import type { StepEnvironment } from '../replay/step-end.js';
+import { workflowDeadlineMs } from './workflow-timeout.js';
 import { messageIdOf } from '../events/workflow-ids.js';
 
 type Parts = Pick<ActivationParts, 'clock' | 'newest' | 'onChild'>;
@@ -43,7 +44,7 @@ export async function newEntries(execution: Execution, rows: OutgoingRows, parts
   for (const command of unrecorded) {
     if (command.kind !== 'child' && command.kind !== 'publish') continue;
     const { at, work } = command;
-    if (work.command === 'child') parts.onChild(work.child.name);
+    if (work.command === 'child' && !command.isWait) parts.onChild(work.child.name);
     if (work.command === 'child' && command.isStartDeferred) continue;
     if (execution.reused?.wasPublished(command) === true) {
       settled.push({ kind: 'completed', at, atMs: nowMs, keptMs: execution.nowMs });
@@ -64,8 +65,8 @@ export async function newEntries(execution: Execution, rows: OutgoingRows, parts
   };
 }
 
-function newNotes({ attributes, updates, ending }: Execution, nowMs: number): readonly CommandEntry[] {
-  const notes = [attributes.takeNote(), updates.newNote(nowMs, ending !== undefined)];
+function newNotes({ attributes, updates, scopes, ending }: Execution, nowMs: number): readonly CommandEntry[] {
+  const notes = [...scopes.newNotes, attributes.takeNote(), updates.newNote(nowMs, ending !== undefined)];
   return notes.flatMap((note) => (note === undefined ? [] : noteEntry(note, nowMs)));
 }
 
@@ -75,10 +76,10 @@ export function readyEntry(execution: Execution, atMs: number): JournalEntry | u
     return execution.reused.nextEntry(
       atMs,
       (problem) => execution.block(problem),
-      (update) => execution.updates.handlers.has(update),
+      ({ kind, name }) => (kind === 'update' ? execution.updates : execution.signalHandlers).handlers.has(name),
     );
   try {
-    const met = execution.open.find(({ work }) => work.command === 'signal' && work.condition?.());
+    const met = execution.open.find(({ work }) => work.command === 'signal' && !work.drainsInbox && work.condition?.());
     return met && { kind: 'completed', at: met.at, atMs, value: true };
   } catch (error) {
     execution.block(`the function given to flow.condition() threw: ${toError(error).message}`);
@@ -86,12 +87,21 @@ export function readyEntry(execution: Execution, atMs: number): JournalEntry | u
   }
 }
 
-/** Returns when the start of a child must be sent, apart from the one that is sent with its command. */
+/** Returns the end of a `flow.handlersFinished` call. Call it once no event in the inbox can be applied. */
+export function handlersFinishedEntry(execution: Execution, atMs: number): JournalEntry | undefined {
+  const met = execution.runnable.find(
+    ({ work }) => work.command === 'signal' && work.drainsInbox && work.condition?.(),
+  );
+  return met && { kind: 'completed', at: met.at, atMs };
+}
+
+/** Returns when the start of a child, or the request for a result, must be sent, apart from the first time. */
 export function childStartMs(command: Command, execution: Execution): number {
   const { kind, isStartDeferred, attempts, issuedMs, resentMs = issuedMs } = command;
   if (kind !== 'child' || !execution.has('repeatsRequests')) return Infinity;
   if (isStartDeferred && attempts === 0) return 0;
-  return execution.isRemoteChild(command)
+  // A workflow reports its end only to its parent, so a result is polled.
+  return execution.isRemoteChild(command) || command.isWait
     ? resentMs + Math.min(MAX_RESEND_MS, MIN_RESEND_MS * 2 ** attempts)
     : Infinity;
 }
@@ -126,8 +136,11 @@ function commandEntry({ at, name, work, place }: Command, atMs: number): Command
     atMs,
     ...(place !== undefined && { place }),
   } as const;
-  if (work.command === 'child') return { ...entry, child: work.child.id };
-  if (work.command === 'compensate') return { ...entry, undoes: work.undoes };
+  if (work.command === 'child') {
+    const { id, awaits } = work.child;
+    return { ...entry, ...(awaits !== 'result' && { child: id }), ...(awaits && { awaits }) };
+  }
+  if (work.command === 'compensate') return { ...entry, undoes: work.undoes, ...(work.isScoped && { isScoped: true }) };
   if (work.command === 'sleep') {
     const { until } = work;
     return { ...entry, dueMs: until instanceof Date ? until.getTime() : atMs + until };
@@ -144,16 +157,26 @@ async function outgoingMessage(
   parts: Pick<Parts, 'newest'>,
 ): Promise<OutgoingRow> {
   const messageId = messageIdOf(execution, at);
-  if (work.command === 'publish') return rows.message(work.publish, messageId);
+  if (work.command === 'publish') {
+    const { publish } = work;
+    if ('topic' in publish) return rows.message(publish, messageId);
+    return rows.event(publish.workflow, { v: 1, id: publish.id, eventId: messageId, ...publish.event }, messageId);
+  }
   const { child } = work as Extract<Command['work'], { command: 'child' }>;
   const { input, attributes } = child;
   const parent = parentReference(execution, at);
+  if (child.awaits === 'result')
+    return rows.event(child.name, { v: 1, id: child.id, kind: 'result', eventId: messageId, parent }, messageId);
   const local = parts.newest(child.name)?.options;
   // Any worker may store a start that has a version. Invalid input must reach a worker that can reject it.
   const version = local && 'value' in (await checkedStored(local.input, input)) ? local.version : undefined;
   const start = { v: 1, id: child.id, kind: 'start', version, input, attributes, parent } as const;
   const retry = execution.record.retries === undefined ? undefined : child.resumes ? 'resume' : 'restart';
-  return rows.event(child.name, { ...start, parentSeed: execution.idSeed, retry }, messageId);
+  return rows.event(
+    child.name,
+    { ...start, parentSeed: execution.idSeed, retry, ...(child.awaits && { detached: true }) },
+    messageId,
+  );
 }
 
 /** Returns no row if the event cannot be sent. In that case the child could not have been started either. */
@@ -203,7 +226,14 @@ export function nextWakeMs(
     if ((step === undefined || isSent) && dueMs !== undefined) return Math.max(dueMs, delayedUntilMs);
     return step === undefined || stuck || !which(command) ? [] : nextAttemptMs(command, execution);
   });
+  if (timeoutDueMs(execution) < Infinity) times.push(timeoutDueMs(execution));
   return times.length === 0 ? undefined : Math.max(0, Math.min(...times));
+}
+
+/** Returns when the workflow's timeout cancels it, or Infinity. */
+export function timeoutDueMs(execution: Execution): number {
+  const deadlineMs = workflowDeadlineMs(execution);
+  return deadlineMs !== undefined && execution.acceptsCancellation ? deadlineMs : Infinity;
 }
 
 /** Returns the repeatedly interrupted step with the longest remaining backoff. */

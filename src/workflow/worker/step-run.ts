@@ -59,7 +59,7 @@ export class StepRun {
     if (timeoutMs !== undefined)
       this.#timer = this.#clock.setTimer(timeoutMs, () => this.#timeOut(timeoutMs, 'timed out after'));
     // The cancelled attempt was lost in a crash. Run the step again, so that it can still report a result.
-    if (this.command.isCancelled) this.abort(workflowCancelled());
+    if (this.command.isCancelled) this.abort(this.command.stopReason ?? workflowCancelled());
     void this.#await(run, context);
   }
 

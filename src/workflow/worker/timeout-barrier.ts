@@ -7,6 +7,10 @@ import type { Command } from '../replay/command.js';
 const MIN_RESEND_MS = seconds(5);
 const MAX_RESEND_MS = minutes(1);
 
+function awaitsEvent({ kind, isSent }: Command): boolean {
+  return kind === 'signal' || isSent;
+}
+
 export class TimeoutBarrier {
   readonly #sendMarker: (nowMs: number) => void;
   #readUpToMs = -Infinity;
@@ -27,9 +31,9 @@ export class TimeoutBarrier {
   }
 
   /** Whether the earliest expired timer has to wait. Sends a marker if one is needed. */
-  delaysTimer(open: readonly Command[], nowMs: number): boolean {
+  delaysTimer(open: readonly Command[], hasSignalHandlers: boolean, nowMs: number): boolean {
     const dueMs = open.reduce((earliest, command) => Math.min(earliest, command.dueMs ?? Infinity), Infinity);
-    if (dueMs > nowMs || dueMs <= this.#readUpToMs || !open.some(({ kind, isSent }) => kind === 'signal' || isSent)) {
+    if (dueMs > nowMs || dueMs <= this.#readUpToMs || !(hasSignalHandlers || open.some(awaitsEvent))) {
       this.#resendMs = -Infinity;
       return false;
     }

@@ -9,7 +9,7 @@ import type { OutgoingRows } from './outgoing-rows.js';
 import { plainValue } from '../define/plain-value.js';
 import { recordedError } from '../define/recorded-error.js';
 import { checkedStored, checkedValue } from '../define/planned-workflow.js';
-import { diverged } from '../define/workflow-errors.js';
+import { diverged, timedOut } from '../define/workflow-errors.js';
 
 type Parts = Pick<ActivationParts, 'clock' | 'newSeed' | 'newest' | 'redact'>;
 
@@ -21,15 +21,18 @@ export interface WorkflowEnd {
 
 type EndOrProblem = WorkflowEnd | { readonly problem: Error };
 
-/** Ends a workflow without running its code. */
+/** Ends a workflow without running its code. @param timeoutMs set if the workflow's timeout ends it */
 export function forcedEnd(
   status: 'terminated' | 'cancelled',
   record: WorkflowRecord,
   rows: OutgoingRows,
   atMs: number,
+  timeoutMs?: number,
 ): WorkflowEnd {
   const code = status === 'terminated' ? 'WORKFLOW_TERMINATED' : 'WORKFLOW_CANCELLED';
-  const error = { name: 'WorkflowError', code, message: `the workflow was ${status}` };
+  const cause =
+    timeoutMs === undefined ? { code, message: `the workflow was ${status}` } : timedOut('the workflow', timeoutMs);
+  const error = { name: 'WorkflowError', code: cause.code, message: cause.message };
   const outgoing = rows.forParent(record, { error });
   return { change: { status, error }, entries: [{ kind: 'ended', atMs, status, error }], outgoing };
 }

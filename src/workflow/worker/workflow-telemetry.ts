@@ -71,6 +71,7 @@ export class WorkflowTelemetry {
         const step = host.contain('startStep', () => observer.startStep(start));
         return step && this.#safeStepObserver(step);
       },
+      event: (what, name) => host.contain('event', () => observer.event?.(what, name)),
       ended: (end: ActivationEnd) => host.contain('ended', () => observer.ended(end)),
     };
   }

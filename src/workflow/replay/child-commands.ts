@@ -1,0 +1,84 @@
+// Validates the arguments of the flow calls that concern other workflows.
+import { describeValue } from '../../core/base/errors.js';
+import { OptionChecker } from '../../core/base/options.js';
+import type { WorkflowRecord } from '../../ports/workflow-store.js';
+import { isWorkflowName, referencedName } from '../define/definition.js';
+import { plainValue } from '../define/plain-value.js';
+import { isStringMap } from '../events/event-message.js';
+import type { Command, CommandWork, EventWork } from './command.js';
+import type { ReusedResults } from './reused-results.js';
+import { checkCompensation, plannedCompensation, type CompensationArgument } from './step-command.js';
+
+interface Caller {
+  readonly record: WorkflowRecord;
+  readonly commands: readonly Command[];
+  readonly reused: ReusedResults | undefined;
+}
+
+export interface ChildArguments {
+  readonly id?: string | undefined;
+  readonly attributes?: Readonly<Record<string, string>> | undefined;
+  readonly compensate?: CompensationArgument | undefined;
+}
+
+const NAME_RULE = 'a workflow name may contain only letters, digits, ".", "_" and "-"';
+
+/** @param awaits `start` for a detached child */
+export function childWork(
+  caller: Caller,
+  workflow: unknown,
+  input: unknown,
+  options: ChildArguments,
+  awaits?: 'start',
+): CommandWork {
+  const name = requireName('child', workflow);
+  const { name: ownName, id, run } = caller.record;
+  const check = new OptionChecker(`child ${JSON.stringify(name)}`);
+  if (!isWorkflowName(name)) check.problem(NAME_RULE);
+  check.options(options, awaits === undefined ? ['id', 'attributes', 'compensate'] : ['id', 'attributes']);
+  check.nonEmptyString('id', options.id);
+  if (name === ownName && options.id === id)
+    check.problem(`"id" must differ from the id of the parent workflow, which would otherwise wait for itself`);
+  if (options.attributes !== undefined && !isStringMap(options.attributes))
+    check.problem('"attributes" must be an object with string values');
+  if (options.compensate !== undefined) checkCompensation(options.compensate, check);
+  check.throwIfAny();
+  const earlierId = caller.reused?.earlierChild(name);
+  const own = options.id ?? earlierId ?? `${ownName}/${id}/${run}/${caller.commands.length}`;
+  const child = {
+    name,
+    id: own,
+    input: plainValue(input, `the input of child ${JSON.stringify(name)}`),
+    attributes: { ...options.attributes },
+    resumes: own === earlierId,
+    awaits,
+    compensate: options.compensate && plannedCompensation(options.compensate),
+  };
+  return { command: 'child', child };
+}
+
+export function checkTarget(workflow: unknown, id: unknown): void {
+  const name = requireName('handle', workflow);
+  const check = new OptionChecker(`handle ${JSON.stringify(name)}`);
+  if (!isWorkflowName(name)) check.problem(NAME_RULE);
+  check.required({ id }, { id: 'the id of the workflow' });
+  check.nonEmptyString('id', id);
+  check.throwIfAny();
+}
+
+export function resultWork({ record }: Caller, name: string, id: string): CommandWork {
+  if (name === record.name && id === record.id) throw new TypeError('a workflow cannot wait for its own result');
+  return { command: 'child', child: { name, id, input: undefined, attributes: {}, resumes: false, awaits: 'result' } };
+}
+
+export function signalEvent(name: unknown, payload: unknown): EventWork['event'] {
+  if (typeof name !== 'string' || name === '')
+    throw new TypeError(`the name of a signal must be a non-empty string, got ${describeValue(name)}`);
+  return { kind: 'signal', name, payload: plainValue(payload, `signal ${JSON.stringify(name)}`) };
+}
+
+function requireName(method: string, workflow: unknown): string {
+  const name = referencedName(workflow);
+  if (name !== undefined) return name;
+  throw new TypeError(`${method}() takes a workflow's name, definition or class, got ${describeValue(workflow)}`);
+}

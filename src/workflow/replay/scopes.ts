@@ -1,0 +1,209 @@
+// Groups of operations that can be cancelled on their own. A scope ends like a run:
+//
+// running     Its function has not settled. A cancellation rejects its open operations, and cleanup code may add more.
+// completed   The function returned. Open operations and compensations now belong to the enclosing scope.
+// failing     The function threw, or the scope was cancelled. Nothing new starts, and completed steps are undone.
+// failed      The scope's promise has rejected.
+//
+// Everything here follows from the journal's results, so a replay needs no entries of its own for scopes.
+import { toError } from '../../core/base/errors.js';
+import { deferred, type Deferred } from '../../core/base/waits.js';
+import type { JournalNote } from '../../core/records/workflow-journal.js';
+import type { PromiseScope } from '../../ports/global-guard.js';
+import { isProgrammingError, scopeCancelled, timedOut } from '../define/workflow-errors.js';
+import type { Command, CommandWork } from './command.js';
+
+/** What workflow code inherits from its caller, across `await`. */
+export interface BranchContext {
+  readonly scope?: CancellationScope | undefined;
+  /** The code belongs to a signal or update handler. */
+  readonly isHandler?: boolean | undefined;
+}
+
+export function branchContext(promises: PromiseScope): BranchContext | undefined {
+  return promises.context as BranchContext | undefined;
+}
+
+/** The part of an execution that scopes use. */
+export interface ScopeHost {
+  readonly promises: PromiseScope;
+  readonly open: () => readonly Command[];
+  readonly issue: (name: string, work: CommandWork) => Command;
+  readonly stop: (command: Command, reason: Error) => void;
+  /** Returns the action that issues the scope's next compensation, if one is left. */
+  readonly nextCompensation: (scope: CancellationScope) => (() => void) | undefined;
+  readonly onBug: (error: Error) => void;
+  readonly onDeadline: (error: Error, deadline: Command) => void;
+  /** Called in the turn in which the scope rejects. */
+  readonly onFailed: (scope: CancellationScope, error: unknown) => void;
+}
+
+export class CancellationScope {
+  readonly name: string;
+  readonly parent: CancellationScope | undefined;
+  phase: 'running' | 'completed' | 'failing' | 'failed' = 'running';
+  /** Why the scope was cancelled. It then rejects with this error, whatever its function does. */
+  reason: Error | undefined;
+  /** The open operations must be rejected with this error at the end of the turn. */
+  undelivered: Error | undefined;
+  thrown: unknown;
+  deadline: Command | undefined;
+  /** The workflow was cancelled while the scope was open, and the code that awaits the scope must learn of it. */
+  owesCancellation = false;
+  result!: Deferred<unknown>;
+
+  constructor(name: string, parent: CancellationScope | undefined) {
+    this.name = name;
+    this.parent = parent;
+  }
+
+  get acceptsCommands(): boolean {
+    return (this.phase === 'running' || this.phase === 'completed') && this.parent?.acceptsCommands !== false;
+  }
+
+  get hasUndeliveredCancellation(): boolean {
+    return this.undelivered !== undefined || this.parent?.hasUndeliveredCancellation === true;
+  }
+
+  /** Whether `scope` is this scope or is nested in it. */
+  contains(scope: CancellationScope | undefined): boolean {
+    return scope !== undefined && (scope === this || this.contains(scope.parent));
+  }
+}
+
+export class Scopes {
+  wasUsed = false;
+  readonly #host: ScopeHost;
+  /** Running and failing scopes, oldest first. */
+  readonly #open: Set<CancellationScope> = new Set();
+  readonly #notes: JournalNote[] = [];
+  #recordedNotes = 0;
+
+  constructor(host: ScopeHost) {
+    this.#host = host;
+  }
+
+  /** The scope of the code that is running. */
+  get current(): CancellationScope | undefined {
+    return this.wasUsed ? branchContext(this.#host.promises)?.scope : undefined;
+  }
+
+  start(name: string, run: () => unknown, timeoutMs: number | undefined): CancellationScope {
+    const { promises } = this.#host;
+    const scope = new CancellationScope(name, this.current);
+    this.wasUsed = true;
+    this.#open.add(scope);
+    const context: BranchContext = { ...branchContext(promises), scope };
+    const body = promises.withContext(context, async () => {
+      if (timeoutMs !== undefined) this.#setDeadline(scope, timeoutMs);
+      return await run();
+    });
+    void promises.race([body], () => {
+      scope.result = deferred();
+      body.then(
+        (value) => this.#returned(scope, value),
+        (error: unknown) => (isProgrammingError(error) ? this.#host.onBug(error) : this.#fail(scope, error)),
+      );
+      return scope.result.promise;
+    });
+    return scope;
+  }
+
+  /** Takes effect at the end of the turn, so that it also reaches the operations that this turn issues. */
+  cancel(scope: CancellationScope, reason: Error = scopeCancelled(scope.name)): void {
+    if (scope.phase !== 'running' || scope.reason !== undefined) return;
+    scope.reason = scope.undelivered = reason;
+    const hasTimedOut = scope.deadline?.state === 'settled';
+    this.#notes.push({ kind: 'scope', name: scope.name, outcome: hasTimedOut ? 'timed out' : 'cancelled' });
+    withdrawDeadline(scope);
+  }
+
+  workflowCancelled(): void {
+    for (const scope of this.#open) scope.owesCancellation = true;
+  }
+
+  /** Call at the end of a turn. Returns what must happen next, in a turn of its own. */
+  nextAction(): (() => void) | undefined {
+    for (const scope of this.#open) if (scope.undelivered !== undefined) return () => this.#deliver(scope);
+    for (const scope of this.#open) {
+      if ((scope.phase === 'running' && scope.reason === undefined) || this.#isBusy(scope)) continue;
+      // A function that is still running waits for something outside the scope, and the cancellation cannot reject that.
+      scope.phase = 'failing';
+      return this.#host.nextCompensation(scope) ?? (() => this.#reject(scope));
+    }
+    return undefined;
+  }
+
+  /** After the method has returned, a deadline stays only while it limits work that the run waits for. */
+  withdrawIdleDeadlines(): void {
+    for (const scope of this.#open) if (!this.#hasPendingWork(scope)) withdrawDeadline(scope);
+  }
+
+  noteRecorded(): void {
+    this.#recordedNotes += 1;
+  }
+
+  /** The notes for the timeline that are not in the journal yet. */
+  get newNotes(): readonly JournalNote[] {
+    return this.#notes.slice(this.#recordedNotes);
+  }
+
+  #isBusy(scope: CancellationScope): boolean {
+    for (const other of this.#open) if (scope.contains(other.parent)) return true;
+    return this.#hasPendingWork(scope);
+  }
+
+  #hasPendingWork(scope: CancellationScope): boolean {
+    return this.#host.open().some((each) => scope.contains(each.scope) && !each.isDeadline && !each.isAbandoned);
+  }
+
+  #setDeadline(scope: CancellationScope, timeoutMs: number): void {
+    const expire = (deadline: Command): void => {
+      const error = timedOut(`scope ${JSON.stringify(scope.name)}`, timeoutMs);
+      this.#host.onDeadline(error, deadline);
+      this.cancel(scope, error);
+    };
+    scope.deadline = this.#host.issue(`deadline of ${scope.name}`, { command: 'sleep', until: timeoutMs, expire });
+  }
+
+  #returned(scope: CancellationScope, value: unknown): void {
+    if (scope.reason !== undefined) return this.#fail(scope, scope.reason);
+    scope.phase = 'completed';
+    withdrawDeadline(scope);
+    this.#open.delete(scope);
+    scope.result.resolve(value);
+  }
+
+  #fail(scope: CancellationScope, error: unknown): void {
+    if (scope.phase !== 'running') return;
+    scope.phase = 'failing';
+    scope.thrown = error;
+    scope.undelivered = scope.reason ?? scopeCancelled(scope.name);
+    withdrawDeadline(scope);
+  }
+
+  #deliver(scope: CancellationScope): void {
+    const reason = toError(scope.undelivered);
+    scope.undelivered = undefined;
+    for (const nested of this.#open) {
+      if (!scope.contains(nested.parent)) continue;
+      nested.reason = reason;
+      nested.undelivered = undefined;
+      withdrawDeadline(nested);
+    }
+    for (const command of this.#host.open())
+      if (scope.contains(command.scope) && command.kind !== 'compensate') this.#host.stop(command, reason);
+  }
+
+  #reject(scope: CancellationScope): void {
+    const error = scope.reason ?? scope.thrown;
+    scope.phase = 'failed';
+    this.#open.delete(scope);
+    this.#host.onFailed(scope, error);
+    scope.result.reject(error);
+  }
+}
+
+function withdrawDeadline({ deadline }: CancellationScope): void {
+  if (deadline?.state === 'open') deadline.state = 'withdrawn';
+}
