@@ -5,7 +5,11 @@ export { workflowContract } from './workflow/define/definition.js';
 export type { FlowOf } from './workflow/define/flow-of.js';
 export type { QueryOptions } from './workflow/define/contract-types.js';
 export type {
+  AwaitedChildOptions,
   ChildOptions,
+  ExternalWorkflow,
+  Scope,
+  ScopeOptions,
   Compensation,
   DeclaredQueries,
   DeclaredSignals,

@@ -71,6 +71,7 @@ export class WorkflowTracing {
     return {
       propertiesOf: (properties) => carrier.inject(within, properties),
       startStep: (start) => this.#startStep(start, own, within),
+      event: (what, name) => void span.addEvent(what, name === undefined ? {} : { [names.STEP_NAME]: name }),
       ended: ({ status, error }: ActivationEnd) => {
         if (!openSpans.has(span)) return;
         span.setAttribute(names.WORKFLOW_STATUS, status);

@@ -61,6 +61,8 @@ export const ERROR_CODES = {
   WORKFLOW_STEP_FAILED: 'A workflow step or compensation failed permanently.',
   WORKFLOW_STEP_TIMED_OUT: 'A step did not end within its `timeoutMs`; the attempt counts as failed.',
   WORKFLOW_CANCELLED: 'A workflow was cancelled.',
+  WORKFLOW_SCOPE_CANCELLED: 'A scope of a workflow was cancelled, or lost a race.',
+  WORKFLOW_TIMED_OUT: 'A workflow or one of its scopes did not end within its `timeoutMs`.',
   WORKFLOW_TERMINATED: 'A workflow was terminated without running its compensations.',
   WORKFLOW_DIVERGED: 'The workflow code does not match its recorded history, or is not deterministic.',
   WORKFLOW_NOT_FOUND: 'No workflow has that name and id, or no definition has that name.',

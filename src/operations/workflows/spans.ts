@@ -76,6 +76,7 @@ class SpanBuilder {
     if (['completed', 'failed', 'cancelled', 'ended'].includes(entry.kind))
       while (this.#nextTurnMs.length < this.#spans.length) this.#nextTurnMs.push(entry.atMs);
     if (entry.kind === 'command') this.#addCommand(entry);
+    else if (entry.kind === 'cancelled' && entry.timeoutMs !== undefined) this.#addEvent('timed out', entry.atMs);
     else if (entry.kind === 'cancelled' || entry.kind === 'resumed') this.#addEvent(entry.kind, entry.atMs);
     else if (entry.kind !== 'ended') {
       const span = this.#byKey.get(entry.at);
@@ -123,6 +124,10 @@ class SpanBuilder {
         return this.#addEvent('left the path of the earlier run', atMs);
       case 'attributes':
         return this.#addEvent('attributes changed', atMs, { value: note.attributes });
+      case 'signal':
+        return this.#addEvent(note.name, atMs, { kind: 'signal', value: note.value });
+      case 'scope':
+        return this.#addEvent(`scope ${note.name} ${note.outcome}`, atMs);
       case 'update': {
         const { id, name, value: input } = note;
         return this.#open(id, { kind: 'update', name, input, startMs: atMs, state: 'running', attempts: [] });

@@ -45,6 +45,11 @@ export interface WorkflowOptions<
   readonly publishes?: readonly Topic<never>[] | undefined;
   /** Limits on concurrency and rate, across all workers. @default none */
   readonly limits?: WorkflowLimits<NoInfer<StandardSchemaV1.InferOutput<I>>> | undefined;
+  /**
+   * Cancels the workflow this long after its start or latest `retry()`, across `continueAsNew`. Compensations then run.
+   * @default none
+   */
+  readonly timeoutMs?: number | undefined;
   /** Schema for the method's return value. @default unchecked */
   readonly result?: R | undefined;
   /** Payload schemas by signal name. Other signals are rejected. @default any name, unchecked */
@@ -263,6 +268,40 @@ export interface ChildOptions {
   readonly attributes?: Readonly<Record<string, string>> | undefined;
 }
 
+export interface AwaitedChildOptions<Result> extends ChildOptions {
+  /**
+   * Undoes the completed child if the parent later fails or is cancelled. A parent that cancels such a child waits for
+   * its end, because the child may still complete.
+   * @default none
+   */
+  readonly compensate?: StepOptions<Result>['compensate'];
+}
+
+export interface ScopeOptions {
+  /** Cancels the scope after this many milliseconds. It then rejects with WORKFLOW_TIMED_OUT. @default none */
+  readonly timeoutMs?: number | undefined;
+}
+
+/** The result of `flow.scope`. */
+export interface Scope<T> extends Promise<T> {
+  /** Makes the scope reject with WORKFLOW_SCOPE_CANCELLED. Has no effect once its function has ended. */
+  cancel(): void;
+}
+
+/** Another workflow, as seen from workflow code. Each call is a durable operation. */
+export interface ExternalWorkflow<W = string> {
+  readonly id: string;
+  /**
+   * Waits for the result. Rejects with WORKFLOW_FAILED unless the workflow exists and completes. A child of the calling
+   * workflow reports its end at once; any other workflow is polled at doubling intervals, starting at one minute.
+   */
+  result(): Promise<WorkflowResult<W>>;
+  /** Sends a signal exactly once. Resolves once it is recorded. */
+  signal(name: string, payload?: unknown): Promise<void>;
+  /** Requests cancellation. Resolves once the request is recorded. */
+  cancel(): Promise<void>;
+}
+
 export interface FailureOptions {
   readonly cause?: unknown;
 }
@@ -337,7 +376,7 @@ export interface Flow {
   child<W extends WorkflowReference>(
     workflow: W,
     input: WorkflowInput<W>,
-    options?: ChildOptions,
+    options?: AwaitedChildOptions<WorkflowResult<W>>,
   ): Promise<WorkflowResult<W>>;
   /** Publishes a message at least once, always with the same `pulsework-message-id`. Resolves once it is recorded. */
   publish<In>(topic: Topic<In> | string, payload: In, options?: MessageOptions): Promise<void>;
@@ -345,7 +384,7 @@ export interface Flow {
   /** Waits for all entries, like `Promise.all`. Rejects on the first failure. */
   all<const T extends readonly unknown[]>(these: T): Promise<{ -readonly [I in keyof T]: Awaited<T[I]> }>;
   /**
-   * Settles with the first entry that settles. Losing sleeps and signal waits are cancelled; a signal that arrives
+   * Settles with the first entry that settles. Losing scopes, sleeps and signal waits are cancelled; a signal that arrives
    * later goes to the next `flow.signal` call. Losing steps and children keep running, and the workflow waits for them
    * before it ends.
    */
@@ -393,6 +432,33 @@ export interface WorkflowContext<U extends DeclaredUpdates = DeclaredUpdates> ex
     ) => SchemaInput<U[N]['result']> | Promise<SchemaInput<U[N]['result']>>,
     options?: UpdateHandlerOptions<SignalPayload<U[N]['input']>>,
   ): void;
+  /**
+   * Calls `handler` for each signal with this name that no `flow.signal` call is waiting for. Handlers are workflow
+   * code, and run concurrently with the method and each other. An error fails the workflow.
+   */
+  onSignal(name: string, handler: (payload: unknown) => unknown): void;
+  /**
+   * Waits until no signal or update handler is running, and no received signal or update is waiting for its handler.
+   * Await it before you return or call `continueAsNew`.
+   */
+  handlersFinished(): Promise<void>;
+  /**
+   * Groups the operations that `run` starts, so that they can be cancelled without cancelling the workflow. If `run`
+   * throws, or the scope is cancelled, times out or loses a `flow.race`, its completed steps are compensated and the
+   * scope then rejects.
+   *
+   * @example
+   * const quote = await flow.scope('quote', () => flow.child(Quote, order), { timeoutMs: minutes(5) });
+   */
+  scope<T>(name: string, run: () => PromiseLike<T>, options?: ScopeOptions): Scope<T>;
+  /** Starts a detached child, and resolves once it exists. From then on, it runs regardless of how this workflow ends. */
+  startChild<W extends WorkflowReference>(
+    workflow: W,
+    input: WorkflowInput<W>,
+    options?: ChildOptions,
+  ): Promise<ExternalWorkflow<W>>;
+  /** Returns a handle to another workflow, such as a detached child of an earlier run. */
+  handle<W extends WorkflowReference>(workflow: W, id: string): ExternalWorkflow<W>;
   /** Waits until `isMet`, which reads the method's variables, returns true. Returns false after `timeoutMs`. */
   condition(
     name: string,

@@ -1,4 +1,5 @@
 // Workflow errors.
+import { durationText } from '../../core/base/duration-text.js';
 import { hasErrorClass } from '../../core/base/error-class.js';
 import { PulseworkError, type ErrorCode } from '../../core/base/errors.js';
 import type { WorkflowKey } from '../../ports/workflow-store.js';
@@ -33,6 +34,15 @@ export function describeKey({ name, id }: WorkflowKey): string {
 
 export function workflowCancelled(): WorkflowError {
   return new WorkflowError('WORKFLOW_CANCELLED', 'the workflow was cancelled');
+}
+
+export function scopeCancelled(name: string): WorkflowError {
+  return new WorkflowError('WORKFLOW_SCOPE_CANCELLED', `scope ${JSON.stringify(name)} was cancelled`);
+}
+
+/** @param subject the workflow or one of its scopes */
+export function timedOut(subject: string, timeoutMs: number): WorkflowError {
+  return new WorkflowError('WORKFLOW_TIMED_OUT', `${subject} timed out after ${durationText(timeoutMs)}`);
 }
 
 export function isCancellation(error: unknown): boolean {

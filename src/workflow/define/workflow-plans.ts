@@ -45,6 +45,7 @@ const WORKFLOW_OPTIONS = {
     (value) => Array.isArray(value) && value.every(isTopic),
   ),
   limits: option.custom((check, _, value) => checkLimits(value, check)),
+  timeoutMs: option.custom((check, name, value) => check.durationMs(name, value, { minMs: 1 })),
   result: option.satisfying(STANDARD_SCHEMA, isSchema),
   signals: option.custom((check, name, value) => checkSchemas(name, value, check)),
   queries: option.custom((check, _, value) => checkQueries(value, check)),

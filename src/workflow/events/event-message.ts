@@ -13,6 +13,8 @@ export const EVENT_SUBSCRIPTION = 'pulsework-workflows';
 export interface ChildEnd {
   readonly run: number;
   readonly at: number;
+  /** The event answers a start or a request for a result. Without it, the child reports its own end. */
+  readonly isReply?: boolean | undefined;
   readonly value?: unknown;
   readonly error?: { readonly name: string; readonly message: string; readonly code?: string | undefined } | undefined;
 }
@@ -33,9 +35,13 @@ export type EventMessage = {
       readonly parentSeed?: string | undefined;
       /** Set by a parent that was retried. Its ended child with this id keeps its results (`resume`) or starts over. */
       readonly retry?: 'resume' | 'restart' | undefined;
+      /** The parent waits for a confirmation of the start, and not for the result. */
+      readonly detached?: boolean | undefined;
       /** A signal for the workflow, whether or not this event creates it. */
       readonly signal?: { readonly eventId: string; readonly name: string; readonly payload?: unknown } | undefined;
     }
+  /** Asks for the workflow's result. If it has ended, `parent` receives a reply. */
+  | { readonly kind: 'result'; readonly eventId: string; readonly parent: WorkflowParent }
   | (WorkflowEvent & {
       /** Restricts a cancel event to a workflow that this parent started. */
       readonly parent?: WorkflowParent | undefined;
@@ -51,7 +57,16 @@ export function eventTopic(name: string): Topic<EventMessage, EventMessage> {
   return topic(eventTopicName(name), { payload: eventSchema });
 }
 
-const KINDS: readonly unknown[] = ['start', 'signal', 'cancel', 'terminate', 'resume', 'child-ended', 'step-done'];
+const KINDS: readonly unknown[] = [
+  'start',
+  'signal',
+  'cancel',
+  'terminate',
+  'resume',
+  'child-ended',
+  'step-done',
+  'result',
+];
 
 /** Validates events, which may come from any producer. */
 export const eventSchema: StandardSchemaV1<EventMessage, EventMessage> = {
@@ -93,6 +108,7 @@ function problemsOf(value: unknown): readonly string[] {
   if (!KINDS.includes(kind)) problems.push(`"kind" must be one of ${KINDS.join(', ')}, got ${describeValue(kind)}`);
   else if (kind !== 'start' && !isNonEmptyString(eventId)) problems.push('"eventId" must be a non-empty string');
   if (kind === 'signal' && !isNonEmptyString(name)) problems.push('"name" of a signal must be a non-empty string');
+  if (kind === 'result' && parent === undefined) problems.push('"parent" is required in a request for a result');
   return [...problems, ...originProblems({ version, attributes, parent, signal }), ...payloadProblems(kind, payload)];
 }
 
