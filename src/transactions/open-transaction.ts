@@ -238,6 +238,9 @@ export class OpenTransaction implements Transaction {
  */
 export function transactionOf(options: InTransaction | undefined, place?: object): OpenTransaction | undefined {
   if (options === undefined) return undefined;
+  // This runs for every message, so valid options skip the checker.
+  const given = (options as InTransaction | null)?.transaction;
+  if (given instanceof OpenTransaction && given.place === place && Object.keys(options).length === 1) return given;
   const check = new OptionChecker();
   if (!check.object('options', options, '{ transaction }')) throw new ConfigurationError(check.problems);
   check.unknownOptions(options, ['transaction']);

@@ -53,6 +53,8 @@ const INTERNAL_ERROR_DELAY_MS = 60_000;
 const RETRY_BACKOFF = exponentialBackoff({ minMs: 1_000, maxMs: 60_000 });
 /** A rejected dead letter needs manual intervention, so frequent retries would only fill the log. */
 const REJECTION_BACKOFF = exponentialBackoff({ minMs: 10_000, maxMs: 600_000 });
+/** A grouped transaction that takes longer than this part of its timeout shrinks the settlement window. */
+const SLOW_COMMIT_FRACTION = 0.1;
 
 export interface SettlerOptions {
   readonly plan: HandlerPlan;
@@ -244,15 +246,18 @@ export class Settler {
     pending: PendingSettlement,
     transactions: TransactionalSettlement,
   ): Promise<Disposition> {
-    const { plan, slots } = this.#options;
-    const windowBytes = record.hasSlot && plan.transactional?.group ? retainedBytes(record, pending) : undefined;
+    const { plan, slots, clock } = this.#options;
     const ending = transactions.perform(record, pending);
+    if (plan.transactional?.group !== true || !record.hasSlot) return this.#afterTransaction(record, pending, await ending);
+    const bytes = retainedBytes(record, pending);
+    const slowAtMs = clock.elapsedMs() + plan.transactional.timeoutMs * SLOW_COMMIT_FRACTION;
     let end: TransactionEnd | undefined;
     try {
-      if (windowBytes !== undefined) slots.transactionJoined(windowBytes);
+      slots.transactionJoined(bytes);
       end = await ending;
     } finally {
-      if (windowBytes !== undefined) slots.transactionEnded(windowBytes, end === undefined || suggestsOutage(end));
+      const pace = clock.elapsedMs() > slowAtMs ? 'slow' : 'fast';
+      slots.transactionEnded(bytes, end === undefined || suggestsOutage(end) ? 'outage' : pace);
     }
     return this.#afterTransaction(record, pending, end);
   }

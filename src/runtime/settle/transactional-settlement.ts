@@ -18,6 +18,7 @@ import type { TransactionalAck, PendingSettlement } from '../state/pending-settl
 import type { PortCalls } from '../base/port-calls.js';
 import type { PublishFailure } from '../base/publish-failure.js';
 import type { TelemetryHost } from '../hooks/telemetry-host.js';
+import { withGroupBatching } from './group-batching.js';
 import { TransactionGroups, type GroupMember } from './transaction-groups.js';
 
 /** The result of one try. `call` names the call that failed. */
@@ -102,7 +103,10 @@ export class TransactionalSettlement {
       const ack = pending.transaction;
       if (ack !== undefined) this.#end(ack.transaction, ack.abortCause, [{ member, ack }]).catch(reject);
       else if (this.#groups === undefined) void this.#run(member, () => [member]);
-      else this.#groups.add(member);
+      else {
+        pending.publishes = pending.publishes?.map(withGroupBatching);
+        this.#groups.add(member);
+      }
     });
   }
 

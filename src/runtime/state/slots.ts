@@ -1,6 +1,7 @@
 // Counts the deliveries in progress. A delivery occupies a concurrency slot until it only waits for broker receipts. It
 // then moves to the settlement window, or keeps its slot while the window is full.
 import type { DeliveryPausePolicy } from '../../core/handler/delivery-pause.js';
+import { CommitWindow, type CommitPace } from './commit-window.js';
 
 /** Well below a producer's usual queue limit of 1,000 messages, because handlers share producers. */
 const MAX_OUTGOING_MESSAGES = 256;
@@ -28,15 +29,14 @@ export class Slots {
    * that handlers do not run far ahead of a destination that is down.
    */
   #publishAllowance = 0;
-  /** Deliveries that wait for a grouped transaction. Their allowance works like that of publishing deliveries. */
-  #committing = 0;
-  #commitAllowance = 0;
+  readonly #commits: CommitWindow;
 
   constructor(plan: SlotsPlan, wake: () => void) {
     this.#plan = plan;
     this.#wake = wake;
     // With one slot, outgoing messages must be stored in input order. A circuit breaker must see results in run order.
     this.#maxPublishing = plan.concurrency === 1 || plan.deliveryPause !== undefined ? 0 : MAX_OUTGOING_MESSAGES;
+    this.#commits = new CommitWindow(this.#maxPublishing === 0 ? 0 : plan.maxPendingSettlements);
   }
 
   /** Deliveries in a slot or in the window. */
@@ -53,8 +53,7 @@ export class Slots {
     if (this.#bytes > this.#plan.maxPendingSettlementBytes) return 0;
     const allowance = this.#outgoingMessages > MAX_OUTGOING_MESSAGES ? 0 : this.#publishAllowance;
     const publishing = Math.min(this.#publishing, allowance) + Math.min(this.#letters, this.#maxPublishing);
-    const committing = Math.min(this.#committing, this.#commitAllowance);
-    return Math.min(this.#acknowledging + publishing + committing, this.#plan.maxPendingSettlements);
+    return Math.min(this.#acknowledging + publishing + this.#commits.size, this.#plan.maxPendingSettlements);
   }
 
   /** Can exceed the concurrency, because the window may shrink. */
@@ -93,16 +92,14 @@ export class Slots {
   }
 
   transactionJoined(bytes: number): void {
-    this.#committing++;
+    this.#commits.enter();
     this.#bytes += bytes;
     this.#wake();
   }
 
-  transactionEnded(bytes: number, isOutage: boolean): void {
-    this.#committing--;
+  transactionEnded(bytes: number, pace: CommitPace): void {
+    this.#commits.leave(pace);
     this.#bytes -= bytes;
-    const max = this.#maxPublishing === 0 ? 0 : this.#plan.maxPendingSettlements;
-    this.#commitAllowance = isOutage ? 0 : Math.min(this.#commitAllowance + 1, max);
   }
 
   publishSent(messages: number, bytes: number): void {
