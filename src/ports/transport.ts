@@ -152,8 +152,13 @@ export interface Subscription {
    *   consumer still holds the messages, and an abort does not redeliver them.
    */
   acknowledge(ids: readonly MessageId[], options?: InTransaction): Promise<void>;
-  /** Exclusive and Failover only: everything up to and including `id`. @throws TransportError NOT_SUPPORTED elsewhere. */
-  acknowledgeCumulative(id: MessageId): Promise<void>;
+  /**
+   * Exclusive and Failover only: everything up to and including `id`.
+   * @param options `{ transaction }`, with 'transactions': takes effect on commit. Only one transaction at a time may hold
+   *   a cumulative acknowledgement. An abort redelivers nothing; call `redeliver` to receive the messages again.
+   * @throws TransportError NOT_SUPPORTED on Shared and Key_Shared; in a transaction, as `acknowledge`.
+   */
+  acknowledgeCumulative(id: MessageId, options?: InTransaction): Promise<void>;
   /**
    * Requests immediate redelivery of whole entries, which raises the broker's redelivery count. Ignores batch indexes
    * and ids that are not pending at this consumer. Exclusive and Failover redeliver all unacknowledged messages.

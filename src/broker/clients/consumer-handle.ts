@@ -112,17 +112,26 @@ export class ConsumerHandle {
    * @throws TransportError as for cumulative and transactional acknowledgements.
    */
   async acknowledgeCumulativeIn(transaction: string, id: MessageId): Promise<void> {
-    this.#checkCumulative();
+    this.checkCumulative();
     const place = this.#transactionalAckPosition(transaction, id);
     await this.#connection.receipt(this.#subscription.acknowledgeUpToIn(transaction, place));
   }
 
   /** @throws TransportError NOT_SUPPORTED on Shared and Key_Shared. */
   acknowledgeCumulative(id: MessageId): Stored {
-    this.#checkCumulative();
+    this.checkCumulative();
     const place = this.#positionOf(id);
     if (place === undefined) return undefined;
     return this.#connection.receipt(this.#subscription.acknowledgeUpTo(this.#consumer, place));
+  }
+
+  /** @throws TransportError NOT_SUPPORTED on Shared and Key_Shared. */
+  checkCumulative(): void {
+    this.#checkConnected();
+    const { type, name } = this.#subscription;
+    if (type !== 'shared' && type !== 'key-shared') return;
+    const rule = `cumulative acknowledgement needs an exclusive or failover subscription; "${name}" is ${type}`;
+    throw notSupported(rule);
   }
 
   /** Redelivers whole entries, ignoring ids not pending here. Exclusive and Failover redeliver everything. */
@@ -192,14 +201,6 @@ export class ConsumerHandle {
     this.#closed = true;
     this.#subscription.disconnect(this.#consumer);
     this.#connection.closed();
-  }
-
-  #checkCumulative(): void {
-    this.#checkConnected();
-    const { type, name } = this.#subscription;
-    if (type !== 'shared' && type !== 'key-shared') return;
-    const rule = `cumulative acknowledgement needs an exclusive or failover subscription; "${name}" is ${type}`;
-    throw notSupported(rule);
   }
 
   /** A trimmed entry was acknowledged by every subscription (T-10). */

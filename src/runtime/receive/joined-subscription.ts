@@ -139,8 +139,8 @@ export class JoinedSubscription implements Subscription {
     await this.#forEachPart(ids, (subscription, partIds) => subscription.acknowledge(partIds, where));
   }
 
-  acknowledgeCumulative(id: MessageId): Promise<void> {
-    return this.#partOf(id).subscription.acknowledgeCumulative(id);
+  acknowledgeCumulative(id: MessageId, where?: InTransaction): Promise<void> {
+    return this.#partOf(id).subscription.acknowledgeCumulative(id, where);
   }
 
   async redeliver(ids: readonly MessageId[]): Promise<void> {

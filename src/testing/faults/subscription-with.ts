@@ -5,7 +5,7 @@ export function subscriptionWith(inner: Subscription, change: Partial<Subscripti
   return {
     receive: (signal) => inner.receive(signal),
     acknowledge: (ids, where) => inner.acknowledge(ids, where),
-    acknowledgeCumulative: (id) => inner.acknowledgeCumulative(id),
+    acknowledgeCumulative: (id, where) => inner.acknowledgeCumulative(id, where),
     redeliver: (ids) => inner.redeliver(ids),
     ...(inner.negativeAcknowledgeOrdered !== undefined && {
       negativeAcknowledgeOrdered: (nacked, returned) => inner.negativeAcknowledgeOrdered?.(nacked, returned),

@@ -89,6 +89,13 @@ export class TestSubscription {
     if (id !== undefined) await this.#waiter.until(this.port.acknowledgeCumulative(id), 'a cumulative acknowledgement');
   }
 
+  async acknowledgeCumulativeIn(transaction: Transaction, message: ReceivedMessage | undefined): Promise<void> {
+    const [id] = idsOf([message]);
+    if (id === undefined) return;
+    const acknowledging = this.port.acknowledgeCumulative(id, { transaction });
+    await this.#waiter.until(acknowledging, 'a cumulative acknowledgement in a transaction');
+  }
+
   async redeliver(...messages: readonly (ReceivedMessage | undefined)[]): Promise<void> {
     await this.#waiter.until(this.port.redeliver(idsOf(messages)), 'a request for redelivery');
   }

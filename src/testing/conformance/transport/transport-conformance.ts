@@ -28,6 +28,7 @@ import { singleActiveCases } from './single-active-cases.js';
 import { topicCases } from './topic-cases.js';
 import { transactionCases } from './transaction-cases.js';
 import { transactionalAckCases } from './transactional-ack-cases.js';
+import { transactionalCumulativeCases } from './transactional-cumulative-cases.js';
 import { transactionalHandlerCases } from './transactional-handler-cases.js';
 import { unloadCases } from './unload-cases.js';
 
@@ -59,6 +60,7 @@ export const conformanceCases: readonly (ConformanceCase & Pick<CaseNames, 'desc
   ...restartCases,
   ...transactionCases,
   ...transactionalAckCases,
+  ...transactionalCumulativeCases,
   ...transactionalHandlerCases,
 ].map(withTitle);
 

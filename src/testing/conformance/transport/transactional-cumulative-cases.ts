@@ -1,0 +1,89 @@
+// Cases for cumulative acknowledgements in transactions.
+import { forTypes, onNewTopic, type TransportCase } from './conformance-case.js';
+import { expectRefused } from './expectations.js';
+import { expectOnly, expectRemaining } from './subscription-expectations.js';
+
+const NEEDS = ['transactions', 'cumulative-ack', 'statistics'] as const;
+
+const singleActive: readonly TransportCase[] = forTypes(['exclusive', 'failover'], (type) => ({
+  description: `${type}: a cumulative acknowledgement in a transaction takes effect on commit, and not after an abort`,
+  rules: [
+    "T-16: a commit applies the transaction's cumulative acknowledgement",
+    'T-17: an aborted cumulative acknowledgement triggers no redelivery',
+  ],
+  needs: NEEDS,
+  run: onNewTopic(async (world, topic) => {
+    await world.publish(topic, 'a', 'b', 'c');
+    const subscription = await world.subscribe(topic, { type });
+    const [, , c] = await subscription.take(3);
+    const aborted = await world.begin();
+    await subscription.acknowledgeCumulativeIn(aborted, c);
+    await world.abort(aborted);
+    await subscription.expectQuiet();
+    await subscription.redeliver(c);
+    const [, b] = await subscription.expectTexts('a', 'b', 'c');
+    const committed = await world.begin();
+    await subscription.acknowledgeCumulativeIn(committed, b);
+    await world.backlogIs(topic, 3);
+    await world.commit(committed);
+    await world.backlogIs(topic, 1);
+    await subscription.close();
+    await expectRemaining(world, topic, ['c'], { type });
+  }),
+}));
+
+export const transactionalCumulativeCases: readonly TransportCase[] = [
+  ...singleActive,
+  {
+    description: 'a cumulative acknowledgement conflicts with that of another open transaction',
+    rules: ['T-12: only one transaction at a time may have a pending cumulative acknowledgement'],
+    needs: NEEDS,
+    run: onNewTopic(async (world, topic) => {
+      await world.publish(topic, 'a', 'b');
+      const subscription = await world.subscribe(topic, { type: 'exclusive' });
+      const [a, b] = await subscription.take(2);
+      const [first, second] = [await world.begin(), await world.begin()];
+      await subscription.acknowledgeCumulativeIn(first, a);
+      const conflicting = subscription.acknowledgeCumulativeIn(second, b);
+      await expectRefused(conflicting, 'TRANSACTION_CONFLICT', 'the second cumulative acknowledgement');
+      await world.commit(first);
+      await world.abort(second);
+      await world.backlogIs(topic, 1);
+    }),
+  },
+  {
+    description: 'a cumulative acknowledgement in a transaction removes a batch only with its last message',
+    rules: ['A-12: a cumulative acknowledgement inside a batch covers earlier entries and the batch up to that message'],
+    needs: [...NEEDS, 'producer-batches'],
+    run: onNewTopic(async (world, topic) => {
+      await world.publish(topic, 'before');
+      await world.publishBatch(topic, 'a', 'b', 'c');
+      const subscription = await world.subscribe(topic, { type: 'exclusive' });
+      const [, , b, c] = await subscription.take(4);
+      const partial = await world.begin();
+      await subscription.acknowledgeCumulativeIn(partial, b);
+      await world.commit(partial);
+      await world.backlogIs(topic, 1);
+      const rest = await world.begin();
+      await subscription.acknowledgeCumulativeIn(rest, c);
+      await world.commit(rest);
+      await world.backlogIs(topic, 0);
+    }),
+  },
+  {
+    description: 'shared: a cumulative acknowledgement in a transaction is rejected, and the transaction can still commit',
+    rules: ['T-19: a cumulative transactional acknowledgement is rejected on Shared'],
+    needs: NEEDS,
+    run: onNewTopic(async (world, topic) => {
+      await world.publish(topic, 'a');
+      const subscription = await world.subscribe(topic, { type: 'shared' });
+      const [a] = await subscription.take(1);
+      const transaction = await world.begin();
+      const rejected = subscription.acknowledgeCumulativeIn(transaction, a);
+      await expectRefused(rejected, 'NOT_SUPPORTED', 'a cumulative acknowledgement on Shared');
+      await world.commit(transaction);
+      await subscription.redeliver(a);
+      await expectOnly(subscription, 'a');
+    }),
+  },
+];
