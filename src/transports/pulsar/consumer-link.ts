@@ -19,7 +19,7 @@ import type { OfficialConnection } from './official-connection.js';
 import { connectionLost, notSupported, transportError } from './official-errors.js';
 import { officialIdOf, portIdOf, seekIdOf } from './official-ids.js';
 import { receivedMessageOf } from './received-message.js';
-import { UnsettledIds } from './unsettled-ids.js';
+import { UnsettledIds, isBefore } from './unsettled-ids.js';
 import { schemaConfig } from './official-schema.js';
 
 const TYPES = { exclusive: 'Exclusive', failover: 'Failover', shared: 'Shared', 'key-shared': 'KeyShared' } as const;
@@ -36,6 +36,12 @@ export interface LinkOwner {
   stateChanged(state: SubscriptionState): void;
   /** A `receive()` failed. No further messages may arrive. */
   failed(error: Error): void;
+}
+
+interface ConnectionGap {
+  readonly consumer: OfficialConsumer;
+  /** The oldest message that was dropped because it arrived while disconnected. */
+  oldestDropped: MessageId | undefined;
 }
 
 export class ConsumerLink {
@@ -60,6 +66,8 @@ export class ConsumerLink {
   #seeking: Promise<unknown> = Promise.resolve();
   /** Messages that arrived during a seek. */
   #receivedDuringSeek: OfficialMessage[] | undefined;
+  /** Set from a disconnect until the first message after it. */
+  #gap: ConnectionGap | undefined;
   #closing: Promise<void> | undefined;
 
   private constructor(
@@ -238,6 +246,7 @@ export class ConsumerLink {
       await this.#official.unlessDestroyed(seeking);
       if (this.#closed) return;
       this.#ids.clear();
+      this.#gap = undefined;
       this.#restart();
       this.#seekStart = seeksMessage(to) && to.batchIndex > 0 ? to : undefined;
       // A seek always reconnects, even if polling missed it.
@@ -258,12 +267,11 @@ export class ConsumerLink {
   #arrived(message: OfficialMessage): void {
     if (this.#receivedDuringSeek !== undefined) return void this.#receivedDuringSeek.push(message);
     this.pollConnection();
-    // A message from a lost connection is redelivered on the next one.
-    if (!this.#connected) return this.requestMessage();
     let received: ReceivedMessage;
     try {
       const official = message.getMessageId();
       const id = portIdOf(official, () => this.topic);
+      if (this.#dropsAtReconnect(id)) return this.requestMessage();
       if (message.getEncryptionContext?.()?.isDecryptionFailed === true) return this.#encrypted(id);
       if (this.#isBeforeSeekStart(id)) {
         // Otherwise the batch would never be acknowledged completely. If this fails, the message is redelivered.
@@ -281,6 +289,25 @@ export class ConsumerLink {
     }
     this.#arrivedSinceReport = true;
     this.#owner.arrived(received);
+  }
+
+  /**
+   * A message from a lost connection is redelivered on the next one. On a busy machine it can also arrive after the
+   * reconnect, and would then overtake the redelivery of older messages. The client does not say which connection a
+   * message came from, so only a new consumer is certain to restore the order.
+   */
+  #dropsAtReconnect(id: MessageId): boolean {
+    const gap = this.#gap;
+    if (gap === undefined) return !this.#connected;
+    const followsDropped = gap.oldestDropped !== undefined && isBefore(gap.oldestDropped, id);
+    if (!this.#connected) {
+      if (!followsDropped) gap.oldestDropped = id;
+      return true;
+    }
+    this.#gap = undefined;
+    const mayOvertake = gap.consumer === this.#keeper.consumer && (followsDropped || this.#ids.hasUnsettledBefore(id));
+    if (mayOvertake) this.#keeper.replace(connectionLost(`the consumer of "${this.topic}"`));
+    return mayOvertake;
   }
 
   #isBeforeSeekStart({ ledgerId, entryId, batchIndex }: MessageId): boolean {
@@ -320,6 +347,8 @@ export class ConsumerLink {
 
   #onConnectionLost(): void {
     this.#ids.connectionLost();
+    const { consumer } = this.#keeper;
+    if (this.#ordered && this.#gap?.consumer !== consumer) this.#gap = { consumer, oldestDropped: undefined };
     if (this.#receivedDuringSeek !== undefined) this.#receivedDuringSeek = [];
     this.#restart();
   }

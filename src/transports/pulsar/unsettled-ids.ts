@@ -16,6 +16,12 @@ interface Entry {
   readonly unsettled: Set<number>;
 }
 
+type MessagePosition = Pick<MessageId, 'ledgerId' | 'entryId' | 'batchIndex'>;
+
+export function isBefore(a: MessagePosition, b: MessagePosition): boolean {
+  return (a.ledgerId - b.ledgerId || a.entryId - b.entryId || a.batchIndex - b.batchIndex) < 0;
+}
+
 export class UnsettledIds {
   readonly #entries = new Map<string, Entry>();
   readonly #settledBatches = new Set<string>();
@@ -68,6 +74,14 @@ export class UnsettledIds {
       if (id !== undefined) return [key, id];
     }
     return undefined;
+  }
+
+  hasUnsettledBefore(id: MessageId): boolean {
+    for (const [key, { unsettled }] of this.#entries) {
+      const [ledgerId = 0, entryId = 0] = key.split(':').map(Number);
+      for (const batchIndex of unsettled) if (isBefore({ ledgerId, entryId, batchIndex }, id)) return true;
+    }
+    return false;
   }
 
   /** @returns whether the entry is now fully settled. */

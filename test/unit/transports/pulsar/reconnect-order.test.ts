@@ -1,0 +1,96 @@
+// Key order on the official client across a reconnect. The addon does not say on which connection a message arrived.
+import { Runtime, defineHandler, success } from 'pulsework';
+import { pulsar } from 'pulsework/pulsar';
+import { FakeClock } from 'pulsework/testing';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { deferred } from '../../../../src/core/base/waits.js';
+import { POLL_INTERVAL_MS } from '../../../../src/transports/pulsar/pulsar-subscription.js';
+import { SILENT } from '../../../support/pulsar-client/message-kit.js';
+import { ScriptedClient, moduleMaking, turn } from '../../../support/pulsar-client/scripted-client.js';
+
+const TOPIC = 'persistent://public/default/t';
+
+/** Starts a handler that is running message 1 and keeps it until `finish`. */
+async function busyHandler() {
+  const client = new ScriptedClient();
+  const clock = new FakeClock();
+  const transport = pulsar({ serviceUrl: 'pulsar://localhost:6650', module: moduleMaking(client), clock });
+  const firstMayEnd = deferred();
+  const runs: unknown[] = [];
+  const handler = defineHandler({
+    ...{ name: 'h', source: TOPIC, subscription: 's', type: 'failover', ordering: 'partition', concurrency: 4 },
+    handle: async ({ payload }) => {
+      runs.push(payload);
+      if (payload === 1) await firstMayEnd.promise;
+      return success();
+    },
+  });
+  const starting = Runtime.start({ transport, clock, logger: SILENT, handlers: [handler] });
+  await turn();
+  await clock.advanceBy(0);
+  const runtime = await starting;
+  onTestFinished(async () => {
+    client.letGo();
+    await runtime.drain();
+  });
+  const deliver = async (...entries: readonly number[]): Promise<void> => {
+    for (const entry of entries) {
+      await client.consumers.at(-1)!.deliver(entry, String(entry));
+      client.letGo();
+      await clock.advanceBy(0);
+    }
+  };
+  const setConnected = async (connected: boolean): Promise<void> => {
+    client.consumers.at(-1)!.connected = connected;
+    await clock.advanceBy(POLL_INTERVAL_MS);
+  };
+  const finish = async (): Promise<unknown[]> => {
+    firstMayEnd.resolve();
+    await clock.advanceBy(POLL_INTERVAL_MS);
+    return runs;
+  };
+  await deliver(1);
+  return { client, deliver, setConnected, finish };
+}
+
+describe('an ordered handler on the official client', () => {
+  it('keeps order when a message of the lost connection arrives after the reconnect', async () => {
+    const { deliver, setConnected, finish } = await busyHandler();
+    await deliver(2);
+    await setConnected(false);
+    await setConnected(true);
+    await deliver(3);
+    await deliver(1, 2, 3);
+    expect(await finish()).toEqual([1, 2, 3]);
+  });
+
+  it('keeps order when a message is dropped while disconnected and its successor arrives after the reconnect', async () => {
+    const { deliver, setConnected, finish } = await busyHandler();
+    await finish();
+    await setConnected(false);
+    await deliver(2);
+    await setConnected(true);
+    await deliver(3);
+    await deliver(2, 3);
+    expect(await finish()).toEqual([1, 2, 3]);
+  });
+
+  it('keeps its consumer when the new connection starts with the oldest unacknowledged message', async () => {
+    const { client, deliver, setConnected, finish } = await busyHandler();
+    await setConnected(false);
+    await deliver(2);
+    await setConnected(true);
+    await deliver(1, 2, 3);
+    expect([await finish(), client.consumers.length]).toEqual([[1, 2, 3], 1]);
+  });
+
+  it('replaces its consumer only once when another worker has settled the older messages', async () => {
+    const { client, deliver, setConnected, finish } = await busyHandler();
+    await deliver(2);
+    await setConnected(false);
+    await setConnected(true);
+    await deliver(3);
+    await deliver(3);
+    expect([await finish(), client.consumers.length]).toEqual([[1, 3], 2]);
+  });
+});
