@@ -26,12 +26,12 @@ describe('with batch index acknowledgement', PATIENT, () => {
     test(title('Python'), ({ broker, python }) => run(new SharedPulsar(broker), python));
   }
 
-  test('transactional handlers produce each result of batched jobs once, although workers are killed', async ({
+  test('grouped transactions produce each result of batched jobs once, although workers are killed', async ({
     broker,
     java,
   }) => {
     const options = { type: 'key-shared', ordering: 'key', concurrency: 16 } as const;
-    const plan = { seed: 7, jobs: 150, batchSize: 10, kills: 3, brokerKills: 0, processes: 2, options };
+    const plan = { seed: 7, jobs: 150, batchSize: 10, kills: 3, brokerKills: 0, processes: 2, options, group: true };
     const totals = { jobs: 0, kills: 0, brokerKills: 0, told: 0 };
 
     expect(await runExactlyOnce(plan, broker, java, totals)).toEqual([]);

@@ -28,14 +28,15 @@ class ClusterCampaign implements Campaign {
     'three workers survive ten broker faults per run: no loss, no transactional duplicate, no unreported stall';
   readonly defaultRuns = 4;
   readonly runLimitMs = 3_600_000;
-  readonly choices = { pulsar: PULSAR_VERSIONS, fault: ['all', ...FAULT_KINDS] };
+  readonly choices = { pulsar: PULSAR_VERSIONS, fault: ['all', ...FAULT_KINDS], group: ['off', 'on'] };
   readonly #runs: Evidence[] = [];
   #worker: readonly string[] = [];
 
   async setUp(choices: Choices): Promise<string | undefined> {
     const missing = postgresMissing() ?? (await missingForCluster(versionOf(choices)));
     if (missing !== undefined) return missing;
-    this.#worker = await buildWorker(process.env['PULSEWORK_PACKAGE']);
+    const program = await buildWorker(process.env['PULSEWORK_PACKAGE']);
+    this.#worker = choices['group'] === 'on' ? [...program, '--group'] : program;
     await install(versionOf(choices));
     mkdirSync(LOG_FOLDER, { recursive: true });
     return undefined;

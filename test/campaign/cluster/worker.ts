@@ -3,6 +3,7 @@
 import { once } from 'node:events';
 import { get, type IncomingMessage } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { parseArgs } from 'node:util';
 import pg from 'pg';
 import { Runtime, consoleLogger, days, defineHandler, effects, poison, retry, success, topic } from 'pulsework';
 import { healthEndpoint } from 'pulsework/plugins';
@@ -27,7 +28,8 @@ const SAMPLE_INTERVAL_MS = 1_000;
 const EXIT_TIMEOUT_MS = 45_000;
 const POISON_REASON = 'planned poison input';
 
-const [worker = '', serviceUrl = '', postgresUrl = ''] = process.argv.slice(2);
+const { values, positionals } = parseArgs({ options: { group: { type: 'boolean' } }, allowPositionals: true });
+const [worker = '', serviceUrl = '', postgresUrl = ''] = positionals;
 const Numbered = z.object({ n: z.int() });
 const inputs = topic(INPUT, { payload: Numbered });
 const remoteSteps = topic('remote-steps', { payload: Numbered });
@@ -60,7 +62,7 @@ const statelessHandlers = [
   }),
   defineHandler({
     ...onInputs('commit'),
-    transactional: true,
+    transactional: values.group === true ? { group: true } : true,
     handle: ({ payload: { n } }) => success(result('committed', n)),
   }),
   defineHandler({

@@ -1,7 +1,7 @@
 // One call of a service to broker or store goes wrong, in a program of messages with every kind of ending: nothing may be
 // lost, acknowledged unhandled, or left behind.
 import type { Cut } from '../../../src/testing.js';
-import { crashProgram, randomCut, runCrashProgram } from './crash-program.js';
+import { crashProgram, randomCut, runCrashProgram, transactionalCrashProgram } from './crash-program.js';
 import type { Campaign } from '../campaign.js';
 
 const NO_CUT: Cut = { at: 0, fault: 'throws' };
@@ -12,8 +12,9 @@ export const crashCampaign: Campaign = {
   name: 'crash',
   says: 'fails one random broker or store call; no message may be lost or acknowledged without being handled',
   defaultRuns: 100_000,
-  async run(seed) {
-    const program = crashProgram(seed);
+  choices: { transactional: ['off', 'single', 'group'] },
+  async run(seed, _minutes, { transactional = 'off' }) {
+    const program = transactional === 'off' ? crashProgram(seed) : transactionalCrashProgram(seed, transactional === 'group');
     const whole = await runCrashProgram(program, NO_CUT);
     if (whole.violations.length > 0) return whole.violations.map((violation) => `without a cut: ${violation}`);
     const cut = randomCut(seed, whole.calls);

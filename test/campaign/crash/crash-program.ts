@@ -106,6 +106,13 @@ export function crashProgram(seed: number): CrashProgram {
   };
 }
 
+/** The program of a seed with a transactional handler, and with more messages that publish, so that groups form. */
+export function transactionalCrashProgram(seed: number, group: boolean): CrashProgram {
+  const program = crashProgram(seed);
+  const jobs = program.jobs.flatMap((job, i) => [{ id: `follow-before-${i}`, kind: 'follow' }, job]);
+  return { ...program, jobs, options: { ...program.options, transactional: { group } } };
+}
+
 /** A cut of the program: any of its calls, any way of going wrong. @param calls those of the program without a cut. */
 export function randomCut(seed: number, calls: number): Cut {
   const random = seeded(seed ^ 0x5bd1e995);
@@ -132,7 +139,9 @@ export async function runCrashProgram(program: CrashProgram, cut: Cut): Promise<
   const memory = new AttemptMemory();
   const idempotency = memoryIdempotencyStore();
   const World = program.seed % 2 === 0 ? DeduplicatingWorld : CrashWorld;
-  const world: CrashWorld = new World(cut, start, () => memory.processDied());
+  // A fault in the first two calls, the trial transaction, would rightly fail the start.
+  const at = cut.at === 0 || program.options.transactional === undefined ? cut.at : Math.max(cut.at, 3);
+  const world: CrashWorld = new World({ ...cut, at }, start, () => memory.processDied());
 
   function handle(delivery: Delivery<Job>): Outcome {
     const { id, kind } = delivery.payload;
@@ -224,15 +233,28 @@ async function checked(
   // What failed at once, with nothing done, must leave no trace; what is unknown or died may repeat (guarantees.md).
   const clean =
     (fault === 'throws' || fault === 'rejects-late') && program.drainAfterMs === undefined && !program.isIdempotent;
+  const isTransactional = program.options.transactional !== undefined;
+  // An abort runs a successful handler again.
+  const runsOnce = clean && !isTransactional;
   return [
+    ...(isTransactional ? await repeatedResults(world, program) : []),
     ...[JOBS, `${JOBS}-${WORKERS}-RETRY`].flatMap((name) => leftOn(world, name)),
     ...program.jobs.flatMap(({ id, kind }) => {
       const counts = { runs: runs.get(id) ?? 0, handled: handled.get(id) ?? 0, dead: letters.get(id) ?? 0 };
-      const wrong = DEAD.includes(kind) ? wrongWithDead(kind, counts, clean) : wrongWithGood(counts, clean);
+      const wrong = DEAD.includes(kind) ? wrongWithDead(kind, counts, clean) : wrongWithGood(counts, runsOnce);
       return wrong.map((what) => `${id} ${what}`);
     }),
     ...wrongWithFollowUps(program, follows, clean),
   ];
+}
+
+/** A message on a retry topic is a second input, so only results of messages that never failed must be unique there. */
+async function repeatedResults(world: CrashWorld, { options }: CrashProgram): Promise<readonly string[]> {
+  const published = (await world.read('results')).filter(
+    ({ payload }) => options.retryTopic !== true || !Buffer.from(payload ?? []).includes('throwing'),
+  );
+  const counts = countsOf(published, ({ properties }) => properties['pulsework-message-id'] ?? '?');
+  return [...counts].flatMap(([id, times]) => (times > 1 ? [`the result ${id} was committed ${times} times`] : []));
 }
 
 interface JobCounts {

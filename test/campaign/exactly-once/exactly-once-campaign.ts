@@ -4,7 +4,7 @@ import { missingTools } from '../../support/servers/real-pulsar/artifacts.js';
 import { startJavaPeer } from '../../support/servers/real-pulsar/client-peers.js';
 import type { PulsarPeer } from '../../support/servers/real-pulsar/pulsar-peer.js';
 import { startPulsar, type RealPulsar } from '../../support/servers/real-pulsar/real-pulsar.js';
-import type { Campaign } from '../campaign.js';
+import type { Campaign, Choices } from '../campaign.js';
 import { runExactlyOnce, type ExactlyOncePlan, type ExactlyOnceTotals } from './exactly-once-run.js';
 
 const OPTIONS: readonly ExactlyOncePlan['options'][] = [
@@ -13,12 +13,16 @@ const OPTIONS: readonly ExactlyOncePlan['options'][] = [
   { type: 'failover', concurrency: 16 },
 ];
 
+const FULL_SIZE = { jobs: 10_000, kills: 50, brokerKills: 2 };
+const SMALL_SIZE = { jobs: 2_000, kills: 6, brokerKills: 0 };
+
 class ExactlyOnceCampaign implements Campaign {
   readonly name = 'exactly-once';
   readonly says =
     'kills transactional workers 50 times and Pulsar twice; the Java client must read each result exactly once';
   readonly defaultRuns = 1;
   readonly runLimitMs = 1_800_000;
+  readonly choices = { group: ['off', 'on'], size: ['full', 'small'] };
   readonly #totals: ExactlyOnceTotals = { jobs: 0, kills: 0, brokerKills: 0, told: 0 };
   #broker: RealPulsar | undefined;
   #java: PulsarPeer | undefined;
@@ -39,10 +43,11 @@ class ExactlyOnceCampaign implements Campaign {
   }
 
   /** On Shared, Key_Shared in order and Failover in turn. */
-  async run(seed: number): Promise<readonly string[]> {
+  async run(seed: number, _minutes: number, choices: Choices): Promise<readonly string[]> {
     if (this.#broker === undefined || this.#java === undefined) throw new Error('exactly-once is not set up');
     const options = OPTIONS[(seed - 1) % OPTIONS.length]!;
-    const plan = { seed, jobs: 10_000, batchSize: 10, kills: 50, brokerKills: 2, processes: 3, options };
+    const size = choices['size'] === 'small' ? SMALL_SIZE : FULL_SIZE;
+    const plan = { seed, ...size, batchSize: 10, processes: 3, options, group: choices['group'] === 'on' };
     return runExactlyOnce(plan, this.#broker, this.#java, this.#totals);
   }
 

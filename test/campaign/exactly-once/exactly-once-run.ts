@@ -32,6 +32,8 @@ export interface ExactlyOncePlan {
   /** Processes that work at a time. */
   readonly processes: number;
   readonly options: ExactlyOnceSettings['options'];
+  /** Whether the workers group their transactions. @default false */
+  readonly group?: boolean;
 }
 
 /** Of all runs of a campaign. */
@@ -75,7 +77,8 @@ class ExactlyOnceRun {
     this.#random = scattered(plan.seed);
     const name = (what: string): string => `persistent://public/default/${what}-${randomUUID()}`;
     const topics = { jobs: name('jobs'), results: name('results'), journal: name('journal') };
-    this.#settings = { serviceUrl: broker.serviceUrl, ...topics, options: plan.options, timeoutMs: TIMEOUT_MS };
+    const { options, group = false } = plan;
+    this.#settings = { serviceUrl: broker.serviceUrl, ...topics, options, group, timeoutMs: TIMEOUT_MS };
   }
 
   async violations(totals: ExactlyOnceTotals): Promise<readonly string[]> {

@@ -27,6 +27,7 @@ export interface ExactlyOnceSettings {
   readonly journal: string;
   readonly options: Pick<HandlerOptions, 'type' | 'ordering' | 'concurrency'>;
   readonly timeoutMs: number;
+  readonly group: boolean;
 }
 
 export function exactlyOnceHandler({ jobs, ...settings }: ExactlyOnceSettings): HandlerDefinition {
@@ -47,7 +48,7 @@ export function exactlyOnceHandler({ jobs, ...settings }: ExactlyOnceSettings): 
     source: topic(jobs, { payload: JOB }),
     subscription: WORKERS,
     publishes: [results, journal],
-    transactional: { timeoutMs: settings.timeoutMs },
+    transactional: { timeoutMs: settings.timeoutMs, group: settings.group },
     redelivery: { maxDeliveries: 1_000, backoff: fixedBackoff(50) },
     ...settings.options,
     handle,

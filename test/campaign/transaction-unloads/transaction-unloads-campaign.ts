@@ -26,6 +26,11 @@ const INPUTS_PER_UNLOAD = 150;
 const namespaceOf = (round: number): string => NAMESPACES[round % NAMESPACES.length]!;
 const OUTPUT_PARTITIONS = NAMESPACES.flatMap((namespace) => partitionsOf(namespace, 'committed'));
 
+interface WorkerSettings {
+  readonly repeatTransactionOutcomes: boolean;
+  readonly group: boolean;
+}
+
 class Run {
   readonly #cluster: PulsarCluster;
   readonly #auditor: Auditor;
@@ -43,12 +48,12 @@ class Run {
     this.#operator = new Operator(cluster, auditor, folder);
   }
 
-  async execute(seed: number, repeatTransactionOutcomes: boolean): Promise<readonly string[]> {
+  async execute(seed: number, settings: WorkerSettings): Promise<readonly string[]> {
     await createTopics(this.#cluster.admin);
     for (const partition of OUTPUT_PARTITIONS) await this.#auditor.tryTransaction(partition);
     try {
       for (const namespace of NAMESPACES) {
-        for (let worker = 0; worker < 3; worker++) await this.#startWorker(namespace, repeatTransactionOutcomes);
+        for (let worker = 0; worker < 3; worker++) await this.#startWorker(namespace, settings);
       }
       const random = scattered(seed);
       for (let round = 0; round < UNLOADS; round++) await this.#unloadDuringCommits(round, random());
@@ -66,12 +71,12 @@ class Run {
     return this.#judge();
   }
 
-  async #startWorker(namespace: string, repeatTransactionOutcomes: boolean): Promise<void> {
+  async #startWorker(namespace: string, { repeatTransactionOutcomes, group }: WorkerSettings): Promise<void> {
     const handler = defineHandler({
       name: 'commit',
       subscription: 'commit',
       source: topic<Numbered>(INPUT),
-      transactional: true,
+      transactional: { group },
       handle: ({ payload: { n } }) => {
         this.#reached.set(namespace, Math.max(n, this.#reached.get(namespace) ?? 0));
         return success(topic<Numbered>('committed').message({ n }, { key: outputKey(n) }));
@@ -139,7 +144,7 @@ export const transactionUnloadsCampaign: Campaign = {
   says: 'topics and coordinators are unloaded during commits: every input has exactly one result',
   defaultRuns: 1,
   runLimitMs: 1_200_000,
-  choices: { pulsar: PULSAR_VERSIONS, repeat: ['on', 'off'] },
+  choices: { pulsar: PULSAR_VERSIONS, repeat: ['on', 'off'], group: ['off', 'on'] },
   setUp: (choices) => missingForCluster(versionOf(choices)),
   summary: () => summaries.join('; '),
   async run(seed, _minutes, choices) {
@@ -148,7 +153,8 @@ export const transactionUnloadsCampaign: Campaign = {
     let auditor: Auditor | undefined;
     try {
       auditor = await Auditor.start(cluster.serviceUrl, join(folder, 'auditor.log'));
-      return await new Run(cluster, auditor, folder).execute(seed, choices['repeat'] === 'on');
+      const settings = { repeatTransactionOutcomes: choices['repeat'] === 'on', group: choices['group'] === 'on' };
+      return await new Run(cluster, auditor, folder).execute(seed, settings);
     } finally {
       await auditor?.close();
       const logs = cluster.brokers.map((broker) => broker.folder.logFile);
