@@ -59,8 +59,11 @@ export interface RunObserver {
   within<T>(run: () => T): T;
   /** Called when the acknowledgement is sent. */
   startAcknowledge?(): CallObserver | undefined;
-  /** Called when a request is sent to the transaction coordinator. */
-  startTransaction?(call: TransactionCall): CallObserver | undefined;
+  /**
+   * Called when a request is sent to the transaction coordinator. Only one run of a grouped transaction is called.
+   * @param others the observers of the group's other runs. A group has no members yet at `begin`.
+   */
+  startTransaction?(call: TransactionCall, others?: readonly RunObserver[]): CallObserver | undefined;
   /** The delivery was settled or scheduled for a retry. */
   settled(report: SettlementReport): void;
   /** A settlement call failed and will be retried. @param report the intended settlement. */

@@ -289,7 +289,8 @@ export class TransactionalSettlement {
   /** One request is observed once, by the run of the first member. */
   async #call<T>(call: TransactionCall, members: readonly Member[], run: () => Promise<T>): Promise<T> {
     const { calls, telemetry } = this.#options;
-    const observed = telemetry.startTransaction(members[0]?.pending.observer, call);
+    const observers = members.map(({ pending }) => pending.observer).filter((observer) => observer !== undefined);
+    const observed = telemetry.startTransaction(observers, call);
     try {
       const result = await calls.run(CALL_DESCRIPTIONS[call], run);
       telemetry.done(observed);

@@ -36,3 +36,17 @@ describe('the span of a run', () => {
     });
   });
 });
+
+it("the commit span of a grouped transaction links to the group's other runs", () => {
+  const sdk = new OtelSdk();
+  sdk.register();
+  const telemetry = openTelemetry();
+  telemetry.onStart?.(new RuntimeStub());
+  const [first, ...others] = [startRun(telemetry), startRun(telemetry), startRun(telemetry)];
+  first.startTransaction?.('commit', others)?.done();
+  for (const run of [first, ...others]) run.settled(settled());
+
+  const runs = sdk.spans.filter(({ name }) => name === `process ${TOPIC}`).map((span) => span.spanContext().spanId);
+  const { parentSpanContext, links } = sdk.span('commit transaction');
+  expect([parentSpanContext?.spanId, ...links.map(({ context }) => context.spanId)]).toEqual(runs);
+});

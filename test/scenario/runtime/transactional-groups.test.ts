@@ -1,0 +1,314 @@
+// `transactional: { group: true }` on the embedded broker's real transactions, with faults that target single messages.
+import { Handler, Subscribe } from 'pulsework/decorators';
+import { beforeEach, describe, expect, it } from 'vitest';
+import { EmbeddedBroker, embedded, memoryMetadataStore } from '../../../src/embedded.js';
+import {
+  TransportError,
+  defineHandler,
+  explain,
+  fixedBackoff,
+  poison,
+  retryAfter,
+  seconds,
+  success,
+  topic,
+  type Delivery,
+  type ErrorCode,
+  type HandlerOptions,
+  type MessageId,
+  type Outcome,
+  type Runtime,
+  type Transport,
+} from '../../../src/index.js';
+import type { Transaction } from '../../../src/ports/transaction.js';
+import type { PublisherRequest } from '../../../src/ports/transport.js';
+import { testRuntime } from '../../../src/testing.js';
+import { subscriptionWith } from '../../../src/testing/faults/subscription-with.js';
+import { transportWith } from '../../support/fakes/transport-with.js';
+import { World, payloadOf } from '../../support/fixtures/runtime-world.js';
+
+class TransactionalWorld extends World {
+  override readonly broker = new EmbeddedBroker({ clock: this.clock, transactions: { store: memoryMetadataStore() } });
+}
+
+/** Runs before a call, and fails or delays it by rejecting or staying pending. */
+interface Faults {
+  publish?: (value: unknown, topic: string) => Promise<void> | undefined;
+  acknowledge?: (ids: readonly MessageId[]) => Promise<void> | undefined;
+  commit?: (transaction: Transaction) => Promise<void> | undefined;
+}
+
+const jobs = topic<number>('jobs');
+const out = topic('out');
+const GROUPED = { name: 'h', source: jobs, subscription: 's', transactional: { group: true } };
+const BAD = 3;
+
+let world: World;
+let faults: Faults;
+let runs: string[];
+/** The number of inputs in each committed transaction. */
+let groupSizes: number[];
+let producers: Map<string, PublisherRequest | undefined>;
+beforeEach(() => {
+  world = new TransactionalWorld();
+  faults = {};
+  runs = [];
+  groupSizes = [];
+  producers = new Map();
+});
+
+const range = (count: number): number[] => Array.from({ length: count }, (_, n) => n);
+const allBut = (bad: number, count: number): number[] => range(count).filter((n) => n !== bad);
+const echo = ({ payload, key }: Delivery<number>): Outcome => success(out.message(payload, { key }));
+const fail = (code: ErrorCode, retriable: boolean, sent = true): Promise<never> =>
+  Promise.reject(new TransportError(code, `${code} on purpose`, { retriable, sent }));
+const delay = (ms: number): Promise<void> => new Promise((resolve) => world.clock.setTimer(ms, resolve));
+const outputs = async (name = 'out'): Promise<number[]> => (await world.read(name)).map(payloadOf) as number[];
+const sortedOutputs = async (): Promise<number[]> => (await outputs()).toSorted((a, b) => a - b);
+const firstAttempts = (values: readonly number[]): string[] => values.map((n) => `${n}/1`);
+
+function faultyTransport(): Transport {
+  const inner = embedded({ broker: world.broker });
+  const inputs = new Map<Transaction | undefined, number>();
+  return transportWith(inner, {
+    newTransaction: async (options) => {
+      const transaction = await inner.newTransaction(options);
+      const commit = transaction.commit.bind(transaction);
+      transaction.commit = async () => {
+        await faults.commit?.(transaction);
+        await commit();
+        groupSizes.push(inputs.get(transaction) ?? 0);
+      };
+      return transaction;
+    },
+    publisher: async (name, request) => {
+      producers.set(name.replace(/.*\//, ''), request);
+      const publisher = await inner.publisher(name, request);
+      const publish = publisher.publish.bind(publisher);
+      publisher.publish = async (message, sequenceId, where) => {
+        if (where !== undefined) await faults.publish?.(JSON.parse(Buffer.from(message.payload ?? []).toString()), name);
+        return publish(message, sequenceId, where);
+      };
+      return publisher;
+    },
+    subscribe: async (spec) => {
+      const subscription = await inner.subscribe(spec);
+      return subscriptionWith(subscription, {
+        acknowledge: async (ids, where) => {
+          if (where !== undefined) await faults.acknowledge?.(ids);
+          await subscription.acknowledge(ids, where);
+          inputs.set(where?.transaction, (inputs.get(where?.transaction) ?? 0) + ids.length);
+        },
+      });
+    },
+  });
+}
+
+async function publish(count: number, keys = count): Promise<void> {
+  for (const n of range(count)) await world.publish('jobs', n, { key: `key-${n % keys}` });
+}
+
+async function start(handle = echo, options: HandlerOptions = {}): Promise<Runtime> {
+  const handler = defineHandler({
+    ...{ ...GROUPED, redelivery: { maxDeliveries: 2, backoff: fixedBackoff(20) }, ...options },
+    handle: (delivery) => {
+      runs.push(`${delivery.payload}/${delivery.attempt}`);
+      return handle(delivery);
+    },
+  });
+  const runtime = await world.start({ handlers: [handler], transport: faultyTransport() });
+  await world.clock.advanceBy(0);
+  return runtime;
+}
+
+describe('a grouped transaction', () => {
+  it('commits the outcomes that are ready together', async () => {
+    await publish(10);
+    await start();
+    expect([groupSizes, await outputs(), world.backlog('jobs', 's')]).toEqual([[10], range(10), 0]);
+    expect(world.telemetry.runs.flatMap((run) => run.transactionCalls)).toEqual(['begin', 'commit']);
+  });
+
+  it('commits a single outcome without waiting for more', async () => {
+    await start();
+    await world.publish('jobs', 1);
+    await world.clock.advanceBy(0);
+    expect(groupSizes).toEqual([1]);
+  });
+
+  it('grows beyond the concurrency under load, up to 250 outgoing messages', async () => {
+    faults.commit = () => delay(10);
+    await publish(1_500);
+    await start(({ payload }) => success(out.message(payload), out.message(payload)));
+    await world.clock.advanceBy(seconds(1));
+    expect([Math.max(...groupSizes), world.backlog('jobs', 's')]).toEqual([125, 0]);
+  });
+
+  it('holds at most 1 MiB, unless one outcome is larger', async () => {
+    await publish(5);
+    await start(({ payload }) => success(out.message('x'.repeat(payload === 4 ? 2_000_000 : 400_000))));
+    expect(groupSizes).toEqual([2, 2, 1]);
+  });
+
+  it('stays within the concurrency while commits are slow', async () => {
+    faults.commit = () => delay(seconds(2));
+    await publish(100);
+    await start();
+    await world.clock.advanceBy(seconds(20));
+    expect([Math.max(...groupSizes), await sortedOutputs()]).toEqual([16, range(100)]);
+  });
+
+  it('batches outgoing messages, unless their topic decides otherwise', async () => {
+    const topics = [
+      topic('compressed', { producer: { compression: 'zlib' } }),
+      topic('unbatched', { producer: { batching: false } }),
+      topic('chunked', { producer: { chunking: true } }),
+      topic('named', { producer: { producerName: 'only' } }),
+    ];
+    await publish(1);
+    await start(() => success(out.message(0), ...topics.map((each) => each.message(0))));
+    expect(Object.fromEntries([...producers].map(([name, request]) => [name, request?.batching]))).toEqual({
+      ...{ out: true, compressed: true, unbatched: false, chunked: undefined, named: undefined },
+    });
+  });
+
+  it('commits a whole call of a batch handler', async () => {
+    await publish(40);
+    const handler = defineHandler({ ...GROUPED, batch: { maxMessages: 40 }, handle: (all) => all.map(echo) });
+    await world.start({ handlers: [handler], transport: faultyTransport() });
+    await world.clock.advanceBy(0);
+    expect([groupSizes, await outputs()]).toEqual([[40], range(40)]);
+  });
+
+  it('leaves dead letters out, and takes inputs from the retry topic', async () => {
+    await publish(6);
+    await start(
+      (delivery) => {
+        if (delivery.payload === BAD) return poison('bad');
+        return delivery.payload < 2 && delivery.attempt === 1 ? retryAfter(seconds(900)) : echo(delivery);
+      },
+      { retryTopic: true },
+    );
+    await world.clock.advanceBy(seconds(1_000));
+    expect([groupSizes, await sortedOutputs()]).toEqual([[3, 2], allBut(BAD, 6)]);
+    expect([await outputs('jobs-s-DLQ'), world.backlog('jobs-s-RETRY', 's')]).toEqual([[BAD], 0]);
+  });
+
+  it('is finished by a graceful shutdown', async () => {
+    faults.commit = () => delay(500);
+    await publish(10);
+    await world.drain(await start());
+    expect([await outputs(), world.backlog('jobs', 's')]).toEqual([range(10), 0]);
+  });
+
+  it('works on a decorated class in the test kit, and explain describes it', async () => {
+    @Handler({ subscription: 's' })
+    class Echo {
+      @Subscribe(jobs, { transactional: { group: true } })
+      echo(delivery: Delivery<number>): Outcome {
+        return echo(delivery);
+      }
+    }
+    await using kit = await testRuntime([Echo]);
+    await Promise.all(range(5).map((n) => kit.publish(jobs, n)));
+    await kit.advanceBy(1);
+    expect(kit.published(out).map(({ payload }) => payload)).toEqual(range(5));
+    const [explained] = explain([Echo]).handlers;
+    expect(explained?.groupsTransactions).toBe(true);
+    expect(explained?.text).toContain('shared with other messages that are ready');
+    expect(explained?.text).toContain('every message of its group is retried');
+  });
+});
+
+describe('the other messages of a group', () => {
+  it('commit at once, without a second run, when an outgoing message is rejected', async () => {
+    faults.publish = (value) => (value === BAD ? fail('MESSAGE_TOO_LARGE', false) : undefined);
+    await publish(10);
+    await start();
+    expect([await sortedOutputs(), runs.filter((run) => !run.startsWith(`${BAD}/`))]).toEqual([
+      allBut(BAD, 10),
+      firstAttempts(allBut(BAD, 10)),
+    ]);
+    await world.clock.advanceBy(seconds(10));
+    expect([await outputs('jobs-s-DLQ'), world.backlog('jobs', 's')]).toEqual([[BAD], 0]);
+  });
+
+  it('commit although every new group contains a rejected message', async () => {
+    faults.publish = (value) => ((value as number) % 5 === 0 ? fail('MESSAGE_TOO_LARGE', false) : delay(1));
+    await publish(300);
+    await start();
+    await world.clock.advanceBy(seconds(1));
+    expect(await sortedOutputs()).toEqual(range(300).filter((n) => n % 5 !== 0));
+    expect(await outputs('jobs-s-DLQ')).toHaveLength(60);
+  });
+
+  it('commit after the transaction timeout when a publish hangs, and never wait for it again', async () => {
+    faults.publish = (value) => (value === BAD ? new Promise(() => undefined) : undefined);
+    await publish(10);
+    await start();
+    await world.clock.advanceBy(seconds(11));
+    expect([await sortedOutputs(), runs]).toEqual([allBut(BAD, 10), firstAttempts(range(10))]);
+    faults.publish = undefined;
+    await world.clock.advanceBy(seconds(60));
+    expect([await sortedOutputs(), runs]).toEqual([range(10), firstAttempts(range(10))]);
+  });
+
+  it('do not wait for an output topic that they do not use', async () => {
+    faults.publish = (_, name) => (name.endsWith('/down') ? new Promise(() => undefined) : undefined);
+    await publish(10);
+    await start((delivery) => (delivery.payload === BAD ? success(topic('down').message(0)) : echo(delivery)));
+    expect(groupSizes).toEqual([9]);
+  });
+
+  it('commit at once, without a second run, when another transaction holds one input', async () => {
+    const other = embedded({ broker: world.broker });
+    const holder = await other.newTransaction({ timeoutMs: seconds(600) });
+    faults.acknowledge = async (ids) => {
+      faults.acknowledge = undefined;
+      const spec = { topics: [ids[0]!.topic], subscription: 's', type: 'shared', consumerName: 'other' } as const;
+      const subscription = await other.subscribe({ ...spec, initialPosition: 'earliest', prefetch: 0 });
+      await subscription.acknowledge([ids[BAD]!], { transaction: holder });
+    };
+    await publish(16);
+    await start();
+    expect([await sortedOutputs(), runs]).toEqual([allBut(BAD, 16), firstAttempts(range(16))]);
+    await holder.commit();
+    await world.clock.advanceBy(seconds(60));
+    expect([await sortedOutputs(), world.backlog('jobs', 's')]).toEqual([allBut(BAD, 16), 0]);
+  });
+
+  it.each([
+    ['is rejected', () => fail('BROKER_ERROR', false)],
+    ['gets no response', () => fail('CONNECTION_LOST', true)],
+    ['cannot be sent', () => fail('CONNECTION_LOST', true, false)],
+  ])('commit without using an attempt when the acknowledgement of one input always %s', async (_, failure) => {
+    faults.acknowledge = (ids) => (ids.some(({ entryId }) => entryId === BAD) ? delay(100).then(failure) : undefined);
+    await publish(16);
+    await start();
+    await world.clock.advanceBy(seconds(10));
+    expect([await sortedOutputs(), new Set(runs)]).toEqual([allBut(BAD, 16), new Set(firstAttempts(range(16)))]);
+  });
+});
+
+describe.each<readonly [string, HandlerOptions]>([
+  ['Key_Shared', { type: 'key-shared', ordering: 'key' }],
+  ['Failover', { type: 'failover', ordering: 'key', concurrency: 16 }],
+])('two workers with grouped transactions and key ordering on %s', (_, options) => {
+  it('commit each result once and in key order through failed publishes, acknowledgements and commits', async () => {
+    let calls = 0;
+    faults.publish = () => (++calls % 41 === 0 ? fail('CONNECTION_LOST', true) : delay(1));
+    faults.acknowledge = () => (++calls % 7 === 0 ? fail('CONNECTION_LOST', true, calls % 2 === 0) : undefined);
+    faults.commit = (transaction) => {
+      if (++calls % 5 === 0) return transaction.abort();
+      return calls % 5 === 1 ? fail('CONNECTION_LOST', true) : undefined;
+    };
+    await start(echo, options);
+    await start(echo, options);
+    await publish(200, 20);
+    await world.clock.advanceBy(seconds(600));
+    const byKey = (values: number[]): number[] => values.toSorted((a, b) => (a % 20) - (b % 20));
+    expect([byKey(await outputs()), world.backlog('jobs', 's')]).toEqual([byKey(range(200)), 0]);
+    expect(new Set(runs)).toEqual(new Set(firstAttempts(range(200))));
+    expect(Math.max(...groupSizes)).toBeGreaterThan(1);
+  });
+});
