@@ -248,7 +248,8 @@ export class Settler {
   ): Promise<Disposition> {
     const { plan, slots, clock } = this.#options;
     const ending = transactions.perform(record, pending);
-    if (plan.transactional?.group !== true || !record.hasSlot) return this.#afterTransaction(record, pending, await ending);
+    if (plan.transactional?.group !== true || !record.hasSlot)
+      return this.#afterTransaction(record, pending, await ending);
     const bytes = retainedBytes(record, pending);
     const slowAtMs = clock.elapsedMs() + plan.transactional.timeoutMs * SLOW_COMMIT_FRACTION;
     let end: TransactionEnd | undefined;

@@ -108,7 +108,8 @@ export class FaultyTransport implements Transport {
     const inner = await this.#inner.subscribe(spec);
     return subscriptionWith(inner, {
       acknowledge: (ids, where) => this.#call('acknowledge', () => inner.acknowledge(ids, unwrapTransaction(where))),
-      acknowledgeCumulative: (id, where) => this.#call('acknowledge', () => inner.acknowledgeCumulative(id, unwrapTransaction(where))),
+      acknowledgeCumulative: (id, where) =>
+        this.#call('acknowledge', () => inner.acknowledgeCumulative(id, unwrapTransaction(where))),
       redeliver: (ids) => this.#call('redeliver', () => inner.redeliver(ids)),
       // This call has no response that could fail. It is dropped after a crash.
       ...(inner.negativeAcknowledgeOrdered !== undefined && {

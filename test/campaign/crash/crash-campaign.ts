@@ -14,7 +14,8 @@ export const crashCampaign: Campaign = {
   defaultRuns: 100_000,
   choices: { transactional: ['off', 'single', 'group'] },
   async run(seed, _minutes, { transactional = 'off' }) {
-    const program = transactional === 'off' ? crashProgram(seed) : transactionalCrashProgram(seed, transactional === 'group');
+    const program =
+      transactional === 'off' ? crashProgram(seed) : transactionalCrashProgram(seed, transactional === 'group');
     const whole = await runCrashProgram(program, NO_CUT);
     if (whole.violations.length > 0) return whole.violations.map((violation) => `without a cut: ${violation}`);
     const cut = randomCut(seed, whole.calls);

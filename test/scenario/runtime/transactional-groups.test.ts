@@ -86,7 +86,8 @@ function faultyTransport(): Transport {
       const publisher = await inner.publisher(name, request);
       const publish = publisher.publish.bind(publisher);
       publisher.publish = async (message, sequenceId, where) => {
-        if (where !== undefined) await faults.publish?.(JSON.parse(Buffer.from(message.payload ?? []).toString()), name);
+        if (where !== undefined)
+          await faults.publish?.(JSON.parse(Buffer.from(message.payload ?? []).toString()), name);
         return publish(message, sequenceId, where);
       };
       return publisher;
@@ -248,7 +249,7 @@ describe('the other messages of a group', () => {
     await start();
     await world.clock.advanceBy(seconds(11));
     expect([await sortedOutputs(), runs]).toEqual([allBut(BAD, 10), firstAttempts(range(10))]);
-    faults.publish = undefined;
+    delete faults.publish;
     await world.clock.advanceBy(seconds(60));
     expect([await sortedOutputs(), runs]).toEqual([range(10), firstAttempts(range(10))]);
   });
@@ -264,7 +265,7 @@ describe('the other messages of a group', () => {
     const other = embedded({ broker: world.broker });
     const holder = await other.newTransaction({ timeoutMs: seconds(600) });
     faults.acknowledge = async (ids) => {
-      faults.acknowledge = undefined;
+      delete faults.acknowledge;
       const spec = { topics: [ids[0]!.topic], subscription: 's', type: 'shared', consumerName: 'other' } as const;
       const subscription = await other.subscribe({ ...spec, initialPosition: 'earliest', prefetch: 0 });
       await subscription.acknowledge([ids[BAD]!], { transaction: holder });

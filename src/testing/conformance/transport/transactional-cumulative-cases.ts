@@ -53,7 +53,9 @@ export const transactionalCumulativeCases: readonly TransportCase[] = [
   },
   {
     description: 'a cumulative acknowledgement in a transaction removes a batch only with its last message',
-    rules: ['A-12: a cumulative acknowledgement inside a batch covers earlier entries and the batch up to that message'],
+    rules: [
+      'A-12: a cumulative acknowledgement inside a batch covers earlier entries and the batch up to that message',
+    ],
     needs: [...NEEDS, 'producer-batches'],
     run: onNewTopic(async (world, topic) => {
       await world.publish(topic, 'before');
@@ -71,7 +73,8 @@ export const transactionalCumulativeCases: readonly TransportCase[] = [
     }),
   },
   {
-    description: 'shared: a cumulative acknowledgement in a transaction is rejected, and the transaction can still commit',
+    description:
+      'shared: a cumulative acknowledgement in a transaction is rejected, and the transaction can still commit',
     rules: ['T-19: a cumulative transactional acknowledgement is rejected on Shared'],
     needs: NEEDS,
     run: onNewTopic(async (world, topic) => {

@@ -2,16 +2,22 @@
 import { deferred } from '../../../core/base/waits.js';
 import { TransportError } from '../../../core/base/errors.js';
 import { success } from '../../../core/outcome/outcome.js';
-import { SUBSCRIPTION_TYPES } from '../../../core/message/subscription-spec.js';
+import type { MessageId } from '../../../core/message/message-id.js';
+import { SUBSCRIPTION_TYPES, type SubscriptionType } from '../../../core/message/subscription-spec.js';
 import { topic } from '../../../core/message/topic.js';
-import type { Transport } from '../../../ports/transport.js';
+import type { InTransaction } from '../../../ports/transaction.js';
+import type { Subscription, Transport } from '../../../ports/transport.js';
 import { subscriptionWith } from '../../faults/subscription-with.js';
 import { forTypes, type TransportCase } from './conformance-case.js';
+import type { ConformanceWorld } from './conformance-world.js';
 import { expectEqual, payloadTexts } from './expectations.js';
 import { SUBSCRIPTION, WatchedHandler, json } from './watched-handler.js';
 
-/** The first acknowledgement reaches the broker but appears to fail, so the runtime aborts its transaction. */
-function losingFirstAckReceipt(inner: Transport): Transport {
+/** Replaces the first acknowledgement call. */
+function withFirstAck(
+  inner: Transport,
+  acknowledge: (subscription: Subscription, ids: readonly MessageId[], where?: InTransaction) => Promise<void>,
+): Transport {
   let acknowledgements = 0;
   return {
     name: inner.name,
@@ -19,23 +25,82 @@ function losingFirstAckReceipt(inner: Transport): Transport {
     clock: inner.clock,
     maxMessageBytes: inner.maxMessageBytes,
     ...(inner.newTransaction && { newTransaction: inner.newTransaction.bind(inner) }),
+    ...(inner.unsupportedOptions && { unsupportedOptions: inner.unsupportedOptions.bind(inner) }),
     publisher: (name, options) => inner.publisher(name, options),
     close: () => inner.close(),
     subscribe: async (spec) => {
       const subscription = await inner.subscribe(spec);
       return subscriptionWith(subscription, {
-        acknowledge: async (ids, where) => {
-          await subscription.acknowledge(ids, where);
-          acknowledgements += 1;
-          if (acknowledgements === 1)
-            throw new TransportError('CONNECTION_LOST', 'the test dropped the receipt', { retriable: true });
-        },
+        acknowledge: (ids, where) =>
+          ++acknowledgements === 1 ? acknowledge(subscription, ids, where) : subscription.acknowledge(ids, where),
       });
     },
   };
 }
 
-export const transactionalHandlerCases: readonly TransportCase[] = forTypes(SUBSCRIPTION_TYPES, (type) => ({
+/** The first acknowledgement reaches the broker but appears to fail, so the runtime aborts its transaction. */
+function losingFirstAckReceipt(inner: Transport): Transport {
+  return withFirstAck(inner, async (subscription, ids, where) => {
+    await subscription.acknowledge(ids, where);
+    throw new TransportError('CONNECTION_LOST', 'the test dropped the receipt', { retriable: true });
+  });
+}
+
+/** Runs the messages a, b and c in one group, and checks their results and the handler's runs. */
+async function expectGroupResults(
+  world: ConformanceWorld,
+  { type, transport }: { readonly type: SubscriptionType; readonly transport: Transport },
+  expected: { readonly results: readonly string[]; readonly runs: readonly string[] },
+): Promise<void> {
+  const [input, output] = [await world.newTopic(), await world.newTopic()];
+  const results = topic(output);
+  const reader = await world.subscribe(output);
+  await world.publish(input, ...['a', 'b', 'c'].map((key) => json(key, { key })));
+  const options = { type, transport, concurrency: 4, transactional: { timeoutMs: 60_000, group: true } };
+  const together = deferred();
+  const handler = await WatchedHandler.start(world, input, options, async ({ payload }) => {
+    await together.promise;
+    return success(results.message(payload));
+  });
+  await handler.until('a1', 'b1', 'c1');
+  together.resolve();
+  expectEqual(payloadTexts(await reader.take(expected.results.length)).toSorted(), expected.results, 'the results');
+  await world.backlogIs(input, 0, SUBSCRIPTION);
+  await handler.drain();
+  await reader.expectQuiet();
+  handler.expectRuns(...expected.runs);
+}
+
+const groupCases: readonly TransportCase[] = forTypes(
+  ['shared', 'exclusive'],
+  (type) => ({
+    description: `runtime, ${type}: after an abort the whole group runs again, and each result is published once`,
+    rules: ['T-17: an abort redelivers the messages that the transaction acknowledged'],
+    needs: ['transactions', 'statistics'],
+    async run(world) {
+      const transport = losingFirstAckReceipt(await world.newTransport());
+      const runs = ['a1', 'a1', 'b1', 'b1', 'c1', 'c1'];
+      await expectGroupResults(world, { type, transport }, { results: ['"a"', '"b"', '"c"'], runs });
+    },
+  }),
+  (type) => ({
+    description: `runtime, ${type}: a conflict on one input leaves the rest of its group to commit without a second run`,
+    rules: ['T-11: a transactional acknowledgement of several ids is all or nothing'],
+    needs: ['transactions', 'statistics'],
+    async run(world) {
+      const inner = await world.newTransport();
+      const transport = withFirstAck(inner, async (subscription, ids, where) => {
+        const transaction = await inner.newTransaction?.();
+        await subscription.acknowledge(ids.slice(1, 2), { transaction });
+        await transaction?.commit();
+        await subscription.acknowledge(ids, where);
+      });
+      await expectGroupResults(world, { type, transport }, { results: ['"a"', '"c"'], runs: ['a1', 'b1', 'c1'] });
+    },
+  }),
+);
+
+const abortCases: readonly TransportCase[] = forTypes(SUBSCRIPTION_TYPES, (type) => ({
   description: `runtime, ${type}: after an abort only the aborted message runs again, and each result is published once`,
   rules: ['T-17: an abort redelivers the messages that the transaction acknowledged'],
   needs: ['transactions', 'statistics'],
@@ -60,3 +125,5 @@ export const transactionalHandlerCases: readonly TransportCase[] = forTypes(SUBS
     handler.expectRuns('a1', 'a1', 'b1', 'c1');
   },
 }));
+
+export const transactionalHandlerCases: readonly TransportCase[] = [...abortCases, ...groupCases];
