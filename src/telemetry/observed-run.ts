@@ -17,7 +17,7 @@ import type { ProcessSpan } from './process-span.js';
 export interface SettlingCalls {
   /** Undefined if acknowledgements are not observed. */
   readonly acknowledge: ((run: ObservedRun) => CallObserver | undefined) | undefined;
-  readonly transaction: (run: ObservedRun, call: TransactionCall) => CallObserver;
+  readonly transaction: (run: ObservedRun, call: TransactionCall, others: readonly ObservedRun[]) => CallObserver;
 }
 
 export class ObservedRun implements RunObserver {
@@ -45,8 +45,12 @@ export class ObservedRun implements RunObserver {
     return this.#calls.acknowledge?.(this);
   }
 
-  startTransaction(call: TransactionCall): CallObserver {
-    return this.#calls.transaction(this, call);
+  startTransaction(call: TransactionCall, others: readonly RunObserver[] = []): CallObserver {
+    return this.#calls.transaction(
+      this,
+      call,
+      others.filter((other) => other instanceof ObservedRun),
+    );
   }
 
   settled(report: SettlementReport): void {

@@ -61,7 +61,7 @@ class OpenTelemetry implements Telemetry {
     const asks = options.settleSpans !== 'off' || options.acknowledgeDuration;
     this.#settling = {
       acknowledge: asks ? (run) => this.#startAcknowledge(run) : undefined,
-      transaction: (run, call) => this.#startTransaction(run, call),
+      transaction: (run, call, others) => this.#startTransaction(run, call, others),
     };
   }
 
@@ -222,9 +222,14 @@ class OpenTelemetry implements Telemetry {
     };
   }
 
-  #startTransaction({ start, span, meter }: ObservedRun, call: TransactionCall): CallObserver {
+  #startTransaction(
+    { start, span, meter }: ObservedRun,
+    call: TransactionCall,
+    others: readonly ObservedRun[],
+  ): CallObserver {
+    const linked = others.flatMap((other) => other.span ?? []);
     const created =
-      span && this.#tryCreate('startTransaction', () => this.#tracing?.startTransaction(call, start, span));
+      span && this.#tryCreate('startTransaction', () => this.#tracing?.startTransaction(call, start, span, linked));
     return {
       done: () => {
         meter?.transactionCall(call, undefined);

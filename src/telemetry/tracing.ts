@@ -115,8 +115,13 @@ export class Tracing {
     return this.#call(this.#tracer.startSpan(`ack ${start.topic}`, options, run.context), run.context);
   }
 
-  startTransaction(call: TransactionCall, start: RunStart, run: ProcessSpan): CallSpan {
-    const options = { kind: SpanKind.CLIENT, attributes: this.#attributes.settle(call, start) };
+  /** @param others the other runs of a grouped transaction, which the span links to. */
+  startTransaction(call: TransactionCall, start: RunStart, run: ProcessSpan, others: readonly ProcessSpan[]): CallSpan {
+    const links = others.flatMap((other) => {
+      const context = trace.getSpanContext(other.context);
+      return context !== undefined && isSpanContextValid(context) ? { context } : [];
+    });
+    const options = { kind: SpanKind.CLIENT, attributes: this.#attributes.settle(call, start), links };
     return this.#call(this.#tracer.startSpan(`${call} transaction`, options, run.context), run.context);
   }
 

@@ -20,6 +20,7 @@ export interface TransactionalOptions {
   /**
    * Commits the outcomes that are ready at the same time in one transaction, which is many times faster. No outcome waits
    * for others to arrive. An abort can run the handler again for the whole group, without counting as an attempt.
+   * Outgoing messages are batched by key, unless their topic sets `producer.batching`.
    * @default false
    */
   readonly group?: boolean | undefined;

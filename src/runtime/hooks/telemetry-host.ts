@@ -115,9 +115,9 @@ export class TelemetryHost {
     return this.contain('startAcknowledge', () => observer.startAcknowledge?.());
   }
 
-  startTransaction(observer: RunObserver | undefined, call: TransactionCall): CallObserver | undefined {
+  startTransaction([observer, ...others]: readonly RunObserver[], call: TransactionCall): CallObserver | undefined {
     if (observer === undefined) return undefined;
-    return this.contain('startTransaction', () => observer.startTransaction?.(call));
+    return this.contain('startTransaction', () => observer.startTransaction?.(call, others));
   }
 
   startPublish(start: PublishStart): ObservedPublish | undefined {

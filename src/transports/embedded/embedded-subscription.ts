@@ -128,11 +128,20 @@ export class EmbeddedSubscription implements Subscription {
     });
   }
 
-  async acknowledgeCumulative(id: MessageId): Promise<void> {
-    const attachment = this.#attachmentOf(id);
-    if (!redeliversSingly(this.#spec.type)) attachment.chunks.unreadable.checkCumulative(id);
-    const stored = attachment.connectedLink().acknowledgeCumulative(id);
-    if (stored !== undefined) await stored;
+  async acknowledgeCumulative(id: MessageId, options?: InTransaction): Promise<void> {
+    const transaction = transactionOf(options, this.#parts.broker.transactions?.place);
+    const checkedLink = () => {
+      const attachment = this.#attachmentOf(id);
+      if (!redeliversSingly(this.#spec.type)) attachment.chunks.unreadable.checkCumulative(id);
+      const link = attachment.connectedLink();
+      link.handle.checkCumulative();
+      return link;
+    };
+    if (transaction === undefined) return checkedLink().acknowledgeCumulative(id);
+    return acknowledgingIn(transaction, () => {
+      const link = checkedLink();
+      return [(sending) => link.acknowledgeCumulativeIn(transaction, id, sending)];
+    });
   }
 
   async redeliver(ids: readonly MessageId[]): Promise<void> {

@@ -132,6 +132,19 @@ export class TopicLink implements ConsumerSink {
     return stored;
   }
 
+  /** Like `acknowledgeIn`, for all messages up to and including `id`. */
+  async acknowledgeCumulativeIn(transaction: OpenTransaction, id: MessageId, sending: () => void): Promise<void> {
+    transaction.checkMayChange();
+    sending();
+    await this.handle.acknowledgeCumulativeIn(transactionKey(transaction.id), id);
+    const committed = (): void => {
+      this.#owner.chunks.acks.acknowledgedThrough(id);
+      const batch = Array.from({ length: id.batchIndex + 1 }, (_, batchIndex) => ({ ...id, batchIndex }));
+      containRejection(this.#completeBatches(batch));
+    };
+    transaction.join({ committed, aborted: () => undefined });
+  }
+
   redeliver(ids: readonly MessageId[]): void {
     this.handle.redeliver(this.#owner.chunks.releaseForRedelivery(ids));
   }

@@ -246,6 +246,10 @@ export class TopicConsumer implements ConsumerListener {
     return this.#transactionalAcks.acknowledge(transaction, ids, sending);
   }
 
+  acknowledgeCumulativeIn(transaction: OpenTransaction, id: MessageId, sending: () => void): Promise<void> {
+    return this.#transactionalAcks.acknowledgeCumulative(transaction, id, sending);
+  }
+
   async acknowledgeCumulative(id: MessageId): Promise<void> {
     this.checkCanSettle();
     const items = this.#entryAcks.acknowledgeThrough(id);

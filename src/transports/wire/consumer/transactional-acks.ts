@@ -13,6 +13,15 @@ import type { ConsumerSpec } from './subscribe-command.js';
 import type { OpenTransaction } from '../../../transactions/open-transaction.js';
 
 const INDIVIDUAL = 0;
+const CUMULATIVE = 1;
+
+interface AckRequest {
+  readonly ackType: number;
+  /** Called at send time. */
+  readonly idData: () => readonly MessageIdData[];
+  /** @param hasDisconnected whether the consumer lost its connection while the transaction was open. */
+  readonly committed: (hasDisconnected: boolean) => void;
+}
 
 /** The part of `TopicConsumer` that this class uses. */
 export interface SettlingConsumer {
@@ -20,6 +29,7 @@ export interface SettlingConsumer {
   /** @throws TransportError while nothing can be settled. */
   checkCanSettle(): Connection;
   acknowledge(ids: readonly MessageId[]): Promise<void>;
+  acknowledgeCumulative(id: MessageId): Promise<void>;
 }
 
 export interface TransactionalAcksParts {
@@ -34,8 +44,8 @@ export class TransactionalAcks {
   readonly #parts: TransactionalAcksParts;
   /** Reject callbacks of the pending requests. */
   readonly #waiting = new Set<(error: Error) => void>();
-  /** Messages whose transaction was open during a disconnect and then committed. */
-  readonly #toRepeat = new Set<MessageId>();
+  /** Committed acknowledgements whose repeat the broker has not confirmed yet. */
+  readonly #toRepeat = new Set<() => Promise<void>>();
   #disconnects = 0;
   #openTransactionAcks = 0;
 
@@ -54,7 +64,29 @@ export class TransactionalAcks {
    * @param sending called just before the request is sent.
    * @throws TransportError TRANSACTION_CONFLICT, TRANSACTION_ENDED, CONNECTION_LOST, ...
    */
-  async acknowledge(transaction: OpenTransaction, ids: readonly MessageId[], sending: () => void): Promise<void> {
+  acknowledge(transaction: OpenTransaction, ids: readonly MessageId[], sending: () => void): Promise<void> {
+    return this.#send(transaction, sending, {
+      ackType: INDIVIDUAL,
+      idData: () => this.#exactIds(ids),
+      committed: (hasDisconnected) => (hasDisconnected ? this.#repeat(ids) : this.#committed(ids)),
+    });
+  }
+
+  /** Like `acknowledge`, for all messages up to and including `id`. */
+  acknowledgeCumulative(transaction: OpenTransaction, id: MessageId, sending: () => void): Promise<void> {
+    return this.#send(transaction, sending, {
+      ackType: CUMULATIVE,
+      idData: () => [this.#cumulativeId(id)],
+      committed: (hasDisconnected) => {
+        // Only this consumer may know that the rest of the batch is acknowledged.
+        if (hasDisconnected || id.batchIndex >= 0)
+          this.#repeatUntilConfirmed(() => this.#consumer.acknowledgeCumulative(id));
+        else this.#parts.entryAcks.acknowledgeThrough(id);
+      },
+    });
+  }
+
+  async #send(transaction: OpenTransaction, sending: () => void, request: AckRequest): Promise<void> {
     const { topic } = this.#consumer;
     this.#consumer.checkCanSettle();
     await transaction.addSubscription(topic, this.#parts.spec.subscription);
@@ -64,17 +96,15 @@ export class TransactionalAcks {
     this.#openTransactionAcks += 1;
     const committed = (): void => {
       this.#openTransactionAcks -= 1;
-      if (disconnects === this.#disconnects) this.#committed(ids);
-      else this.repeatCommitted(ids);
+      request.committed(disconnects !== this.#disconnects);
     };
     // If the broker does not redeliver after an abort, the port requires the caller to request it (T-17).
     transaction.join({ committed, aborted: () => void (this.#openTransactionAcks -= 1) });
     const { mostBits: txnidMostBits, leastBits: txnidLeastBits } = transaction.id;
-    const messageId = this.#exactIds(ids);
     const body = {
       consumerId: this.#parts.consumerId(),
-      ackType: INDIVIDUAL,
-      messageId,
+      ackType: request.ackType,
+      messageId: request.idData(),
       txnidLeastBits,
       txnidMostBits,
     };
@@ -92,14 +122,17 @@ export class TransactionalAcks {
    * Acknowledges committed messages again, outside a transaction. If a topic moves during a commit, Pulsar can confirm the
    * commit but later abort its acknowledgement and redeliver the message. Call after each reconnect to retry the failed ones.
    */
-  repeatCommitted(ids: Iterable<MessageId> = this.#toRepeat): void {
-    for (const id of ids) containRejection(this.#repeat(id));
+  repeatCommitted(): void {
+    for (const acknowledge of this.#toRepeat) this.#repeatUntilConfirmed(acknowledge);
   }
 
-  async #repeat(id: MessageId): Promise<void> {
-    this.#toRepeat.add(id);
-    await this.#consumer.acknowledge([id]);
-    this.#toRepeat.delete(id);
+  #repeat(ids: readonly MessageId[]): void {
+    this.#repeatUntilConfirmed(() => this.#consumer.acknowledge(ids));
+  }
+
+  #repeatUntilConfirmed(acknowledge: () => Promise<void>): void {
+    this.#toRepeat.add(acknowledge);
+    containRejection(acknowledge().then(() => this.#toRepeat.delete(acknowledge)));
   }
 
   async #unlessDetached(response: Promise<unknown>): Promise<void> {
@@ -129,6 +162,13 @@ export class TransactionalAcks {
     }
     // A transactional acknowledgement needs the batch size even when it covers the whole batch.
     return [...data, ...[...parts.values()].map((part) => ({ ...part.idData(), batchSize: part.unacknowledged.size }))];
+  }
+
+  #cumulativeId(id: MessageId): MessageIdData {
+    if (id.batchIndex < 0) return { ledgerId: id.ledgerId, entryId: id.entryId };
+    const part = new BatchEntry(id, new AckSet(this.#parts.entryAcks.batches.sizeOf(id)));
+    part.acknowledgeThrough(id.batchIndex);
+    return part.idData();
   }
 
   /**

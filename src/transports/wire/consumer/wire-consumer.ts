@@ -120,17 +120,27 @@ export class WireConsumer implements Subscription {
 
   /**
    * Acknowledges all messages up to and including `id`.
+   * @param options with `{ transaction }`, takes effect on commit. Only one transaction at a time may hold a cumulative
+   * acknowledgement. An abort redelivers nothing; call `redeliver` to receive the messages again.
    * @throws TransportError NOT_SUPPORTED on Shared and Key_Shared; NOT_ALLOWED if the client is delaying an earlier message.
    */
-  async acknowledgeCumulative(id: MessageId): Promise<void> {
+  async acknowledgeCumulative(id: MessageId, options?: InTransaction): Promise<void> {
+    try {
+      this.#checkCumulative(id);
+    } catch (error) {
+      throw notSent(error);
+    }
+    this.#redelivery.acknowledgedThrough(id);
+    await this.#subscription.acknowledgeCumulative(id, options);
+  }
+
+  #checkCumulative(id: MessageId): void {
     this.#subscription.checkCumulative(id);
     if (this.#early?.hasBefore(id) === true) {
       const text =
         'a cumulative acknowledgement would include a delayed message that is not due yet; acknowledge individually';
       throw new TransportError('NOT_ALLOWED', text, { retriable: false });
     }
-    this.#redelivery.acknowledgedThrough(id);
-    await this.#subscription.acknowledgeCumulative(id);
   }
 
   /** Requests redelivery now and cancels any pending delay for these entries. See `Subscription.redeliver`. */

@@ -155,7 +155,15 @@ export class WireSubscription implements Subscription {
     });
   }
 
-  async acknowledgeCumulative(id: MessageId): Promise<void> {
+  async acknowledgeCumulative(id: MessageId, options?: InTransaction): Promise<void> {
+    const transaction = transactionOf(options, this.#context);
+    if (transaction !== undefined) {
+      return acknowledgingIn(transaction, () => {
+        this.checkCumulative(id);
+        const consumer = this.#consumerOf(id);
+        return [(sending) => consumer.acknowledgeCumulativeIn(transaction, id, sending)];
+      });
+    }
     this.checkCumulative(id);
     await this.#consumerOf(id).acknowledgeCumulative(id);
   }
