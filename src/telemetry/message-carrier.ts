@@ -10,7 +10,7 @@ import {
   type TextMapGetter,
   type TextMapPropagator,
 } from '@opentelemetry/api';
-import type { MessageProperties } from '../core/message/properties.js';
+import { emptyProperties, type MessageProperties } from '../core/message/properties.js';
 import { utf8Length } from '../core/base/text.js';
 
 /** The original message's `traceparent`, on dead letters and retry letters. */
@@ -90,7 +90,7 @@ export class MessageCarrier {
 
   /** Returns no fields if the propagator throws. */
   #fieldsOf(context: Context): Readonly<Record<string, string>> {
-    const fields = Object.create(null) as Record<string, string>;
+    const fields = emptyProperties();
     try {
       this.#propagator.inject(context, fields, defaultTextMapSetter);
       return fields;
@@ -102,7 +102,7 @@ export class MessageCarrier {
 
   /** Also returns the size of the removed fields. */
   #withoutContext(properties: MessageProperties): [copy: Record<string, string>, bytes: number] {
-    const copy = Object.create(null) as Record<string, string>;
+    const copy = emptyProperties();
     let bytes = 0;
     for (const [name, value] of Object.entries(properties)) {
       if (this.#fields.has(name.toLowerCase())) bytes += sizeOf(name, value);

@@ -3,14 +3,19 @@ import { describeValue } from '../base/errors.js';
 
 export type MessageProperties = Readonly<Record<string, string>>;
 
+/** `Object.create(null)` would return a hash table, which V8 reads and iterates about ten times slower. */
+export function emptyProperties(): Record<string, string> {
+  return Object.setPrototypeOf({}, null) as Record<string, string>;
+}
+
 /** A copy of `source` (own enumerable entries only) that later writers may extend. */
 export function copyProperties(source: Readonly<Record<string, string>> | undefined): Record<string, string> {
-  const copy = Object.create(null) as Record<string, string>;
+  const copy = emptyProperties();
   if (source !== undefined) for (const key of Object.keys(source)) copy[key] = source[key] ?? '';
   return copy;
 }
 
-export const NO_PROPERTIES: MessageProperties = Object.freeze(Object.create(null) as Record<string, string>);
+export const NO_PROPERTIES: MessageProperties = Object.freeze(emptyProperties());
 
 /** Validates user-supplied properties. Returns one sentence per problem. */
 export function propertyProblems(properties: unknown): string[] {

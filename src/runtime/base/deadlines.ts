@@ -9,8 +9,8 @@ export interface Deadline {
 export class Deadlines {
   readonly #clock: Clock;
   readonly #durationMs: number;
-  /** Insertion order is expiry order. */
-  readonly #pending = new Set<PendingDeadline>();
+  /** The head of a circular list in expiry order. A list is cheaper than a Set, and every publish adds a deadline. */
+  readonly #head = new PendingDeadline(Infinity, () => undefined);
   #timer: Timer | undefined;
 
   constructor(clock: Clock, durationMs: number) {
@@ -20,21 +20,21 @@ export class Deadlines {
 
   /** Calls `onExpired` once, `durationMs` from now, unless it is removed before. */
   add(onExpired: () => void): Deadline {
-    const deadline = new PendingDeadline(this.#pending, this.#clock.elapsedMs() + this.#durationMs, onExpired);
-    this.#pending.add(deadline);
+    const deadline = new PendingDeadline(this.#clock.elapsedMs() + this.#durationMs, onExpired);
+    deadline.insertBefore(this.#head);
     if (this.#timer === undefined) this.#wakeAfter(this.#durationMs);
     return deadline;
   }
 
   expireAll(): void {
-    const pending = [...this.#pending];
+    const pending = this.#takeDue(Infinity);
     this.clear();
     for (const deadline of pending) deadline.onExpired();
   }
 
   /** Cancels all timeouts. */
   clear(): void {
-    this.#pending.clear();
+    this.#takeDue(Infinity);
     this.#timer?.cancel();
     this.#timer = undefined;
   }
@@ -45,32 +45,46 @@ export class Deadlines {
 
   #wake(): void {
     this.#timer = undefined;
-    const now = this.#clock.elapsedMs();
-    const expired: PendingDeadline[] = [];
-    for (const deadline of this.#pending) {
-      if (deadline.dueMs > now) {
-        this.#wakeAfter(deadline.dueMs - now);
-        break;
-      }
-      deadline.remove();
-      expired.push(deadline);
-    }
+    const nowMs = this.#clock.elapsedMs();
+    const expired = this.#takeDue(nowMs);
+    const { next } = this.#head;
+    if (next !== this.#head) this.#wakeAfter(next.dueMs - nowMs);
     for (const deadline of expired) deadline.onExpired();
+  }
+
+  #takeDue(nowMs: number): PendingDeadline[] {
+    const due: PendingDeadline[] = [];
+    for (let first = this.#head.next; first !== this.#head && first.dueMs <= nowMs; first = this.#head.next) {
+      first.remove();
+      due.push(first);
+    }
+    return due;
   }
 }
 
+/** A list node. Outside a list it links to itself, so removing it again has no effect. */
 class PendingDeadline implements Deadline {
   readonly dueMs: number;
   readonly onExpired: () => void;
-  readonly #pending: Set<PendingDeadline>;
+  next: PendingDeadline = this;
+  #previous: PendingDeadline = this;
 
-  constructor(pending: Set<PendingDeadline>, dueMs: number, onExpired: () => void) {
-    this.#pending = pending;
+  constructor(dueMs: number, onExpired: () => void) {
     this.dueMs = dueMs;
     this.onExpired = onExpired;
   }
 
+  insertBefore(next: PendingDeadline): void {
+    this.next = next;
+    this.#previous = next.#previous;
+    this.#previous.next = this;
+    next.#previous = this;
+  }
+
   remove(): void {
-    this.#pending.delete(this);
+    this.#previous.next = this.next;
+    this.next.#previous = this.#previous;
+    this.next = this;
+    this.#previous = this;
   }
 }

@@ -1,7 +1,7 @@
 // Validates and encodes an outgoing payload, and checks that it can be read back.
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { PulseworkError, toError } from '../../core/base/errors.js';
-import { bytesCodec, textCodec, type EncodedPayload } from '../../core/message/codec.js';
+import { bytesCodec, encodePooled, textCodec, type EncodedPayload } from '../../core/message/codec.js';
 import type { OutgoingMessage, Topic } from '../../core/message/topic.js';
 import type { Logger } from '../../ports/logger.js';
 import { changeText, jsonChanges, type JsonChange } from './json-changes.js';
@@ -59,7 +59,7 @@ function encode({ topic: { name, codec }, options }: OutgoingMessage, value: unk
   // These codecs have no other way to write null.
   if (value === null && options.key !== undefined && (codec === textCodec || codec === bytesCodec)) return TOMBSTONE;
   try {
-    if (codec.pulsar?.encodeWithKey === undefined) return { payload: codec.encode(value) };
+    if (codec.pulsar?.encodeWithKey === undefined) return { payload: encodePooled(codec, value) };
     if (options.key !== undefined) throw new TypeError('the message key comes from the payload; omit the "key" option');
     return codec.pulsar.encodeWithKey(value);
   } catch (error) {

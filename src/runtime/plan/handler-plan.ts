@@ -1,4 +1,5 @@
 // Resolves a validated handler definition into a plan with full topic names and defaults.
+import { evictOldest } from '../../core/base/bounded.js';
 import { withDefaults } from '../../core/base/option-table.js';
 import { withoutAbsent } from '../../core/base/options.js';
 import { BATCH_OPTIONS, type BatchHandlerFunction, type BatchLimits } from '../../core/handler/batch-handler.js';
@@ -239,7 +240,18 @@ function retryPlan(
   return { spec: { topics, subscription, prefetch, adaptivePrefetch, consumerName, ...shared }, topicFor };
 }
 
+/** Every outgoing message needs its topic's full name, and names can be generated at run time. */
+const MAX_CACHED_TOPIC_NAMES = 10_000;
+
 /** Returns a function that maps a topic name in code to its full name. */
 export function topicResolver(topics: (name: string) => string, namespace: string): (name: string) => string {
-  return (name) => fullTopicOrSegmentName(topics(name), namespace);
+  const fullNames = new Map<string, string>();
+  return (name) => {
+    const renamed = topics(name);
+    const known = fullNames.get(renamed);
+    if (known !== undefined) return known;
+    const fullName = fullTopicOrSegmentName(renamed, namespace);
+    evictOldest(fullNames.set(renamed, fullName), MAX_CACHED_TOPIC_NAMES);
+    return fullName;
+  };
 }

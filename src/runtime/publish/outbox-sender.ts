@@ -113,15 +113,17 @@ export class OutboxSender {
     }
   }
 
-  async #publisher(topic: string, lane: string, { producer, schema }: EncodedMessage): Promise<Publisher> {
+  #publisher(topic: string, lane: string, { producer, schema }: EncodedMessage): Promise<Publisher> {
     const producerName = `outbox-${this.#outboxId}-${lane}`;
     // The lanes share the topic, and each sends one message at a time.
-    const request = { ...producer, schema, producerName, accessMode: undefined, batching: undefined };
-    try {
-      return await this.#producers.get(topic, request);
-    } catch (error) {
-      throw isPermanentTopicError(error) || rejectsOwnSchema(error, schema) ? rowRejected(error) : error;
-    }
+    const options = { ...producer, producerName, accessMode: undefined, batching: undefined };
+    return this.#producers.use(
+      { topic, producer: options, schema, initialSubscription: undefined },
+      (publisher) => Promise.resolve(publisher),
+      (error) => {
+        throw isPermanentTopicError(error) || rejectsOwnSchema(error, schema) ? rowRejected(error) : error;
+      },
+    );
   }
 }
 

@@ -1,17 +1,40 @@
 // Opens producers on first use, shares them, and replaces a producer that the broker has rejected.
+import { evictOldest } from '../../core/base/bounded.js';
 import { TransportError, containRejection, isClosed } from '../../core/base/errors.js';
-import { PRODUCER_OPTION_NAMES } from '../../core/message/producer-options.js';
-import { schemaIdentity } from '../../core/message/schema-info.js';
+import type { ProducerOptions } from '../../core/message/producer-options.js';
+import { schemaIdentity, type SchemaInfo } from '../../core/message/schema-info.js';
 import { unsupportedOptions } from '../base/client-options.js';
 import type { Publisher, PublisherRequest, Transport } from '../../ports/transport.js';
 import type { PortCalls } from '../base/port-calls.js';
 import type { PublishFailure } from '../base/publish-failure.js';
 
+/** Selects a producer. Routes with equal values share one. */
+export interface Route {
+  /** Full topic name. */
+  readonly topic: string;
+  readonly producer: ProducerOptions | undefined;
+  readonly schema: SchemaInfo | undefined;
+  readonly initialSubscription: string | undefined;
+}
+
+interface CachedProducer {
+  readonly opening: Promise<Publisher>;
+  /** Set once the producer is open. */
+  publisher: Publisher | undefined;
+  /** Callers of `use` that wait for `opening`. A later caller must not overtake them. */
+  waiters: number;
+}
+
+/** Topic names can be generated at run time. */
+const MAX_RECENT_ROUTES = 10_000;
+
 export class ProducerCache {
   readonly #transport: Transport;
   readonly #calls: PortCalls;
-  readonly #byKey: Map<string, Promise<Publisher>> = new Map();
+  readonly #byKey: Map<string, CachedProducer> = new Map();
   readonly #keys: Map<Publisher, string> = new Map();
+  /** The last route of each topic, because building a key for every message is expensive. */
+  readonly #recentRoutes: Map<string, { readonly route: Route; readonly key: string }> = new Map();
   /** The key of the producer that holds a name or exclusive access on a topic. */
   readonly #holders: Map<string, string> = new Map();
   readonly #exclusive: WeakSet<Publisher> = new WeakSet();
@@ -23,28 +46,19 @@ export class ProducerCache {
     this.#calls = calls;
   }
 
-  /** A failure is not cached: the next call tries again. */
-  get(topic: string, request: PublisherRequest): Promise<Publisher> {
-    const key = this.#keyOf(topic, request);
-    const known = this.#byKey.get(key);
-    if (known !== undefined) return known;
-    const replaced = this.#closeConflicting(topic, request, key);
-    const open = (): Promise<Publisher> => this.#open(topic, request);
-    let call: Promise<Publisher> | undefined;
-    const opening = this.#calls.run(`opening a publisher on ${topic}`, () => (call = replaced?.then(open) ?? open()));
-    this.#byKey.set(key, opening);
-    opening.then(
-      (publisher) => {
-        if (this.#byKey.get(key) === opening) this.#keys.set(publisher, key);
-        if ((request.accessMode ?? 'shared') !== 'shared') this.#exclusive.add(publisher);
-      },
-      () => {
-        if (this.#byKey.get(key) === opening) this.#byKey.delete(key);
-        // The producer may still open after the timeout.
-        containRejection(call?.then((publisher) => publisher.close()));
-      },
-    );
-    return opening;
+  /**
+   * Calls `send` with the route's producer, in call order, and synchronously if the producer is open.
+   * @param notOpened receives the error if the producer cannot be opened. The next call tries again.
+   */
+  use<T>(route: Route, send: (publisher: Publisher) => Promise<T>, notOpened: (error: unknown) => T): Promise<T> {
+    const key = this.#keyOf(route);
+    const cached = this.#byKey.get(key) ?? this.#add(route, key);
+    if (cached.publisher !== undefined && cached.waiters === 0) return send(cached.publisher);
+    cached.waiters++;
+    return cached.opening.then((publisher) => {
+      cached.waiters--;
+      return send(publisher);
+    }, notOpened);
   }
 
   /**
@@ -63,9 +77,32 @@ export class ProducerCache {
   }
 
   async close(): Promise<void> {
-    await Promise.allSettled([...this.#byKey.values()].map(async (opening) => this.#close(await opening)));
+    await Promise.allSettled([...this.#byKey.values()].map(async ({ opening }) => this.#close(await opening)));
     this.#byKey.clear();
     this.#keys.clear();
+  }
+
+  #add({ topic, producer, schema, initialSubscription }: Route, key: string): CachedProducer {
+    const request: PublisherRequest = { ...producer, ...(schema !== undefined && { schema }), initialSubscription };
+    const replaced = this.#closeConflicting(topic, request, key);
+    const open = (): Promise<Publisher> => this.#open(topic, request);
+    let call: Promise<Publisher> | undefined;
+    const opening = this.#calls.run(`opening a publisher on ${topic}`, () => (call = replaced?.then(open) ?? open()));
+    const cached: CachedProducer = { opening, publisher: undefined, waiters: 0 };
+    this.#byKey.set(key, cached);
+    opening.then(
+      (publisher) => {
+        cached.publisher = publisher;
+        if (this.#byKey.get(key) === cached) this.#keys.set(publisher, key);
+        if ((request.accessMode ?? 'shared') !== 'shared') this.#exclusive.add(publisher);
+      },
+      () => {
+        if (this.#byKey.get(key) === cached) this.#byKey.delete(key);
+        // The producer may still open after the timeout.
+        containRejection(call?.then((publisher) => publisher.close()));
+      },
+    );
+    return cached;
   }
 
   #open(topic: string, request: PublisherRequest): Promise<Publisher> {
@@ -85,18 +122,27 @@ export class ProducerCache {
     const conflicting = this.#byKey.get(conflictingKey);
     this.#holders.set(claim, key);
     this.#byKey.delete(conflictingKey);
-    const closed = conflicting?.then((publisher) => {
+    const closed = conflicting?.opening.then((publisher) => {
       this.#keys.delete(publisher);
       return this.#close(publisher);
     });
     return closed?.catch(() => undefined);
   }
 
-  #keyOf(topic: string, request: PublisherRequest): string {
-    const { initialSubscription, schema } = request;
+  #keyOf(route: Route): string {
+    const recent = this.#recentRoutes.get(route.topic);
+    if (recent !== undefined && hasSameSettings(recent.route, route)) return recent.key;
+    const key = this.#buildKey(route);
+    this.#recentRoutes.set(route.topic, { route, key });
+    evictOldest(this.#recentRoutes, MAX_RECENT_ROUTES);
+    return key;
+  }
+
+  #buildKey({ topic, producer = {}, schema, initialSubscription }: Route): string {
     let key = initialSubscription === undefined ? topic : `${topic} ${initialSubscription}`;
-    for (const name of PRODUCER_OPTION_NAMES)
-      if (request[name] !== undefined) key += ` ${name}=${JSON.stringify(request[name])}`;
+    // Most routes set no option or one, so reading every known option would be slower.
+    for (const [name, value] of Object.entries(producer).sort(([a], [b]) => (a < b ? -1 : 1)))
+      if (value !== undefined) key += ` ${name}=${JSON.stringify(value)}`;
     if (schema === undefined) return key;
     const identity = schemaIdentity(schema);
     if (!this.#schemaNumbers.has(identity)) this.#schemaNumbers.set(identity, this.#schemaNumbers.size);
@@ -106,4 +152,9 @@ export class ProducerCache {
   #close(publisher: Publisher): Promise<void> {
     return this.#calls.run('closing a publisher', () => publisher.close());
   }
+}
+
+/** Compares by identity, because the messages of one `topic()` share these objects. */
+function hasSameSettings(a: Route, b: Route): boolean {
+  return a.producer === b.producer && a.schema === b.schema && a.initialSubscription === b.initialSubscription;
 }

@@ -2,11 +2,12 @@
 import type { ProducerOptions } from '../../core/message/producer-options.js';
 import { toError } from '../../core/base/errors.js';
 import { messageBytes } from '../../core/message/message-bytes.js';
+import type { MessageId } from '../../core/message/message-id.js';
 import { orderKeyOf } from '../../core/message/message-key.js';
 import type { PublishRequest } from '../../ports/plugin.js';
 import type { RunObserver } from '../../ports/telemetry.js';
 import type { InTransaction } from '../../ports/transaction.js';
-import type { Publisher, PublisherRequest, Transport } from '../../ports/transport.js';
+import type { Publisher, Transport } from '../../ports/transport.js';
 import { unsupportedOptions } from '../base/client-options.js';
 import { withDeliverAt } from '../base/delayed-delivery.js';
 import type { PendingPublish } from '../state/pending-settlement.js';
@@ -54,20 +55,19 @@ export class Publishers {
    * @param observer observes the run that returned the messages.
    * @returns undefined on success. Of several failures, one that a retry cannot fix comes first.
    */
-  async publishAll(
+  publishAll(
     publishes: readonly PendingPublish[],
     observer: RunObserver | undefined,
     where?: InTransaction,
   ): Promise<PublishFailure | undefined> {
-    const open = publishes.filter((publish) => publish.receipt === undefined);
-    const [first] = open;
-    if (first !== undefined && open.length === 1) return this.#publish(first, observer, where);
-    for (const group of this.#groups(open, where)) {
-      const results = await Promise.all(group.map((publish) => this.#publish(publish, observer, where)));
-      const failures = results.filter((result) => result !== undefined);
-      if (failures.length > 0) return failures.find((failure) => !isOutage(failure)) ?? failures[0];
-    }
-    return undefined;
+    const [first] = publishes;
+    if (publishes.length === 1 && first !== undefined && first.receipt === undefined)
+      return this.#publish(first, observer, where);
+    return this.#publishInGroups(
+      publishes.filter((publish) => publish.receipt === undefined),
+      observer,
+      where,
+    );
   }
 
   /** Publishes one message without plugins, which must not delay or change a dead letter or a retry letter. */
@@ -96,6 +96,19 @@ export class Publishers {
 
   close(): Promise<void> {
     return this.#producers.close();
+  }
+
+  async #publishInGroups(
+    publishes: PendingPublish[],
+    observer: RunObserver | undefined,
+    where: InTransaction | undefined,
+  ): Promise<PublishFailure | undefined> {
+    for (const group of this.#groups(publishes, where)) {
+      const results = await Promise.all(group.map((publish) => this.#publish(publish, observer, where)));
+      const failures = results.filter((result) => result !== undefined);
+      if (failures.length > 0) return failures.find((failure) => !isOutage(failure)) ?? failures[0];
+    }
+    return undefined;
   }
 
   /** The messages of a group are sent together, once the previous group is stored. */
@@ -143,44 +156,57 @@ export class Publishers {
   }
 
   /** A dead letter or retry letter can exceed the broker's limit if its message arrived compressed or in chunks. */
-  #requestFor({ kind, topic, message, initialSubscription }: PendingPublish): PublisherRequest {
-    const { producer, schema } = message;
-    const request = { ...producer, ...(schema !== undefined && { schema }), initialSubscription };
-    if (kind === 'message' || !topic.startsWith('persistent:')) return request;
+  #producerOptions({ kind, topic, message }: PendingPublish): ProducerOptions | undefined {
+    const { producer } = message;
+    if (kind === 'message' || !topic.startsWith('persistent:')) return producer;
     if (messageBytes(message) > this.#transport.maxMessageBytes)
-      return { ...request, chunking: true, compression: 'zlib' };
+      return { ...producer, chunking: true, compression: 'zlib' };
     // Encryption adds bytes that `messageBytes` does not count.
-    return producer?.encryptWith === undefined ? request : { ...request, chunking: true };
+    return producer?.encryptWith === undefined ? producer : { ...producer, chunking: true };
   }
 
-  async #send(
-    { topic, message }: PublishRequest,
+  /** The message reaches the transport synchronously, unless its producer has yet to open. */
+  #send(
+    request: PublishRequest,
     publish: PendingPublish,
     observer: RunObserver | undefined,
     where?: InTransaction,
   ): Promise<PublishFailure | undefined> {
-    let publisher: Publisher;
-    try {
-      publisher = await this.#producers.get(topic, this.#requestFor(publish));
-    } catch (error) {
-      return publishFailure(error, topic);
-    }
+    const { topic } = request;
+    const { message, initialSubscription } = publish;
+    return this.#producers.use<PublishFailure | undefined>(
+      { topic, producer: this.#producerOptions(publish), schema: message.schema, initialSubscription },
+      (publisher) => this.#sendWith(publisher, request, publish, observer, where),
+      (error) => publishFailure(error, topic),
+    );
+  }
+
+  #sendWith(
+    publisher: Publisher,
+    { topic, message }: PublishRequest,
+    publish: PendingPublish,
+    observer: RunObserver | undefined,
+    where: InTransaction | undefined,
+  ): Promise<PublishFailure | undefined> {
     const { kind, isRelayed, run = observer } = publish;
     const observed = this.#telemetry.startPublish({ kind, topic, message, run, isRelayed });
     const sent = observed === undefined ? message : { ...message, properties: observed.properties };
-    try {
-      // Every try takes a new sequence id. Deduplication drops an old id once a later message is stored.
-      publish.receipt = await this.#calls.run(`publishing to ${topic}`, () =>
-        publisher.publish(withDeliverAt(sent, this.#transport.capabilities), publisher.nextSequenceId(), where),
-      );
-    } catch (error) {
-      const failure = publishFailure(error, topic, message);
-      this.#telemetry.failed(observed?.observer, failure.error);
-      this.#producers.failed(publisher, failure);
-      return failure;
-    }
-    this.#telemetry.published(observed, publish.receipt);
-    return undefined;
+    // Every try takes a new sequence id. Deduplication drops an old id once a later message is stored.
+    const send = (): Promise<MessageId> =>
+      publisher.publish(withDeliverAt(sent, this.#transport.capabilities), publisher.nextSequenceId(), where);
+    return this.#calls.run(`publishing to ${topic}`, send).then(
+      (receipt) => {
+        publish.receipt = receipt;
+        this.#telemetry.published(observed, receipt);
+        return undefined;
+      },
+      (error: unknown) => {
+        const failure = publishFailure(error, topic, message);
+        this.#telemetry.failed(observed?.observer, failure.error);
+        this.#producers.failed(publisher, failure);
+        return failure;
+      },
+    );
   }
 }
 

@@ -5,7 +5,7 @@ import type { MessageId } from '../../core/message/message-id.js';
 import { isTopic, type Topic } from '../../core/message/topic.js';
 import type { Clock } from '../../ports/clock.js';
 import type { InTransaction } from '../../ports/transaction.js';
-import { encodeMessage } from '../base/message-encoder.js';
+import { encodeMessageNow } from '../base/message-encoder.js';
 import type { PendingPublish } from '../state/pending-settlement.js';
 import { rememberOutage, type PublishFailure } from '../base/publish-failure.js';
 import type { Publishers } from './publishers.js';
@@ -40,7 +40,8 @@ export function topicPublisher<In>(
   return {
     async publish(payload, options) {
       parts.requireOpen();
-      const message = await encodeMessage(topic.message(payload, options), parts.clock, {}, parts.publishers.audience);
+      const encoded = encodeMessageNow(topic.message(payload, options), parts.clock, {}, parts.publishers.audience);
+      const message = encoded instanceof Promise ? await encoded : encoded;
       const pending: PendingPublish = {
         kind: 'message',
         topic: name,

@@ -1,6 +1,7 @@
 // Prepares and publishes a handler's outgoing messages. Adds an id that is stable across retries and the correlation
 // id, and enforces `publishes`.
-import { PulseworkError, isPermanentError, toError } from '../../core/base/errors.js';
+import { PulseworkError, containRejection, isPermanentError, toError } from '../../core/base/errors.js';
+import type { EncodedMessage } from '../../core/message/message.js';
 import type { OutgoingMessage } from '../../core/message/topic.js';
 import { PreparedMessage } from '../../core/records/recorded-outcome.js';
 import { fullTopicName, localName } from '../../core/message/topic-name.js';
@@ -9,7 +10,7 @@ import type { RunObserver } from '../../ports/telemetry.js';
 import type { Transaction } from '../../ports/transaction.js';
 import type { DeliveryRecord } from '../state/delivery-record.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
-import { encodeMessage, type Provenance } from '../base/message-encoder.js';
+import { encodeMessageNow, type Provenance } from '../base/message-encoder.js';
 import type { PendingPublish, PendingSettlement } from '../state/pending-settlement.js';
 import type { PortCalls } from '../base/port-calls.js';
 import type { PublishFailure } from '../base/publish-failure.js';
@@ -63,35 +64,30 @@ export class FollowUps {
     );
   }
 
-  /** Encodes the messages, unless an earlier try already did. */
-  async encode(
+  /** Encodes the messages, unless an earlier try already did. Returns a promise only if a schema does. */
+  encode(
     record: DeliveryRecord,
     messages: readonly OutgoingMessage[],
     pending: PendingSettlement,
-  ): Promise<PublishFailure | undefined> {
+  ): PublishFailure | undefined | Promise<PublishFailure | undefined> {
+    if (pending.publishes !== undefined) return undefined;
+    const encoded: (PendingPublish | Promise<PendingPublish>)[] = [];
     try {
-      pending.publishes ??= await this.#calls.run(
-        'encoding outgoing messages',
-        () => Promise.all(messages.map((message, index) => this.#pending(record, message, index, pending.observer))),
-        'a codec or a schema',
-      );
+      for (const message of messages) encoded.push(this.#encodeOne(record, message, encoded.length, pending.observer));
     } catch (error) {
-      // A schema that throws or never ends is a fault of the program, not of the message.
-      return { kind: isPermanentError(error) ? 'message-rejected' : 'user-code', error: toError(error) };
+      for (const earlier of encoded) containRejection(earlier);
+      return encodingFailure(error);
     }
+    if (encoded.some((publish) => publish instanceof Promise)) return this.#awaitSchemas(encoded, pending);
+    pending.publishes = encoded as PendingPublish[];
     return undefined;
   }
 
   /** Encodes one message. @throws PulseworkError PUBLISH_REFUSED if it is invalid. */
   async prepare(record: DeliveryRecord, outgoing: OutgoingMessage, index: number): Promise<PreparedMessage> {
-    // A recorded message is sent unchanged, with its original id.
     if (outgoing instanceof PreparedMessage) return outgoing;
-    const topic = this.#topicOf(outgoing);
-    const provenance = this.#provenanceOf(record, index);
-    return new PreparedMessage(
-      topic,
-      await encodeMessage(outgoing, this.#clock, provenance, this.#publishers.audience),
-    );
+    const { topic, message } = await this.#encodeOne(record, outgoing, index, undefined);
+    return new PreparedMessage(topic, message);
   }
 
   /** Returns the ids that link an outgoing message to its delivery. @throws PulseworkError PUBLISH_REFUSED */
@@ -108,14 +104,35 @@ export class FollowUps {
     };
   }
 
-  async #pending(
+  /** @throws PulseworkError PUBLISH_REFUSED */
+  #encodeOne(
     record: DeliveryRecord,
     outgoing: OutgoingMessage,
     index: number,
     run: RunObserver | undefined,
-  ): Promise<PendingPublish> {
-    const { topic, message } = await this.prepare(record, outgoing, index);
-    return { kind: 'message', topic: topic.name, message, run, receipt: undefined };
+  ): PendingPublish | Promise<PendingPublish> {
+    // A recorded message is sent unchanged, with its original id.
+    if (outgoing instanceof PreparedMessage) return pendingPublish(outgoing.topic.name, outgoing.message, run);
+    const topic = this.#topicOf(outgoing);
+    const provenance = this.#provenanceOf(record, index);
+    const encoded = encodeMessageNow(outgoing, this.#clock, provenance, this.#publishers.audience);
+    if (encoded instanceof Promise) return encoded.then((message) => pendingPublish(topic, message, run));
+    return pendingPublish(topic, encoded, run);
+  }
+
+  async #awaitSchemas(
+    encoded: readonly (PendingPublish | Promise<PendingPublish>)[],
+    pending: PendingSettlement,
+  ): Promise<PublishFailure | undefined> {
+    const all = Promise.all(encoded.map(async (publish) => publish));
+    // A closed runtime does not wait for the result.
+    containRejection(all);
+    try {
+      pending.publishes = await this.#calls.run('encoding outgoing messages', () => all, 'a codec or a schema');
+      return undefined;
+    } catch (error) {
+      return encodingFailure(error);
+    }
   }
 
   /** @throws PulseworkError PUBLISH_REFUSED */
@@ -131,4 +148,13 @@ export class FollowUps {
     const rule = `handler ${JSON.stringify(name)} sends to topic ${topicName}, which its "publishes" does not list; add it there`;
     throw new PulseworkError('PUBLISH_REFUSED', rule);
   }
+}
+
+function pendingPublish(topic: string, message: EncodedMessage, run: RunObserver | undefined): PendingPublish {
+  return { kind: 'message', topic, message, run, receipt: undefined };
+}
+
+/** A schema that throws or never ends is a fault of the program, not of the message. */
+function encodingFailure(error: unknown): PublishFailure {
+  return { kind: isPermanentError(error) ? 'message-rejected' : 'user-code', error: toError(error) };
 }
