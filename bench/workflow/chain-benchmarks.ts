@@ -1,18 +1,17 @@
-// Workflow throughput and latency on Pulsar and PostgreSQL: against DBOS, with two workers, and with a full store.
+// Workflow throughput and latency on Pulsar and PostgreSQL: against DBOS, from a client, with two workers, and with a full store.
 import { fork } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import pg from 'pg';
+import { otherBuildProblem } from '../harness/builds.js';
 import { quantile } from '../harness/statistics.js';
 import type { Benchmark, Measurement, Variant } from '../harness/variant.js';
 import { prepareBroker, requiredVariable } from '../wire/wire-broker.js';
-import { startDbos, startPulsework, type Chain, type Engine } from './chain-engines.js';
+import { startDbos, startDbosClient, startPulsework, startPulseworkClient, type Chain, type Engine } from './chain-engines.js';
 import { runLoad, type Load, type LoadResult } from './chain-load.js';
 import { fillStore } from './full-store.js';
 import { preparePostgres } from './workflow-places.js';
 
-/** The folder of another built copy of the package to compare latency with. */
-const OTHER_BUILD = process.env['PULSEWORK_BENCH_OTHER_BUILD'];
 const BUSY = { inFlight: 64, durationMs: 1_500 };
 const SINGLE = { inFlight: 1, durationMs: 1_000 };
 /** Workers that share the load take longer to reach optimized code. */
@@ -27,29 +26,30 @@ type StartFleet = (schema: string, admin: pg.Pool) => Promise<Fleet>;
 
 const dbos: StartFleet = (schema) => startDbos(schema).then(oneWorker);
 const pulsework: StartFleet = (schema) => startPulsework(schema).then(oneWorker);
-const otherBuild: StartFleet = (schema) => startPulsework(schema, OTHER_BUILD).then(oneWorker);
+const otherBuild: StartFleet = (schema) => startPulsework(schema, 'other build').then(oneWorker);
+
+const dbosClient = twoProcesses('DBOS', startDbosClient, 0);
+const pulseworkClient = twoProcesses('Pulsework', startPulseworkClient, 0);
 
 export const chainBenchmarks: readonly Benchmark[] = [
   benchmark(
     'workflow/dbos',
-    [SHORT, LONG, { ...SHORT, stepMs: 1 }, { ...LONG, stepMs: 1 }].flatMap((chain) => againstDbos({ chain, ...BUSY })),
+    [SHORT, LONG, { ...SHORT, stepMs: 1 }, { ...LONG, stepMs: 1 }].flatMap((chain) => compared({ chain, ...BUSY })),
+  ),
+  benchmark(
+    'workflow/client',
+    [SHORT, LONG].flatMap((chain) => againstDbos({ chain, ...BUSY }, dbosClient, pulseworkClient)),
   ),
   benchmark(
     'workflow/latency',
-    [SHORT, LONG].flatMap((chain) => [
-      ...againstDbos({ chain, ...SINGLE }),
-      {
-        ...variant(`${label(chain)}, other build`, otherBuild, { chain, ...SINGLE }, `${label(chain)}, Pulsework`),
-        unavailable: () => (OTHER_BUILD === undefined ? 'PULSEWORK_BENCH_OTHER_BUILD is not set' : undefined),
-      },
-    ]),
+    [SHORT, LONG].flatMap((chain) => compared({ chain, ...SINGLE })),
   ),
   benchmark(
     'workflow/workers',
     [
       variant('one worker', pulsework, SHORT_BUSY),
-      variant('two workers, callers on one', twoWorkers(0), SHORT_BUSY, 'one worker'),
-      variant('two workers, callers on both', twoWorkers(BUSY.inFlight / 2), SHORT_BUSY, 'one worker'),
+      variant('two workers, callers on one', twoProcesses('Pulsework', startPulsework, 0), SHORT_BUSY, 'one worker'),
+      variant('two workers, callers on both', twoProcesses('Pulsework', startPulsework, BUSY.inFlight / 2), SHORT_BUSY, 'one worker'),
     ].map((each) => ({ ...each, warmUpRounds: SHARED_WARM_UP_ROUNDS })),
   ),
   benchmark('workflow/full-store', [
@@ -67,9 +67,15 @@ function label({ steps, stepMs }: Chain): string {
   return stepMs === 0 ? `${steps} empty steps` : `${steps} steps of ${stepMs} ms`;
 }
 
-function againstDbos(load: Load): readonly Variant[] {
+function againstDbos(load: Load, startRival: StartFleet, start: StartFleet): readonly Variant[] {
   const baseline = `${label(load.chain)}, DBOS`;
-  return [variant(baseline, dbos, load), variant(`${label(load.chain)}, Pulsework`, pulsework, load, baseline)];
+  return [variant(baseline, startRival, load), variant(`${label(load.chain)}, Pulsework`, start, load, baseline)];
+}
+
+/** Compares a worker that starts its own workflows with DBOS and with another build. */
+function compared(load: Load): readonly Variant[] {
+  const other = variant(`${label(load.chain)}, other build`, otherBuild, load, `${label(load.chain)}, Pulsework`);
+  return [...againstDbos(load, dbos, pulsework), { ...other, unavailable: otherBuildProblem }];
 }
 
 function variant(name: string, start: StartFleet, load: Load, baseline?: string): Variant {
@@ -112,13 +118,21 @@ function oneWorker(engine: Engine): Fleet {
   return async (load) => [await runLoad(engine, load)];
 }
 
-/** @param moved how many of the callers run in the second process */
-function twoWorkers(moved: number): StartFleet {
+/**
+ * @param worker the engine of a worker in a second process
+ * @param start starts the engine of this process
+ * @param moved how many of the callers run in the second process
+ */
+function twoProcesses(
+  worker: 'Pulsework' | 'DBOS',
+  start: (schema: string) => Promise<Engine>,
+  moved: number,
+): StartFleet {
   return async (schema) => {
-    const engine = await startPulsework(schema);
-    const second = fork(new URL('chain-worker.js', import.meta.url), [schema]);
+    const second = fork(new URL('chain-worker.js', import.meta.url), [worker, schema]);
     second.on('exit', () => process.exit(1));
     await once(second, 'message');
+    const engine = await start(schema);
     return (load) => {
       second.send({ ...load, inFlight: moved });
       const answer = once(second, 'message').then(([result]) => result as LoadResult);

@@ -1,18 +1,20 @@
 // The same chain of steps on Pulsework and on DBOS. Both use default options and a pool of ten connections.
 import { randomUUID } from 'node:crypto';
-import { createRequire } from 'node:module';
-import { resolve } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
-import { pathToFileURL } from 'node:url';
 import pg from 'pg';
 import { z } from 'zod';
-import type * as Core from '../../src/index.js';
-import type * as Postgres from '../../src/postgres.js';
-import type * as Wire from '../../src/wire.js';
-import type * as Workflow from '../../src/workflow.js';
+import type { Runtime } from '../../src/index.js';
+import type { WorkflowStore } from '../../src/workflow.js';
+import { loadEntryPoint, type Build } from '../harness/builds.js';
 import { requiredVariable } from '../wire/wire-broker.js';
 
 const POOL_SIZE = 10;
+const ChainInput = z.object({ steps: z.number(), stepMs: z.number() });
+const DBOS_QUEUE = 'chains';
+/** DBOS's default is 1 s. */
+const DBOS_QUEUE_POLL_MS = 20;
+/** The interval at which a `WorkflowClient` looks for results. DBOS's default is 1 s. */
+const DBOS_RESULT_POLL_MS = 40;
 
 export interface Chain {
   readonly steps: number;
@@ -27,37 +29,39 @@ async function step(stepMs: number): Promise<number> {
   return stepMs === 0 ? 1 : setTimeout(stepMs, 1);
 }
 
-function load(entry: string, build: string | undefined): Promise<unknown> {
-  if (build === undefined) return import(`../../src/${entry}.js`);
-  const require = createRequire(resolve(build, 'package.json'));
-  return import(pathToFileURL(require.resolve(entry === 'index' ? 'pulsework' : `pulsework/${entry}`)).href);
+async function connect(schema: string, build: Build): Promise<{ runtime: Runtime; store: WorkflowStore }> {
+  const core = await loadEntryPoint('index', build);
+  const { postgresWorkflowStore } = await loadEntryPoint('postgres', build);
+  const { wire } = await loadEntryPoint('wire', build);
+  const transport = wire({ serviceUrl: requiredVariable('PULSEWORK_BENCH_URL') });
+  const runtime = await core.Runtime.start({ transport, handlers: [], logger: core.consoleLogger({ level: 'warn' }) });
+  const pool = new pg.Pool({ connectionString: requiredVariable('POSTGRES_URL'), max: POOL_SIZE });
+  return { runtime, store: postgresWorkflowStore({ pool, schema }) };
 }
 
-/**
- * @param name names both the schema and the workflow
- * @param build the folder of another built copy of the package
- */
-export async function startPulsework(name: string, build?: string): Promise<Engine> {
-  const { Runtime, consoleLogger } = (await load('index', build)) as typeof Core;
-  const { postgresWorkflowStore } = (await load('postgres', build)) as typeof Postgres;
-  const { wire } = (await load('wire', build)) as typeof Wire;
-  const { Workflows, defineWorkflow } = (await load('workflow', build)) as typeof Workflow;
+/** @param name names both the schema and the workflow */
+export async function startPulsework(name: string, build: Build = 'this build'): Promise<Engine> {
+  const { Workflows, defineWorkflow } = await loadEntryPoint('workflow', build);
   const chain = defineWorkflow({
     name,
     version: 1,
-    input: z.object({ steps: z.number(), stepMs: z.number() }),
+    input: ChainInput,
     async run(flow, { steps, stepMs }) {
       let sum = 0;
       for (let n = 0; n < steps; n++) sum += await flow.step('one', () => step(stepMs));
       return sum;
     },
   });
-  const transport = wire({ serviceUrl: requiredVariable('PULSEWORK_BENCH_URL') });
-  const runtime = await Runtime.start({ transport, handlers: [], logger: consoleLogger({ level: 'warn' }) });
-  const pool = new pg.Pool({ connectionString: requiredVariable('POSTGRES_URL'), max: POOL_SIZE });
-  const store = postgresWorkflowStore({ pool, schema: name });
-  const workflows = await Workflows.start({ runtime, store, definitions: [chain] });
+  const workflows = await Workflows.start({ ...(await connect(name, build)), definitions: [chain] });
   return async (input) => (await workflows.start(chain, { id: randomUUID(), input })).result();
+}
+
+/** Starts workflows that a worker in another process runs. */
+export async function startPulseworkClient(name: string): Promise<Engine> {
+  const { WorkflowClient, workflowContract } = await loadEntryPoint('workflow', 'this build');
+  const chain = workflowContract({ name, version: 1, input: ChainInput });
+  const client = await WorkflowClient.connect({ ...(await connect(name, 'this build')), contracts: [chain] });
+  return async (input) => (await client.start(chain, { id: randomUUID(), input })).result();
 }
 
 /** Starts workflows directly, which is faster in DBOS than starting them through a queue. */
@@ -79,4 +83,25 @@ export async function startDbos(schema: string): Promise<Engine> {
   });
   await DBOS.launch();
   return async (input) => (await DBOS.startWorkflow(chain, { workflowID: randomUUID() })(input)).getResult();
+}
+
+/** Also runs the workflows that `startDbosClient` enqueues. */
+export async function startDbosWithQueue(schema: string): Promise<Engine> {
+  const { DBOS } = await import('@dbos-inc/dbos-sdk');
+  const engine = await startDbos(schema);
+  await DBOS.registerQueue(DBOS_QUEUE, { minPollingIntervalMs: DBOS_QUEUE_POLL_MS });
+  return engine;
+}
+
+export async function startDbosClient(schema: string): Promise<Engine> {
+  const { DBOSClient } = await import('@dbos-inc/dbos-sdk');
+  const client = await DBOSClient.create({
+    systemDatabaseUrl: requiredVariable('POSTGRES_URL'),
+    systemDatabaseSchemaName: schema,
+    systemDatabasePoolSize: POOL_SIZE,
+  });
+  return async (input) => {
+    const options = { queueName: DBOS_QUEUE, workflowName: 'chain', workflowID: randomUUID() };
+    return (await client.enqueue<Engine>(options, input)).getResult({ pollingIntervalMs: DBOS_RESULT_POLL_MS });
+  };
 }

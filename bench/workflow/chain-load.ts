@@ -1,4 +1,5 @@
 // Keeps a number of workflows in flight, and checks each result.
+import { setTimeout as sleep } from 'node:timers/promises';
 import type { Chain, Engine } from './chain-engines.js';
 
 export interface Load {
@@ -23,7 +24,8 @@ export async function runLoad(engine: Engine, { chain, inFlight, durationMs }: L
       latenciesMs.push(performance.now() - startMs);
     }
   };
-  await Promise.all(Array.from({ length: inFlight }, caller));
+  // A worker without callers still reports its CPU time.
+  await Promise.all([sleep(durationMs), ...Array.from({ length: inFlight }, caller)]);
   const { user, system } = process.cpuUsage(cpu);
   return { latenciesMs, cpuUs: user + system };
 }

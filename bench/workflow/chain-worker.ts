@@ -1,8 +1,9 @@
-// A second worker process. Its argument is the schema, and each message from the parent is a load to run.
-import { startPulsework } from './chain-engines.js';
+// A second worker process. Its arguments are the engine and the schema, and each message from the parent is a load to run.
+import { startDbosWithQueue, startPulsework } from './chain-engines.js';
 import { runLoad, type Load } from './chain-load.js';
 
 process.on('disconnect', () => process.exit());
-const engine = await startPulsework(String(process.argv[2]));
+const [engineName, schema = ''] = process.argv.slice(2);
+const engine = await (engineName === 'DBOS' ? startDbosWithQueue(schema) : startPulsework(schema));
 process.on('message', (load: Load) => void runLoad(engine, load).then((result) => process.send?.(result)));
 process.send?.('ready');
