@@ -30,7 +30,7 @@ export const latencyBenchmarks: readonly Benchmark[] = [
     variants: [
       variant('other build', 'other build', true),
       variant('this build', 'this build', true),
-      variant('this build, group', 'this build', { group: true } as object),
+      variant('this build, group', 'this build', { group: true }),
     ],
   },
 ];

@@ -89,7 +89,7 @@ function traced(source: Source): Benchmark {
 
 /** The official client has no transactions. */
 function transactional(source: Source): Benchmark {
-  const grouped = { transactional: { group: true } as object };
+  const grouped = { transactional: { group: true } };
   const ungrouped = handler({ transactional: true }, { publishes: 'default' });
   return benchmark('worker/transactional', source, [
     variant(source, WIRE_LOOP, transactionalWireLoop),

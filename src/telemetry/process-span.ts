@@ -3,7 +3,6 @@ import {
   SpanStatusCode,
   context as contextApi,
   isSpanContextValid,
-  type Attributes,
   type Context,
   type Span,
 } from '@opentelemetry/api';
@@ -51,7 +50,7 @@ export class ProcessSpan {
   /** @param errorType undefined where the run was no error. */
   settled(report: SettlementReport, errorType: string | undefined): void {
     if (!this.#isOpen) return;
-    this.#span.setAttributes(outcomeAttributes(report));
+    setOutcomeAttributes(this.#span, report);
     if (errorType !== undefined) this.#failed(report, errorType);
     this.#end();
   }
@@ -90,16 +89,14 @@ export class ProcessSpan {
   }
 }
 
-function outcomeAttributes({ outcome, settlement, strategy, delayMs, cause }: SettlementReport): Attributes {
+function setOutcomeAttributes(span: Span, { outcome, settlement, strategy, delayMs, cause }: SettlementReport): void {
   const acknowledgment = acknowledgmentType(settlement, strategy);
-  return {
-    [names.OUTCOME]: outcome,
-    [names.SETTLEMENT]: settlement,
-    ...(strategy !== undefined && { [names.STRATEGY]: strategy }),
-    ...(delayMs !== undefined && { [names.DELAY_MS]: delayMs }),
-    ...(cause !== undefined && { [names.DEAD_LETTER_CAUSE]: cause }),
-    ...(acknowledgment !== undefined && { [names.ACKNOWLEDGMENT_TYPE]: acknowledgment }),
-  };
+  span.setAttribute(names.OUTCOME, outcome);
+  span.setAttribute(names.SETTLEMENT, settlement);
+  if (strategy !== undefined) span.setAttribute(names.STRATEGY, strategy);
+  if (delayMs !== undefined) span.setAttribute(names.DELAY_MS, delayMs);
+  if (cause !== undefined) span.setAttribute(names.DEAD_LETTER_CAUSE, cause);
+  if (acknowledgment !== undefined) span.setAttribute(names.ACKNOWLEDGMENT_TYPE, acknowledgment);
 }
 
 /** The acknowledgement type as the Java client names it. Undefined if nothing is sent to the broker yet. */

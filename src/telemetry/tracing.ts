@@ -5,9 +5,9 @@ import {
   context as contextApi,
   isSpanContextValid,
   trace,
-  type Attributes,
   type Context,
   type Link,
+  type Span,
   type SpanContext,
   type Tracer,
 } from '@opentelemetry/api';
@@ -70,7 +70,7 @@ export class Tracing {
     const attributes = this.#attributes.run(start);
     const name = `process ${start.topicTemplate ?? start.topic}`;
     const span = this.#tracer.startSpan(name, { kind: SpanKind.CONSUMER, attributes, links }, parent);
-    if (span.isRecording()) span.setAttributes(this.#messageAttributes(start));
+    if (span.isRecording()) this.#setMessageAttributes(span, start);
     const { redact } = this.#options;
     return new ProcessSpan({ span, context: trace.setSpan(parent, span), openSpans: this.#openSpans, redact });
   }
@@ -105,7 +105,7 @@ export class Tracing {
       kind === 'message'
         ? this.#carrier.inject(context, message.properties)
         : this.#carrier.injectIntoLetter(context, message.properties);
-    return { call: this.#call(span, context), properties };
+    return { call: new CallSpan(span, context, this.#openSpans, this.#options.redact), properties };
   }
 
   /** @param startedMs epoch milliseconds, where it started earlier. */
@@ -141,19 +141,17 @@ export class Tracing {
     return this.#options.traceMode === 'parent' ? created : trace.deleteSpan(created);
   }
 
-  #call(span: ReturnType<Tracer['startSpan']>, parent: Context): CallSpan {
+  #call(span: Span, parent: Context): CallSpan {
     return new CallSpan(span, trace.setSpan(parent, span), this.#openSpans, this.#options.redact);
   }
 
   /** Per-message attributes, added after sampling. */
-  #messageAttributes({ id, redeliveryCount, properties, payloadBytes }: RunStart): Attributes {
+  #setMessageAttributes(span: Span, { id, redeliveryCount, properties, payloadBytes }: RunStart): void {
     const correlationId = properties[CORRELATION_ID];
-    return {
-      [names.MESSAGE_ID]: formatMessageId(id),
-      [names.REDELIVERY_COUNT]: redeliveryCount,
-      ...(correlationId !== undefined && { [names.CONVERSATION_ID]: correlationId }),
-      ...(this.#options.payloadSize && { [names.BODY_SIZE]: payloadBytes }),
-    };
+    span.setAttribute(names.MESSAGE_ID, formatMessageId(id));
+    span.setAttribute(names.REDELIVERY_COUNT, redeliveryCount);
+    if (correlationId !== undefined) span.setAttribute(names.CONVERSATION_ID, correlationId);
+    if (this.#options.payloadSize) span.setAttribute(names.BODY_SIZE, payloadBytes);
   }
 }
 
