@@ -7,7 +7,14 @@ import { otherBuildProblem } from '../harness/builds.js';
 import { quantile } from '../harness/statistics.js';
 import type { Benchmark, Measurement, Variant } from '../harness/variant.js';
 import { prepareBroker, requiredVariable } from '../wire/wire-broker.js';
-import { startDbos, startDbosClient, startPulsework, startPulseworkClient, type Chain, type Engine } from './chain-engines.js';
+import {
+  startDbos,
+  startDbosClient,
+  startPulsework,
+  startPulseworkClient,
+  type Chain,
+  type Engine,
+} from './chain-engines.js';
 import { runLoad, type Load, type LoadResult } from './chain-load.js';
 import { fillStore } from './full-store.js';
 import { preparePostgres } from './workflow-places.js';
@@ -49,7 +56,12 @@ export const chainBenchmarks: readonly Benchmark[] = [
     [
       variant('one worker', pulsework, SHORT_BUSY),
       variant('two workers, callers on one', twoProcesses('Pulsework', startPulsework, 0), SHORT_BUSY, 'one worker'),
-      variant('two workers, callers on both', twoProcesses('Pulsework', startPulsework, BUSY.inFlight / 2), SHORT_BUSY, 'one worker'),
+      variant(
+        'two workers, callers on both',
+        twoProcesses('Pulsework', startPulsework, BUSY.inFlight / 2),
+        SHORT_BUSY,
+        'one worker',
+      ),
     ].map((each) => ({ ...each, warmUpRounds: SHARED_WARM_UP_ROUNDS })),
   ),
   benchmark('workflow/full-store', [

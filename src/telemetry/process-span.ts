@@ -1,11 +1,5 @@
 // The span of one run, from the start of the handler until settlement finishes or first fails.
-import {
-  SpanStatusCode,
-  context as contextApi,
-  isSpanContextValid,
-  type Context,
-  type Span,
-} from '@opentelemetry/api';
+import { SpanStatusCode, context as contextApi, isSpanContextValid, type Context, type Span } from '@opentelemetry/api';
 import { errorMessage } from '../core/outcome/failure-report.js';
 import type { Redact } from '../core/outcome/redaction.js';
 import type { LogFields } from '../ports/logger.js';

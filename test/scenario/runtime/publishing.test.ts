@@ -1,4 +1,4 @@
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { z } from 'zod';
 import {
   defineHandler,
@@ -10,6 +10,7 @@ import {
   type Plugin,
   type PublishRequest,
 } from '../../../src/index.js';
+import { embedded } from '../../../src/embedded.js';
 import { World, payloadOf } from '../../support/fixtures/runtime-world.js';
 
 const orders = topic('orders', { payload: z.object({ id: z.string() }) });
@@ -21,6 +22,30 @@ afterEach(() => world.end());
 const idle = () => defineHandler({ name: 'idle', source: topic('other'), subscription: 's', handle: () => success() });
 
 describe('runtime.publisher', () => {
+  it('keeps the call order of messages that are published while the producer opens', async () => {
+    const runtime = await world.start({ handlers: [idle()] });
+    const publisher = runtime.publisher(receipts);
+    const numbers = Array.from({ length: 40 }, (_, n) => n);
+    const publishing: Promise<unknown>[] = [];
+    for (const n of numbers) {
+      publishing.push(publisher.publish(n));
+      await Promise.resolve();
+    }
+    await Promise.all(publishing);
+    expect((await world.read('receipts')).map(payloadOf)).toEqual(numbers);
+  });
+
+  it('shares a named producer between declarations that list the same options in another order', async () => {
+    const transport = embedded({ broker: world.broker });
+    const runtime = await world.start({ transport, handlers: [idle()] });
+    const first = runtime.publisher(topic('receipts', { producer: { producerName: 'p', sendTimeoutMs: 5 } }));
+    const second = runtime.publisher(topic('receipts', { producer: { sendTimeoutMs: 5, producerName: 'p' } }));
+    const opened = vi.spyOn(transport, 'publisher');
+    await Promise.all([first.publish(1), second.publish(2), first.publish(3)]);
+    expect(opened).toHaveBeenCalledOnce();
+    expect((await world.read('receipts')).map(payloadOf)).toEqual([1, 2, 3]);
+  });
+
   it('publishes with all options and resolves with the receipt', async () => {
     const runtime = await world.start({ handlers: [idle()] });
     const id = await runtime.publisher(orders).publish(
