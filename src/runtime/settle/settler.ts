@@ -233,11 +233,25 @@ export class Settler {
     messages: readonly OutgoingMessage[],
   ): Promise<Disposition> {
     const { transactions, followUps } = this.#options;
-    const encodingFailure = await followUps.encode(record, messages, pending);
+    const encoding = followUps.encode(record, messages, pending);
+    const encodingFailure = encoding instanceof Promise ? await encoding : encoding;
     if (encodingFailure !== undefined) return this.#publishFailed(record, pending, encodingFailure);
     if (transactions !== undefined) return this.#transact(record, pending, transactions);
-    const failure = await this.#publishInWindow(record, pending, followUps.publish(pending));
-    return failure === undefined ? this.#acknowledge(record, pending) : this.#publishFailed(record, pending, failure);
+
+    // The delivery frees its slot while it waits for the receipts.
+    const slots = record.hasSlot ? this.#options.slots : undefined;
+    const bytes = retainedBytes(record, pending);
+    const publishing = followUps.publish(pending);
+    let failure: PublishFailure | undefined;
+    try {
+      slots?.publishSent(messages.length, bytes);
+      failure = await publishing;
+    } finally {
+      slots?.publishEnded(messages.length, bytes, failure === undefined);
+    }
+    if (failure !== undefined) return this.#publishFailed(record, pending, failure);
+    const sent = this.#sendAcknowledgement(record, pending);
+    return this.acknowledged(sent, await sent.receipt);
   }
 
   /** Only a grouped transaction frees the delivery's slot. Otherwise `concurrency` limits the open transactions. */
@@ -261,25 +275,6 @@ export class Settler {
       slots.transactionEnded(bytes, end === undefined || suggestsOutage(end) ? 'outage' : pace);
     }
     return this.#afterTransaction(record, pending, end);
-  }
-
-  /** Frees the delivery's slot while it waits for the receipts of its outgoing messages. */
-  async #publishInWindow(
-    record: DeliveryRecord,
-    pending: PendingSettlement,
-    publishing: Promise<PublishFailure | undefined>,
-  ): Promise<PublishFailure | undefined> {
-    const { slots } = this.#options;
-    if (!record.hasSlot) return publishing;
-    const [count, bytes] = [pending.publishes?.length ?? 1, retainedBytes(record, pending)];
-    let failure: PublishFailure | undefined;
-    try {
-      slots.publishSent(count, bytes);
-      failure = await publishing;
-      return failure;
-    } finally {
-      slots.publishEnded(count, bytes, failure === undefined);
-    }
   }
 
   /** Frees the delivery's slot while it waits for the receipt of its retry letter or dead letter. */

@@ -1,6 +1,6 @@
 // Converts entry metadata or per-message batch metadata to message fields.
 import type { EncodedMessage, MessageKey } from '../../../core/message/message.js';
-import { NO_PROPERTIES, type MessageProperties } from '../../../core/message/properties.js';
+import { NO_PROPERTIES, emptyProperties, type MessageProperties } from '../../../core/message/properties.js';
 import type { KeyValue, SingleMessageMetadata } from './message-metadata.js';
 
 type MessageFields = Pick<EncodedMessage, 'key' | 'orderingKey' | 'properties' | 'eventTimeMs'>;
@@ -38,7 +38,7 @@ export function copyOf(bytes: Uint8Array | undefined): Uint8Array | undefined {
 /** The result has no prototype, because a name may be `__proto__`. The last duplicate wins, as in other clients. */
 export function propertiesOf(list: readonly KeyValue[] | undefined): MessageProperties {
   if (list === undefined) return NO_PROPERTIES;
-  const properties = Object.create(null) as Record<string, string>;
+  const properties = emptyProperties();
   for (const { key, value } of list) properties[key] = value;
   return properties;
 }
