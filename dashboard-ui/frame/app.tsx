@@ -19,10 +19,18 @@ interface AppProps {
 
 const SECTIONS = [
   ['/', 'Overview'],
+  ['/workers', 'Workers'],
   ['/dead-letters', 'Dead letters'],
   ['/workflows', 'Workflows'],
   ['/schedules', 'Schedules'],
 ] as const;
+
+const CONNECTION_BADGES = {
+  connected: <Badge tone="good">Live</Badge>,
+  connecting: <Badge tone="neutral">Connecting</Badge>,
+  unreachable: <Badge tone="bad">Broker unreachable</Badge>,
+  offline: <Badge tone="bad">Offline</Badge>,
+};
 
 /** A change of token discards everything that was loaded with the old one. */
 export function App({ pages }: AppProps): VNode {
@@ -30,7 +38,7 @@ export function App({ pages }: AppProps): VNode {
 }
 
 function Authenticated({ pages }: AppProps): VNode {
-  const poll = usePoll<Session>('session', {}, 5_000);
+  const poll = usePoll<Session>('session', {}, ({ broker }) => (broker === 'connected' ? 5_000 : 1_000));
   if (poll.error?.status === 401)
     return (
       <main class="entrance">
@@ -51,7 +59,7 @@ function Authenticated({ pages }: AppProps): VNode {
 }
 
 function Frame({ pages, online }: AppProps & { readonly online: boolean }): VNode {
-  const { readOnly, standalone, namespace, host, processId, version } = useSession();
+  const { readOnly, standalone, namespace, host, processId, version, broker } = useSession();
   const hash = useStore(address);
   const { path, query } = useMemo(() => parseAddress(hash), [hash]);
   const section = SECTIONS.findLast(([prefix]) => path.startsWith(prefix))?.[0];
@@ -85,7 +93,7 @@ function Frame({ pages, online }: AppProps & { readonly online: boolean }): VNod
             {namespace}
           </span>
           {readOnly && <Badge tone="info">Read-only</Badge>}
-          <Badge tone={online ? 'good' : 'bad'}>{online ? 'Live' : 'Offline'}</Badge>
+          {CONNECTION_BADGES[online ? broker : 'offline']}
         </div>
       </header>
       <main ref={main} class="page stack" tabIndex={-1}>

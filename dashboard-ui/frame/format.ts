@@ -41,10 +41,18 @@ export function formatBytes(bytes: number): string {
   return `${rounded(bytes / 1_024 ** power)} ${units[power] ?? ''}`;
 }
 
-/** Local time, such as `2025-03-01 14:05:09`. */
+/** The browser's time zone at the given time, such as `UTC+05:30`. */
+export function formatZone(ms: number): string {
+  const minutes = -Math.round(new Date(ms).getTimezoneOffset());
+  const offset = new Date(Math.abs(minutes) * 60_000).toISOString().slice(11, 16);
+  return minutes === 0 ? 'UTC' : `UTC${minutes > 0 ? '+' : '-'}${offset}`;
+}
+
+/** Local time, such as `2025-03-01 14:05:09 UTC+01:00`. */
 export function formatTime(ms: number): string {
   const local = new Date(ms - new Date(ms).getTimezoneOffset() * 60_000);
-  return Number.isNaN(local.getTime()) ? UNKNOWN : local.toISOString().replace('T', ' ').slice(0, -5);
+  if (Number.isNaN(local.getTime())) return UNKNOWN;
+  return `${local.toISOString().replace('T', ' ').slice(0, -5)} ${formatZone(ms)}`;
 }
 
 /** Such as `5 min ago` or `in 2 h`. */

@@ -148,7 +148,7 @@ export function Time({ ms }: { readonly ms: number | undefined }): VNode {
   if (ms === undefined || Number.isNaN(new Date(ms).getTime())) return <span class="muted">–</span>;
   const iso = new Date(ms).toISOString();
   return (
-    <time dateTime={iso} title={`${formatTime(ms)} local time\n${iso}`}>
+    <time dateTime={iso} title={`${formatTime(ms)}\n${iso}`}>
       {formatAge(Date.now() + skewMs - ms)}
     </time>
   );

@@ -43,6 +43,7 @@ export function Attention({ overview }: { readonly overview: Overview }): JSX.El
 }
 
 function linkTo(target: NonNullable<AttentionItem['target']>): string {
+  if (target.view === 'workers') return href(['workers']);
   if (target.view === 'handler') return href(['handlers', target.handler]);
   if (target.view === 'dead-letters') return href(['dead-letters'], { handler: target.handler });
   return href(['workflows'], { name: target.workflow, status: target.status });

@@ -4,7 +4,7 @@ import type { Coverage, HandlerStatus, WorkerFigures } from '../../src/operation
 import { shortTopic } from '../frame/format.js';
 import { Badge, Notice } from '../frame/layout.js';
 
-export const SCOPES = { worker: 'This worker', subscription: 'Whole subscription', application: 'Whole application' };
+export const SCOPES = { worker: 'This worker', workers: 'All workers', subscription: 'Whole subscription', application: 'Whole application' };
 export const TONES = { error: 'bad', warning: 'warn', ok: 'good', unknown: 'neutral' } as const;
 
 /** A topic or a pattern, without its namespace. */
@@ -12,12 +12,18 @@ export function shortSource(source: string): string {
   return source.startsWith('/') ? source.replace(/^.*\\\//, '/') : shortTopic(source);
 }
 
-export function runRate(worker: WorkerFigures | undefined): number | undefined {
-  return worker && Object.values(worker.perSecond).reduce((total, each) => total + each, 0);
+type Rates = { readonly perSecond: WorkerFigures['perSecond'] | undefined } | undefined;
+
+export function runRate(worker: Rates): number | undefined {
+  return worker?.perSecond && Object.values(worker.perSecond).reduce((total, each) => total + each, 0);
 }
 
-export function failureRate(worker: WorkerFigures | undefined): number | undefined {
-  return worker && worker.perSecond.retried + worker.perSecond.failed;
+export function failureRate(worker: Rates): number | undefined {
+  return worker?.perSecond && worker.perSecond.retried + worker.perSecond.failed;
+}
+
+export function hasProblem({ status }: { readonly status: HandlerStatus }): boolean {
+  return status.level === 'error' || status.level === 'warning';
 }
 
 export function StatusBadge({ status }: { readonly status: HandlerStatus }): JSX.Element {
@@ -25,13 +31,13 @@ export function StatusBadge({ status }: { readonly status: HandlerStatus }): JSX
 }
 
 /** Says which figures are missing, and how to get them. */
-export function CoverageNote({ hasWorker, brokerStats }: Coverage): JSX.Element | null {
+export function CoverageNote({ hasWorker, workerScope, brokerStats }: Coverage): JSX.Element | null {
   if (hasWorker && brokerStats === 'available') return null;
   return (
     <Notice tone="neutral">
       {brokerStats === 'no-admin-url' && (
         <p>
-          The {!hasWorker && 'backlog, '}rates and consumers of a whole subscription come from Pulsar's admin API. To
+          The {(!hasWorker || workerScope === 'workers') && 'backlog, '}rates and consumers of a whole subscription come from Pulsar's admin API. To
           see them on a cluster, set <code>PULSAR_ADMIN_URL</code> or the transport's <code>adminUrl</code>. The broker
           of <code>pulsework dev</code> has no admin API.
         </p>
@@ -44,8 +50,8 @@ export function CoverageNote({ hasWorker, brokerStats }: Coverage): JSX.Element 
       )}
       {!hasWorker && (
         <p>
-          No worker runs in this process. For outcomes, latency, blocked keys, and pause and resume, add the{' '}
-          <code>dashboard()</code> plugin to a worker.
+          No worker runs in this process. For outcomes, latency, blocked keys, and pause and resume, add{' '}
+          <code>status: true</code> to the config.
         </p>
       )}
     </Notice>

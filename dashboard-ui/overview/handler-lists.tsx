@@ -1,20 +1,22 @@
 // The tables of the handler view.
 import type { JSX } from 'preact';
-import type { BlockedKeyRow, Excerpt, HandlerDetail, MessageReference } from '../../src/operations/monitor/types.js';
+import type { FromWorker, HandlerDetail, WorkerScope } from '../../src/operations/monitor/types.js';
+import type { BlockedKeyRow, Excerpt, MessageReference } from '../../src/runtime/status/report-types.js';
 import { Action } from '../frame/actions.js';
-import { post } from '../frame/api.js';
 import { formatCount, formatDuration, plural } from '../frame/format.js';
 import { Badge, Card, Empty, Time } from '../frame/layout.js';
 import { useSession } from '../frame/session.js';
 import { Table } from '../frame/table.js';
 import { SCOPES } from './figures.js';
+import { sendCommand } from './handler-controls.js';
 
 const MESSAGE = {
   header: 'Message',
-  cell: ({ topic, messageId }: MessageReference) => (
-    <span class="mono nowrap" title={topic}>
+  cell: ({ topic, messageId, worker }: FromWorker<MessageReference>) => (
+    <div class="mono nowrap" title={topic}>
       {messageId}
-    </span>
+      {worker !== undefined && <div class="muted">{worker}</div>}
+    </div>
   ),
 };
 const ERROR = {
@@ -26,12 +28,12 @@ const KEY = {
   cell: ({ key }: { readonly key: string | undefined }) => <div class="mono message-key">{key ?? '–'}</div>,
 };
 
-function idOf({ topic, messageId }: MessageReference): string {
-  return `${topic} ${messageId}`;
+function idOf({ topic, messageId, worker = '' }: FromWorker<MessageReference>): string {
+  return `${topic} ${messageId} ${worker}`;
 }
 
-function noteOf({ total, rows }: Excerpt<unknown>): string {
-  return total > rows.length ? `This worker, first ${rows.length} of ${formatCount(total)}` : SCOPES.worker;
+function noteOf({ total, rows }: Excerpt<unknown>, scope: WorkerScope): string {
+  return total > rows.length ? `${SCOPES[scope]}, first ${rows.length} of ${formatCount(total)}` : SCOPES[scope];
 }
 
 export function BlockedKeys(detail: HandlerDetail): JSX.Element | null {
@@ -40,7 +42,7 @@ export function BlockedKeys(detail: HandlerDetail): JSX.Element | null {
   if (blockedKeys.total === 0 && !(hasWorker && policy.onDeadLetter === 'block-key')) return null;
   const actions = { header: 'Actions', cell: (row: BlockedKeyRow) => <KeyActions row={row} detail={detail} /> };
   return (
-    <Card title="Blocked keys" note={noteOf(blockedKeys)} flush>
+    <Card title="Blocked keys" note={noteOf(blockedKeys, detail.workerScope)} flush>
       <Table<BlockedKeyRow>
         label="Blocked keys"
         rows={blockedKeys.rows}
@@ -65,8 +67,7 @@ function KeyActions({ row, detail }: { readonly row: BlockedKeyRow; readonly det
     <div class="key-actions">
       <Action
         label="Release"
-        run={() => post('handler/release', body)}
-        done="Released the key."
+        run={() => sendCommand('release', body, 'Released the key.')}
         confirm={{ title: 'Release this key?' }}
       >
         {KEY.cell(row)}
@@ -80,8 +81,7 @@ function KeyActions({ row, detail }: { readonly row: BlockedKeyRow; readonly det
         <Action
           label="Skip"
           kind="danger"
-          run={() => post('handler/skip', body)}
-          done="Skipped the message."
+          run={() => sendCommand('skip', body, 'Skipped the message.')}
           confirm={{ title: 'Skip the failed message?' }}
         >
           {KEY.cell(row)}
@@ -97,9 +97,9 @@ function KeyActions({ row, detail }: { readonly row: BlockedKeyRow; readonly det
   );
 }
 
-export function RecentFailures({ recentFailures }: HandlerDetail): JSX.Element {
+export function RecentFailures({ recentFailures, workerScope }: HandlerDetail): JSX.Element {
   return (
-    <Card title="Recent failures" note={SCOPES.worker} flush>
+    <Card title="Recent failures" note={SCOPES[workerScope]} flush>
       <Table
         label="Recent failures"
         rows={recentFailures}
@@ -115,13 +115,14 @@ export function RecentFailures({ recentFailures }: HandlerDetail): JSX.Element {
           MESSAGE,
           { header: 'Attempt', cell: ({ attempt }) => attempt, numeric: true },
         ]}
-        empty={<Empty title="No failures">No run has failed since this worker started.</Empty>}
+        empty={<Empty title="No failures">No run has failed since {workerScope === 'worker' ? 'this worker' : 'the workers'} started.</Empty>}
       />
     </Card>
   );
 }
 
-export function WaitingRetries({ waitingRetries, subscription, hasWorker, retryTopics }: HandlerDetail): JSX.Element {
+export function WaitingRetries(detail: HandlerDetail): JSX.Element {
+  const { waitingRetries, subscription, hasWorker, workerScope, retryTopics } = detail;
   const onTopic = subscription?.retryBacklog;
   if (waitingRetries.total === 0 && retryTopics.length > 0)
     return (
@@ -137,7 +138,7 @@ export function WaitingRetries({ waitingRetries, subscription, hasWorker, retryT
   const shared =
     onTopic === undefined ? '' : `. The retry topic holds ${formatCount(onTopic)} for the whole subscription.`;
   return (
-    <Card title="Waiting retries" note={hasWorker ? noteOf(waitingRetries) + shared : undefined} flush>
+    <Card title="Waiting retries" note={hasWorker ? noteOf(waitingRetries, workerScope) + shared : undefined} flush>
       <Table
         label="Waiting retries"
         rows={waitingRetries.rows}

@@ -1,13 +1,13 @@
 // The handler view: status, figures, charts and controls of one handler.
 import type { JSX } from 'preact';
-import type { ActivityPoint, HandlerDetail, SubscriptionPoint } from '../../src/operations/monitor/types.js';
-import { Action } from '../frame/actions.js';
-import { post } from '../frame/api.js';
-import { formatCount, formatDuration, formatRate } from '../frame/format.js';
+import type { HandlerDetail, SubscriptionPoint } from '../../src/operations/monitor/types.js';
+import type { ActivityPoint } from '../../src/runtime/status/handler-activity.js';
+import { formatCount, formatDuration, formatRate, formatTime, plural } from '../frame/format.js';
 import { Loaded, Notice, PageHeader, Stat, Stats } from '../frame/layout.js';
 import { href, type PageProps } from '../frame/router.js';
 import { usePoll } from '../frame/use-poll.js';
 import { CoverageNote, SCOPES, StatusBadge, TONES, runRate, shortSource } from './figures.js';
+import { PauseButton } from './handler-controls.js';
 import { BlockedKeys, Consumers, RecentFailures, WaitingRetries } from './handler-lists.js';
 import { RetryPolicy, Settings } from './handler-policy.js';
 import { TimeChart, type Line } from './time-chart.js';
@@ -35,7 +35,6 @@ export function HandlerPage({ params }: PageProps): JSX.Element {
   const handler = params['name'] ?? '';
   const poll = usePoll<HandlerDetail>('handler', { handler });
   const { data } = poll;
-  const isPaused = data?.worker?.health.pausedBy.includes('operator');
   return (
     <>
       <PageHeader
@@ -44,13 +43,7 @@ export function HandlerPage({ params }: PageProps): JSX.Element {
         back={{ href: href([]), label: 'Overview' }}
         badge={data && <StatusBadge status={data.status} />}
       >
-        {isPaused !== undefined && (
-          <Action
-            label={isPaused ? 'Resume in this worker' : 'Pause in this worker'}
-            run={() => post(isPaused ? 'handler/resume' : 'handler/pause', { handler })}
-            done={isPaused ? 'Resumed in this worker.' : 'Paused in this worker. Other workers keep running.'}
-          />
-        )}
+        {data && <PauseButton {...data} />}
       </PageHeader>
       <Loaded poll={poll}>{(detail) => <Sections {...detail} />}</Loaded>
     </>
@@ -58,10 +51,17 @@ export function HandlerPage({ params }: PageProps): JSX.Element {
 }
 
 function Sections(detail: HandlerDetail): JSX.Element {
-  const { status, brokerError, hasWorker } = detail;
+  const { status, pause, brokerError, hasWorker } = detail;
   return (
     <div class="stack">
-      {status.cause !== undefined && <Notice tone={TONES[status.level]}>{status.cause}</Notice>}
+      {pause !== undefined && (
+        <Notice tone="warn" title={`Paused on all workers since ${formatTime(pause.atMs)}`}>
+          {status.label === 'Paused' ? status.cause : pause.reason}
+        </Notice>
+      )}
+      {status.cause !== undefined && (pause === undefined || status.label !== 'Paused') && (
+        <Notice tone={TONES[status.level]}>{status.cause}</Notice>
+      )}
       {brokerError !== undefined && (
         <Notice tone="bad" title="Cannot read statistics from the broker">
           {brokerError}
@@ -82,7 +82,8 @@ function Sections(detail: HandlerDetail): JSX.Element {
   );
 }
 
-function Figures({ name, worker, subscription, deadLetters }: HandlerDetail): JSX.Element {
+function Figures({ name, worker, workerScope, subscription, deadLetters }: HandlerDetail): JSX.Element {
+  const scope = workerScope === 'workers' && worker ? plural(worker.workers, 'worker') : SCOPES.worker;
   return (
     <Stats>
       <Stat label="Backlog" value={formatCount(subscription?.backlog)} note={SCOPES.subscription} />
@@ -99,29 +100,30 @@ function Figures({ name, worker, subscription, deadLetters }: HandlerDetail): JS
         </>
       ) : (
         <>
-          <Stat label="Runs" value={formatRate(runRate(worker))} note={SCOPES.worker} />
-          <Stat label="In progress" value={formatCount(worker.health.running)} note={SCOPES.worker} />
-          <Stat label="Succeeded" value={formatCount(worker.totals.succeeded)} note="This worker, since start" />
-          <Stat label="Failed permanently" value={formatCount(worker.totals.failed)} note="This worker, since start" />
+          <Stat label="Runs" value={formatRate(runRate(worker))} note={scope} />
+          <Stat label="In progress" value={formatCount(worker.health.running)} note={scope} />
+          <Stat label="Succeeded" value={formatCount(worker.totals.succeeded)} note={`${scope}, since start`} />
+          <Stat label="Failed permanently" value={formatCount(worker.totals.failed)} note={`${scope}, since start`} />
         </>
       )}
     </Stats>
   );
 }
 
-function Charts({ hasWorker, brokerStats, activity, subscriptionHistory, policy }: HandlerDetail): JSX.Element {
+function Charts(detail: HandlerDetail): JSX.Element {
+  const { hasWorker, workerScope, brokerStats, activity, subscriptionHistory, policy } = detail;
   const timed = policy.batch === undefined ? 'time in the handler' : 'including the wait for a batch';
   const shared = { note: 'Whole subscription, while the dashboard is open', points: subscriptionHistory };
   const entries = (value: number | undefined): string => (Number.isInteger(value ?? 0) ? formatCount(value) : '');
   return (
     <div class="handler-grid">
       {hasWorker && (
-        <TimeChart title="Outcomes" note={SCOPES.worker} points={activity} lines={OUTCOMES} format={formatRate} />
+        <TimeChart title="Outcomes" note={SCOPES[workerScope]} points={activity} lines={OUTCOMES} format={formatRate} />
       )}
       {hasWorker && (
         <TimeChart
           title="Latency"
-          note={`This worker, ${timed}`}
+          note={`${SCOPES[workerScope]}, ${timed}`}
           points={activity}
           lines={LATENCY}
           format={formatDuration}

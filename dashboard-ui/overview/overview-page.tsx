@@ -1,4 +1,4 @@
-// The overview: problems first, then the graph and the table of handlers.
+// The overview: problems first, then the table and the graph of handlers.
 import type { JSX } from 'preact';
 import type { Overview } from '../../src/operations/monitor/types.js';
 import { plural } from '../frame/format.js';
@@ -70,8 +70,8 @@ function Handlers({ overview, query }: { readonly overview: Overview; readonly q
         </Card>
       ) : (
         <>
-          <Topology overview={{ ...overview, handlers }} />
           <HandlerTable overview={{ ...overview, handlers }} />
+          <Topology overview={{ ...overview, handlers }} />
         </>
       )}
     </>

@@ -3,6 +3,7 @@ import type { JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import uPlot from 'uplot';
 import 'uplot/dist/uPlot.min.css';
+import { formatZone } from '../frame/format.js';
 import { Card } from '../frame/layout.js';
 
 const HEIGHT = 180;
@@ -62,6 +63,7 @@ export function TimeChart<Point extends { readonly atMs: number }>(props: TimeCh
             {label} <strong>{format(shown && value(shown))}</strong>
           </li>
         ))}
+        <li>Times in {formatZone(shown?.atMs ?? Date.now())}</li>
       </ul>
     </Card>
   );

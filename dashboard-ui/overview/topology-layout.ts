@@ -1,8 +1,9 @@
 // Positions topics and handlers. Each connected group has its own layout, so that groups can wrap on the page.
 import { Graph, graphlib, layout, type EdgeLabel, type GraphLabel, type NodeLabel, type Point } from '@dagrejs/dagre';
 import type { HandlerSummary } from '../../src/operations/monitor/types.js';
+import { shortSource } from './figures.js';
 
-export type Wiring = Pick<HandlerSummary, 'name' | 'sources' | 'outputs' | 'hasRetries' | 'deadLetterTopics'>;
+export type Wiring = Pick<HandlerSummary, 'name' | 'workflow' | 'sources' | 'outputs' | 'hasRetries' | 'deadLetterTopics'>;
 export type EdgeKind = 'message' | 'retry' | 'dead';
 
 export interface GraphNode {
@@ -10,6 +11,8 @@ export interface GraphNode {
   readonly kind: keyof typeof SIZES;
   /** The topic's name for a topic, and the handler's name for the other kinds. */
   readonly name: string;
+  /** Empty for retries and dead letters. */
+  readonly label: string;
 }
 
 interface GraphEdge {
@@ -35,17 +38,24 @@ const SIZES = {
   dead: { width: 130, height: 24 },
 } as const;
 
+/** A generous estimate, so that a name is shown whole. */
+const CHARACTER_WIDTH = 7.6;
+const PADDING = 24;
+const MAX_WIDTH = 640;
+
+/** The groups keep the order of their first handlers. */
 export function layOut(handlers: readonly Wiring[]): Group[] {
   const nodes = new Map<string, GraphNode>();
   const edges: GraphEdge[] = [];
-  const node = (kind: GraphNode['kind'], name: string): string => {
+  const topicLabel = topicLabels(handlers);
+  const node = (kind: GraphNode['kind'], name: string, label = kind === 'topic' ? topicLabel(name) : ''): string => {
     const id = `${kind} ${name}`;
-    if (!nodes.has(id)) nodes.set(id, { id, kind, name });
+    if (!nodes.has(id)) nodes.set(id, { id, kind, name, label });
     return id;
   };
   const consumed = new Set(handlers.flatMap(({ sources }) => sources));
-  for (const { name, sources, outputs, hasRetries, deadLetterTopics } of handlers) {
-    const from = node('handler', name);
+  for (const { name, workflow, sources, outputs, hasRetries, deadLetterTopics } of handlers) {
+    const from = node('handler', name, workflow === undefined ? name : `${workflow.name} workflow`);
     for (const topic of sources) edges.push({ from: node('topic', topic), to: from, kind: 'message' });
     for (const topic of outputs) edges.push({ from, to: node('topic', topic), kind: 'message' });
     if (hasRetries) edges.push({ from, to: node('retry', name), kind: 'retry' });
@@ -58,7 +68,6 @@ export function layOut(handlers: readonly Wiring[]): Group[] {
   for (const { from, to } of edges) whole.setEdge(from, to);
   return graphlib.alg
     .components(whole)
-    .sort((a, b) => b.length - a.length)
     .map((ids) =>
       layOutGroup(
         [...nodes.values()].filter(({ id }) => ids.includes(id)),
@@ -67,10 +76,24 @@ export function layOut(handlers: readonly Wiring[]): Group[] {
     );
 }
 
+/** Topics that differ only in their namespace keep it. */
+function topicLabels(handlers: readonly Wiring[]): (topic: string) => string {
+  const shortNames = [...new Set(handlers.flatMap(({ sources, outputs }) => [...sources, ...outputs]))].map(shortSource);
+  return (topic) => {
+    const short = shortSource(topic);
+    return shortNames.indexOf(short) === shortNames.lastIndexOf(short) ? short : topic.replace(/^persistent:\/\//, '');
+  };
+}
+
+function sizeOf({ kind, label }: GraphNode): Size {
+  const { width, height } = SIZES[kind];
+  return { width: Math.min(MAX_WIDTH, Math.max(width, Math.ceil(label.length * CHARACTER_WIDTH) + PADDING)), height };
+}
+
 function layOutGroup(nodes: readonly GraphNode[], edges: readonly GraphEdge[]): Group {
   const graph = new Graph<GraphLabel, NodeLabel, EdgeLabel>();
   graph.setGraph({ rankdir: 'LR', nodesep: 10, edgesep: 8, ranksep: 34 });
-  for (const { id, kind } of nodes) graph.setNode(id, { ...SIZES[kind] });
+  for (const node of nodes) graph.setNode(node.id, sizeOf(node));
   for (const { from, to } of edges) graph.setEdge(from, to, {});
   layout(graph);
   const { width = 0, height = 0 } = graph.graph();
@@ -79,7 +102,7 @@ function layOutGroup(nodes: readonly GraphNode[], edges: readonly GraphEdge[]): 
     height,
     nodes: nodes.map((node) => {
       const { x = 0, y = 0 } = graph.node(node.id);
-      const size = SIZES[node.kind];
+      const size = sizeOf(node);
       return { ...node, box: { ...size, left: x - size.width / 2, top: y - size.height / 2 } };
     }),
     edges: edges.map(({ from, to, kind }) => ({

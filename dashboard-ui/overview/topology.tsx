@@ -5,7 +5,7 @@ import type { HandlerSummary, Overview } from '../../src/operations/monitor/type
 import { formatCount, formatRate, plural } from '../frame/format.js';
 import { Card } from '../frame/layout.js';
 import { href } from '../frame/router.js';
-import { runRate, shortSource } from './figures.js';
+import { SCOPES, runRate } from './figures.js';
 import { layOut, type EdgeKind, type Group } from './topology-layout.js';
 
 const EDGES: Readonly<Record<EdgeKind, string>> = { message: 'Messages', retry: 'Retries', dead: 'Dead letters' };
@@ -16,12 +16,13 @@ export function Topology({ overview }: { readonly overview: Overview }): JSX.Ele
     handlers.map((each) => [each.name, each.sources, each.outputs, each.hasRetries, each.deadLetterTopics]),
   );
   const groups = useMemo(() => layOut(handlers), [wiring]);
+  const scope = SCOPES[overview.workerScope].toLowerCase();
   const note = usesWorkerRates(overview)
-    ? 'Backlog and dead letters: whole subscription. Rates and health: this worker.'
-    : `Backlog, dead letters and rates: whole subscription.${overview.hasWorker ? ' Health: this worker.' : ''}`;
+    ? `Backlog and dead letters: whole subscription. Rates and health: ${scope}.`
+    : `Backlog, dead letters and rates: whole subscription.${overview.hasWorker ? ` Health: ${scope}.` : ''}`;
   return (
     <Card title="Topology" note={note} actions={<Legend />} flush>
-      <div class="topology" role="group" aria-label="Graph of topics and handlers">
+      <div class="topology" role="group" aria-label="Graph of topics and handlers" tabIndex={0}>
         {groups.map(({ width, height, nodes, edges }) => (
           <div key={nodes[0]?.id} class="topology-group" style={{ width: `${width}px`, height: `${height}px` }}>
             <svg width={width} height={height} aria-hidden="true">
@@ -79,14 +80,14 @@ function Edge({ kind, path }: { readonly kind: string; readonly path: string }):
 }
 
 function Node({ node, overview }: { readonly node: Group['nodes'][number]; readonly overview: Overview }): JSX.Element {
-  const { kind, name, box } = node;
+  const { kind, name, label, box } = node;
   const style = Object.fromEntries(Object.entries(box).map(([property, value]) => [property, `${value}px`]));
   const handler = overview.handlers.find((each) => each.name === name);
   if (kind === 'topic' || handler === undefined) {
     const published = overview.publishedPerSecond[name];
     return (
       <div class="node node-topic" style={style} title={name}>
-        <span>{shortSource(name)}</span>
+        <span>{label}</span>
         {published !== undefined && <small>{formatRate(published)}</small>}
       </div>
     );
@@ -111,7 +112,7 @@ function Node({ node, overview }: { readonly node: Group['nodes'][number]; reado
       title={`${name}: ${status.label}`}
       href={href(['handlers', name])}
     >
-      <strong>{handler.workflow === undefined ? name : `${handler.workflow.name} workflow`}</strong>
+      <strong>{label}</strong>
       <small>{captionOf(handler, overview)}</small>
     </a>
   );
@@ -126,7 +127,7 @@ function RetryNode({
 }): JSX.Element {
   const { retryTopics, subscription, worker } = handler;
   const [count, place] =
-    retryTopics.length > 0 ? [subscription?.retryBacklog, 'on topic'] : [worker?.waitingRetries, 'in worker'];
+    retryTopics.length > 0 ? [subscription?.retryBacklog, 'on topic'] : [worker?.waitingRetries, (worker?.workers ?? 1) > 1 ? 'in workers' : 'in worker'];
   return (
     <div class={`node node-retry ${count ? 'node-warning' : ''}`} style={style} title={retryTopics.join('\n')}>
       <small>

@@ -27,13 +27,19 @@ export function readableLogger({ host, out }: Cli, defaultLevel: LogLevel): Logg
 }
 
 function readableLines({ timestamp, level, message, error, ...fields }: LogLine): string[] {
-  const pairs = Object.entries(fields).map(([name, value]) => `${name}=${valueText(value)}`);
+  const shown = message === 'handler started' ? briefStartFields(fields) : fields;
+  const pairs = Object.entries(shown).map(([name, value]) => `${name}=${valueText(value)}`);
   const head = [new Date(timestamp).toTimeString().slice(0, 8), level.toUpperCase().padEnd(5), message, ...pairs];
   if (error === undefined) return [head.join(' ')];
   if (typeof error === 'string' || typeof error.stack !== 'string')
     return [`${head.join(' ')} error=${valueText(error)}`];
   const causes = error.causes === undefined ? [] : [`  caused by ${error.causes}`];
   return [head.join(' '), `  ${error.name}: ${error.message}`, ...applicationFrames(error.stack), ...causes];
+}
+
+/** `pulsework explain` and the JSON log have the retry details. */
+function briefStartFields({ handler, subscription, topics }: Readonly<Record<string, unknown>>): object {
+  return { handler, subscription, topics };
 }
 
 function valueText(value: unknown): string {

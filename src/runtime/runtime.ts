@@ -5,10 +5,11 @@ import { OptionChecker } from '../core/base/options.js';
 import { sourceText } from '../core/message/subscription-spec.js';
 import type { Topic } from '../core/message/topic.js';
 import type { TransactionalOptions } from '../core/handler/transactional-options.js';
+import { withoutPartition } from '../core/message/topic-name.js';
 import { subscribesTo } from '../core/message/topic-pattern.js';
 import { redactedError } from '../core/outcome/redacted-error.js';
 import type { OutboxHealth, RuntimeControl, StallHealth, SubscriptionHealth } from '../ports/runtime-view.js';
-import type { Subscription } from '../ports/transport.js';
+import type { Stall, Subscription } from '../ports/transport.js';
 import { systemGlobalGuard } from '../system/global-guard.js';
 import { StallRegistry } from '../system/stall-registry.js';
 import { SharedResolvers, type ExtensionContext, type ResolverShare, type RuntimeExtension } from './extension.js';
@@ -26,6 +27,9 @@ import type { RuntimeOptions } from './plan/runtime-options.js';
 import { RuntimeTransactions, type TransactionWork } from './publish/runtime-transactions.js';
 import { Shutdown } from './base/shutdown.js';
 import { planMore, planStart, type StartPlan } from './plan/start-checks.js';
+import { CONTROL_TOPIC, STATUS_TOPIC } from './status/status-messages.js';
+import { StatusReporter } from './status/status-reporter.js';
+import { WorkerActivity } from './status/worker-activity.js';
 import type { SubscriptionHandle } from './subscription-handle.js';
 import { SubscriptionRunner } from './subscription-runner.js';
 import { TelemetryHost } from './hooks/telemetry-host.js';
@@ -53,6 +57,10 @@ export interface RuntimeInternals {
   /** Includes the handlers of the extensions that have started. */
   readonly startPlan: () => StartPlan;
   readonly runners: () => readonly SubscriptionRunner[];
+  /** The first call starts the recording. */
+  readonly activity: () => WorkerActivity;
+  /** Undefined without the `status` option. */
+  readonly statusReporter: () => StatusReporter | undefined;
   readonly resolvers: SharedResolvers;
   /** Objects that higher layers register, so that they can find them by runtime. */
   readonly services: Set<object>;
@@ -125,6 +133,8 @@ export class Runtime {
   readonly #startingExtensions = new Map<RuntimeExtension, Promise<void>>();
   readonly #relay: OutboxRelay | undefined;
   readonly #settleClosed: Deferred = deferred();
+  #activity: WorkerActivity | undefined;
+  #status: StatusReporter | undefined;
   #draining: Promise<DrainReport> | undefined;
   #shutdown: Shutdown | undefined;
   /** Stops waiting for the subscription that is being opened. They open one at a time. */
@@ -141,6 +151,8 @@ export class Runtime {
       facts: { recordsAttempts: plan.options.attemptStore !== undefined },
       startPlan: () => this.#plan,
       runners: () => this.#runners,
+      activity: () => (this.#activity ??= new WorkerActivity(() => this.#runners, clock, plan.fullName)),
+      statusReporter: () => this.#status,
       resolvers: new SharedResolvers(),
       services: new Set(),
       extend: (create) => this.#extend(create),
@@ -271,13 +283,16 @@ export class Runtime {
     try {
       const { transport, logger } = this.#plan.options;
       await this.#steps.beforeOpen?.();
-      transport.observe?.({ logger, stalled: (stall) => this.#stalls.stalled(stall) });
+      transport.observe?.({ logger, stalled: (stall) => this.#transportStalled(stall) });
+      this.#openStatusChannel();
       await this.#bindClasses();
       await this.#openAttemptStore();
       await this.#openTables();
       const transactional = this.#plan.plans.find((plan) => plan.transactional !== undefined);
       if (transactional !== undefined) await this.#transactions.check(transactional.name);
       for (const plan of this.#plan.plans) this.#runners.push(await this.#open(plan, { isInternal: false }));
+      if (this.#status !== undefined) await this.#status.commands.ready;
+      this.#observeNewRunners();
       const control = this.#control();
       this.#telemetry.start(control);
       await this.#plugins.start(control);
@@ -293,6 +308,7 @@ export class Runtime {
     const { beforeDeliveries } = this.#steps;
     if (beforeDeliveries === undefined) for (const runner of runners) runner.start();
     this.#relay?.start();
+    this.#status?.enter('running');
     this.#plan.options.logger.info('runtime started', {
       transport: this.#plan.options.transport.name,
       handlers: this.#plan.plans.map(({ name }) => name),
@@ -307,6 +323,27 @@ export class Runtime {
       throw error;
     }
     if (this.state === 'running') for (const runner of runners) runner.start();
+  }
+
+  #openStatusChannel(): void {
+    if (this.#plan.options.status === false) return;
+    const { runners, activity } = this[INTERNALS];
+    const health = { stalls: () => this.stalls(), outboxHealth: () => this.outboxHealth() };
+    this.#status = new StatusReporter(this.#plan, { runners, activity: activity(), ...health });
+  }
+
+  /** The status channel logs its own failures. They stop no message, so they must not fail the health check. */
+  #transportStalled(stall: Stall): () => void {
+    const { options, fullName } = this.#plan;
+    const topic = options.status !== false && stall.topic !== undefined && withoutPartition(stall.topic);
+    const isStatusChannel = topic !== false && [STATUS_TOPIC, CONTROL_TOPIC].some((name) => fullName(name) === topic);
+    return isStatusChannel ? () => undefined : this.#stalls.stalled(stall);
+  }
+
+  #observeNewRunners(): void {
+    this.#activity?.watchNewRunners();
+    this.#status?.commands.applyPauses();
+    this.#status?.publish();
   }
 
   async #whileStarting<T>(work: () => Promise<T>): Promise<T> {
@@ -351,6 +388,7 @@ export class Runtime {
     // No await from the last state check on: a drain sees either all of the extension or none of it.
     this.#runners.push(...runners);
     this.#extensions.push(extension);
+    this.#observeNewRunners();
     for (const runner of runners) runner.start();
     extension.start();
   }
@@ -467,6 +505,7 @@ export class Runtime {
     this.#shutdown = shutdown;
     this.#cancelOpen?.(new Error('the runtime is shutting down'));
     this.#telemetry.drain();
+    this.#status?.enter('draining');
     const handled = Promise.all([
       this.#plugins.drain(),
       ...this.#runners.map((runner) => runner.drain(deadlineMs)),
@@ -505,11 +544,14 @@ export class Runtime {
     const closePort = (port: string, close: () => Promise<void>): Promise<boolean> =>
       shutdown.close(port, () => this.#calls.run(`closing the ${port}`, close, `the ${port}`));
     this.#stalls.close();
+    this.#activity?.close();
+    const lastReport = this.#status?.close();
     await closeHandlers(shutdown, this.#runners, this.#extensions);
     await shutdown.close('extension', () => Promise.allSettled(this.#startingExtensions.values()));
     // Do not wait for publishes past the deadline. The next leader repeats them.
     if (this.#relay !== undefined) await endsWithin(clock, this.#relay.drain(), ABORT_GRACE_MS, shutdown.forced);
     await shutdown.close('publishers', () => this.#publishers.close());
+    if (lastReport !== undefined) await shutdown.close('status channel', () => lastReport);
     if (!(await closePort('transport', () => transport.close())))
       await shutdown.close('transport', () => this.#destroyTransport());
     if (attemptStore !== undefined) await closePort('attempt store', () => attemptStore.close());

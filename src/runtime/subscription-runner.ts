@@ -13,6 +13,9 @@ export class SubscriptionRunner {
   readonly plan: HandlerPlan;
   readonly #pipeline: Pipeline;
   #drained: Promise<void> | undefined;
+  #isStarted = false;
+  #hasLocalPause = false;
+  #hasSharedPause = false;
 
   constructor(plan: HandlerPlan, subscription: Subscription, context: RunnerContext) {
     this.plan = plan;
@@ -21,6 +24,7 @@ export class SubscriptionRunner {
 
   start(): void {
     const { subscription, stalls, connections, scheduler, loop } = this.#pipeline;
+    this.#isStarted = true;
     subscription.onState((change) => {
       stalls.stateChanged(change);
       // The broker sends the messages of a standby consumer to the new active consumer.
@@ -31,12 +35,20 @@ export class SubscriptionRunner {
   }
 
   pause(): void {
-    if (this.#pipeline.pauses.set('operator', true)) this.#pipeline.outage.releaseProbes();
-    this.#pipeline.limiter?.activity();
+    this.#hasLocalPause = true;
+    this.#updatePause();
   }
 
   resume(): void {
-    if (this.#pipeline.pauses.set('operator', false)) this.#pipeline.loop.wake();
+    this.#hasLocalPause = false;
+    this.#updatePause();
+  }
+
+  /** The pause of all workers. It is separate, so that a `resume()` in the application cannot lift it. */
+  setSharedPause(isPaused: boolean): void {
+    if (isPaused === this.#hasSharedPause) return;
+    this.#hasSharedPause = isPaused;
+    this.#updatePause();
   }
 
   blockedKeys(): readonly BlockedKey[] {
@@ -116,6 +128,14 @@ export class SubscriptionRunner {
     const { calls, subscription, logger } = this.#pipeline;
     const closing = `closing subscription ${this.plan.spec.subscription}`;
     await calls.run(closing, () => subscription.close()).finally(() => logger.close());
+  }
+
+  #updatePause(): void {
+    const { pauses, outage, limiter, loop } = this.#pipeline;
+    if (this.#hasLocalPause || this.#hasSharedPause) {
+      if (pauses.set('operator', true)) outage.releaseProbes();
+      limiter?.activity();
+    } else if (pauses.set('operator', false) && this.#isStarted) loop.wake();
   }
 
   #degradedReason(blocked: number): string | undefined {

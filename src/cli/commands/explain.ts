@@ -3,8 +3,10 @@ import { basename } from 'node:path';
 import type { Command } from 'commander';
 import { planApplication } from '../../operations/application-plan.js';
 import { asyncApiDocument } from '../../operations/asyncapi.js';
+import { deployedTopic } from '../../operations/config.js';
 import { WorkflowHandlers } from '../../operations/workflow-handlers.js';
 import { explain } from '../../runtime/explain.js';
+import { CONTROL_TOPIC, STATUS_TOPIC } from '../../runtime/status/status-messages.js';
 import type { Cli } from '../cli.js';
 import { readManifest } from '../manifest.js';
 
@@ -31,6 +33,11 @@ export function addExplainCommand(program: Command, cli: Cli): void {
       const flows = workflows.map(
         ({ name, version, topic }) => `workflow ${name}, version ${version}: events on ${topic}`,
       );
-      cli.report({ handlers, workflows }, () => cli.out.text([text, '', ...flows].join('\n').trim()));
+      const [statusTopic, controlTopic] = [STATUS_TOPIC, CONTROL_TOPIC].map((name) => deployedTopic(config, name));
+      const status = config.status ? { statusTopic, controlTopic } : undefined;
+      const channel = status ? [`status: reports on ${statusTopic}, commands on ${controlTopic}`] : [];
+      cli.report({ handlers, workflows, status }, () =>
+        cli.out.text([text, '', ...flows, ...channel].join('\n').trim()),
+      );
     });
 }

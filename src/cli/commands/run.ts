@@ -11,6 +11,7 @@ import type { Cli } from '../cli.js';
 import { withDevDashboard } from '../dev-dashboard.js';
 import { CliError, EXIT } from '../exit-codes.js';
 import { jsonLogger, readableLogger } from '../logs.js';
+import { readManifest } from '../manifest.js';
 
 interface RunOptions {
   readonly health: boolean;
@@ -54,7 +55,9 @@ async function run(cli: Cli, modules: readonly string[], options: RunOptions): P
   const added = [drainOnSignals({}, cli.host.signals), ...healthPlugins(config, options)];
   const plugins = [...own, ...added.filter(({ name }) => !own.some((plugin) => plugin.name === name))];
   const logger = options.pretty === true ? readableLogger(cli, 'debug') : (config.logger ?? jsonLogger(cli));
-  const worker = { ...config, plugins, logger, drainDeadlineMs: options.drainDeadline ?? config.drainDeadlineMs };
+  const status = config.status === true ? { version: readManifest(cli.host.cwd).version || undefined } : config.status;
+  const drainDeadlineMs = options.drainDeadline ?? config.drainDeadlineMs;
+  const worker = { ...config, plugins, logger, status, drainDeadlineMs };
   const { runtime } = await startApplication(worker, await cli.transport({})).catch((error: unknown) => {
     // A signal drained the runtime while the workflows were starting.
     const isDrained = error instanceof PulseworkError && error.code === 'ILLEGAL_STATE';

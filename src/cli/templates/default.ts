@@ -18,6 +18,7 @@ export default defineConfig({
   workflows: { store: workflowStore, definitions: [Shipping] },
   resolve: inversifyResolver(container),
   telemetry: openTelemetry({ meterProvider }),
+  status: true,
   health: { metrics: scrapeMetrics },
   onStop: () => pool?.end(),
 });

@@ -5,7 +5,7 @@ const SOURCES = {
   'pulsework.config.ts': `import { defineConfig } from 'pulsework/operations';
 import { charge } from './src/billing.js';
 
-export default defineConfig({ handlers: [charge] });
+export default defineConfig({ handlers: [charge], status: true });
 `,
   'src/billing.ts': `import { defineHandler, poison, success, topic } from 'pulsework';
 import { z } from 'zod';

@@ -1,5 +1,7 @@
 // Tells the browser which dashboard it has signed in to.
 import { VERSION } from '../../core/base/version.js';
+import { brokerProbe } from '../../operations/monitor/broker-probe.js';
+import type { CachedRead } from '../../operations/monitor/cached-read.js';
 import type { DashboardContext } from '../context.js';
 import { read, type Route } from '../route.js';
 
@@ -12,11 +14,21 @@ export interface Session {
   readonly processId: number;
   readonly version: string;
   readonly nowMs: number;
+  readonly broker: 'connecting' | 'connected' | 'unreachable';
 }
 
-export function sessionRoutes({ readOnly, config, clock, startPlan }: DashboardContext): Route[] {
+export function probeOf({ transport, clock, startPlan }: DashboardContext): CachedRead<true> {
+  return brokerProbe(transport, clock, startPlan().options.namespace);
+}
+
+export function sessionRoutes({ readOnly, config, clock, startPlan, runtime, service }: DashboardContext): Route[] {
   const { namespace, environment } = startPlan().options;
   const { host, processId } = environment;
   const session = { readOnly, standalone: config !== undefined, namespace, host, processId, version: VERSION };
-  return [read('session', (): Session => ({ ...session, nowMs: clock.now() }))];
+  const brokerState = async (): Promise<Session['broker']> => {
+    const { value, error } = await service(probeOf).get();
+    if (error !== undefined || runtime.stalls().some(({ kind }) => kind === 'connection')) return 'unreachable';
+    return value === undefined ? 'connecting' : 'connected';
+  };
+  return [read('session', async (): Promise<Session> => ({ ...session, broker: await brokerState(), nowMs: clock.now() }))];
 }

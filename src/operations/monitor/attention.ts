@@ -1,18 +1,25 @@
 // Lists the problems of an application, most serious first.
 import { localName } from '../../core/message/topic-name.js';
 import type { OutboxHealth, StallHealth } from '../../ports/runtime-view.js';
+import type { KnownWorker } from '../workers/worker-watch.js';
 import type { ReadResult } from './cached-read.js';
 import { countOf } from './handler-status.js';
-import type { AttentionItem, DeadLetterCount, HandlerSummary, WorkflowProblem } from './types.js';
+import type { AttentionItem, DeadLetterCount, HandlerSummary, WorkerScope, WorkflowProblem } from './types.js';
 
 export interface AttentionFacts {
   readonly handlers: readonly HandlerSummary[];
   readonly stalls: readonly StallHealth[];
-  readonly outbox: OutboxHealth | undefined;
+  readonly outbox: Pick<OutboxHealth, 'reason' | 'refused'> | undefined;
+  readonly workerScope: WorkerScope;
+  readonly workers: readonly KnownWorker[];
+  /** Why the broker does not answer this process. */
+  readonly connectionError: string | undefined;
+  /** Why the reports of the workers cannot be read. */
+  readonly statusError: string | undefined;
   readonly brokerError: string | undefined;
   readonly deadLetters: ReadResult<readonly DeadLetterCount[] | undefined>;
   readonly workflows: ReadResult<readonly WorkflowProblem[]>;
-  /** The reason of a handler's latest permanent failure in this worker. */
+  /** The reason of a handler's latest permanent failure. */
   readonly finalFailureOf: (handler: string) => string | undefined;
   /** Redacts a text that belongs to no single handler. */
   readonly shown: (text: string) => string;
@@ -37,6 +44,7 @@ export function attentionItems(facts: AttentionFacts): AttentionItem[] {
     ...stallItems(shared, facts),
     ...readErrorItems(facts),
     ...facts.handlers.flatMap(handlerItem).filter(({ cause }) => !reasons.has(shown(cause))),
+    ...workerItems(facts),
     ...outboxItems(facts),
     ...(facts.workflows.value ?? []).map(workflowItem),
     ...(facts.deadLetters.value ?? []).flatMap((queue) => deadLetterItem(queue, facts)),
@@ -44,19 +52,23 @@ export function attentionItems(facts: AttentionFacts): AttentionItem[] {
   return items.sort((a, b) => Number(b.level === 'error') - Number(a.level === 'error'));
 }
 
-function stallItems(stalls: readonly StallHealth[], { shown }: AttentionFacts): AttentionItem[] {
+function stallItems(stalls: readonly StallHealth[], { shown, workerScope }: AttentionFacts): AttentionItem[] {
   const items = Object.entries(STALL_TITLES).flatMap(([kind, title]): AttentionItem | [] => {
     const [first, ...others] = new Set(stalls.filter((stall) => stall.kind === kind).map(({ reason }) => reason));
     if (first === undefined) return [];
     const cause = shown(first) + (others.length === 0 ? '' : ` (and ${others.length} more)`);
-    return { id: `stall ${kind}`, level: 'error', title, cause, scope: 'worker' };
+    return { id: `stall ${kind}`, level: 'error', title, cause, scope: workerScope };
   });
   return items.filter((item) => items.find(({ cause }) => cause === item.cause) === item);
 }
 
-function readErrorItems({ brokerError, deadLetters, workflows, stalls, shown }: AttentionFacts): AttentionItem[] {
-  const isConnected = !stalls.some(({ kind }) => kind === 'connection');
+function readErrorItems(facts: AttentionFacts): AttentionItem[] {
+  const { connectionError, statusError, brokerError, deadLetters, workflows, stalls, shown } = facts;
+  const hasStall = stalls.some(({ kind }) => kind === 'connection');
+  const isConnected = !hasStall && connectionError === undefined;
   return Object.entries({
+    'The broker is unreachable': hasStall ? undefined : connectionError,
+    'Cannot read the status of the workers': isConnected ? statusError : undefined,
     'Cannot read statistics from the broker': isConnected ? brokerError : undefined,
     'Cannot count dead letters': isConnected && brokerError === undefined ? deadLetters.error : undefined,
     'Cannot read the workflow store': workflows.error,
@@ -71,9 +83,35 @@ function handlerItem({ name, status: { level, label, cause = '', scope } }: Hand
   return [{ id: `handler ${name}`, level, title, cause, scope, target: { view: 'handler', handler: name } }];
 }
 
+function workerItems({ workers, connectionError }: AttentionFacts): AttentionItem[] {
+  // No report arrives while this process is disconnected.
+  if (connectionError !== undefined) return [];
+  const missing = workers.filter(({ isMissing }) => isMissing);
+  const uncontrolled = workers.filter(({ isMissing, report }) => !isMissing && report.controlError !== undefined);
+  const item = (id: string, affected: readonly KnownWorker[], title: string, cause: string): AttentionItem[] => {
+    const example = `${affected.length > 1 ? 'For example, ' : ''}${affected[0]?.report.id} ${cause}`;
+    const fixed = { level: 'warning', scope: 'workers', target: { view: 'workers' } } as const;
+    return affected.length === 0 ? [] : [{ id, title, cause: example, ...fixed }];
+  };
+  return [
+    ...item(
+      'missing workers',
+      missing,
+      `${countOf(missing.length, 'worker is', 'workers are')} missing`,
+      'stopped reporting without a graceful shutdown.',
+    ),
+    ...item(
+      'uncontrolled workers',
+      uncontrolled,
+      `${countOf(uncontrolled.length, 'worker receives', 'workers receive')} no commands`,
+      `cannot read the pause state: ${uncontrolled[0]?.report.controlError}`,
+    ),
+  ];
+}
+
 function outboxItems({ outbox, shown }: AttentionFacts): AttentionItem[] {
   if (outbox === undefined || (outbox.reason === undefined && outbox.refused === 0)) return [];
-  const rejected = `${countOf(outbox.refused, 'rejected message needs', 'rejected messages need')} manual intervention.`;
+  const rejected = `${countOf(outbox.refused, 'rejected message needs', 'rejected messages need')} manual intervention. Run "pulsework outbox list".`;
   const cause = shown(outbox.reason ?? rejected);
   return [{ id: 'outbox', level: 'error', title: 'The outbox cannot publish', cause, scope: 'application' }];
 }
@@ -89,7 +127,7 @@ function workflowItem({ workflow, status, count, isCapped, reason }: WorkflowPro
   };
 }
 
-function deadLetterItem(queue: DeadLetterCount, { finalFailureOf }: AttentionFacts): AttentionItem[] {
+function deadLetterItem(queue: DeadLetterCount, { finalFailureOf, workerScope }: AttentionFacts): AttentionItem[] {
   const { topic, subscription, handlers, count = 0 } = queue;
   if (count === 0) return [];
   const handler = handlers.length === 1 ? handlers[0] : undefined;
@@ -99,7 +137,7 @@ function deadLetterItem(queue: DeadLetterCount, { finalFailureOf }: AttentionFac
       id: `dead-letters ${topic} ${subscription}`,
       level: 'warning',
       title: `${handler ?? localName(topic)}: ${countOf(count, 'dead letter')}`,
-      cause: reason === undefined ? `Open ${localName(topic)} to see the errors.` : `Latest in this worker: ${reason}`,
+      cause: reason === undefined ? `Open ${localName(topic)} to see the errors.` : `${workerScope === 'worker' ? 'Latest in this worker' : 'For example'}: ${reason}`,
       scope: 'subscription',
       target: { view: 'dead-letters', handler },
     },

@@ -83,6 +83,8 @@ export class BrokerSurvey {
       retryBacklog: retries && sum(retries.map(({ parts }) => backlogOf(parts, retry.spec.subscription))),
       publishedPerSecond: sumIfKnown(sources.map(({ topic }) => this.publishedPerSecond.get(topic))),
       deliveredPerSecond: sumIfKnown(delivered),
+      retriedPerSecond: retries && sumIfKnown(retries.map(({ topic }) => this.publishedPerSecond.get(topic))),
+      ackMarker: sumIfKnown(own.map(({ lastAckedTimestamp }) => lastAckedTimestamp)),
       // A pattern without topics has no consumers, even if a worker runs.
       consumers: sources.length === 0 ? undefined : consumersOf(own),
       isMissing: spec.pattern === undefined && sources.some(({ parts }) => subscriptionsOf(parts, name).length === 0),

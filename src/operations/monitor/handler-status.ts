@@ -1,38 +1,90 @@
 // Picks the most serious condition of a handler and explains its cause.
 import { durationText } from '../../core/base/duration-text.js';
 import { minutes, seconds } from '../../core/base/options.js';
-import type { HandlerStatus, SubscriptionFigures, SubscriptionPoint, WorkerFigures } from './types.js';
+import type { OutcomeCounts } from '../../runtime/hooks/run-meter.js';
+import type { SharedPause } from '../../runtime/status/pause-state.js';
+import type { HandlerSource } from './combined-figures.js';
+import type { HandlerStatus, SubscriptionFigures, SubscriptionPoint, WorkerFigures, WorkerScope } from './types.js';
 
 const FAILING_SHARE = 0.1;
+/** Deferrals also pass through a retry topic, so only a large share indicates failures. */
+const RETRIED_SHARE = 0.9;
 const TREND_WINDOW_MS = seconds(30);
+const UNACKED_WINDOW_MS = seconds(20);
 const MIN_GROWTH = 100;
 const LONG_RUN_MS = minutes(5);
 
 export interface StatusFacts {
+  readonly sources: readonly HandlerSource[];
+  /** The combined figures of `sources`. */
   readonly worker: WorkerFigures | undefined;
+  readonly workerScope: WorkerScope;
+  /** Whether a worker that runs the handler and reports its status would be among the `sources`. */
+  readonly knowsAllWorkers: boolean;
+  readonly pause: SharedPause | undefined;
   readonly subscription: SubscriptionFigures | undefined;
   readonly history: readonly SubscriptionPoint[];
+}
+
+type Condition = Omit<HandlerStatus, 'scope'> | undefined;
+type Figures = Pick<WorkerFigures, 'health' | 'lastMinute' | 'perSecond'>;
+
+interface Failures {
   readonly lastFailure: string | undefined;
   /** The failure of one blocked key. */
   readonly blockedBy: string | undefined;
 }
 
-type Condition = Omit<HandlerStatus, 'scope'> | undefined;
-
 export function handlerStatus(facts: StatusFacts): HandlerStatus {
-  const { worker, subscription } = facts;
-  const local = worker && (stopped(worker, facts) ?? failingCondition(worker, facts));
+  const { worker, subscription, workerScope: scope, knowsAllWorkers } = facts;
+  const reported = workersCondition(facts);
   const shared = subscription && sharedCondition(subscription, facts);
-  if (local !== undefined && (local.level === 'error' || shared?.level !== 'error'))
-    return { ...local, scope: 'worker' };
+  if (reported !== undefined && (reported.level === 'error' || shared?.level !== 'error')) return { ...reported, scope };
   if (shared !== undefined) return { ...shared, scope: 'subscription' };
-  if (worker !== undefined) return { level: 'ok', label: 'Running', cause: worker.health.reason, scope: 'worker' };
-  return subscription?.consumers === undefined
-    ? { level: 'unknown', label: 'Unknown', scope: 'subscription' }
-    : { level: 'ok', label: 'Connected', scope: 'subscription' };
+  if (worker !== undefined) return { level: 'ok', label: 'Running', cause: worker.health.reason, scope };
+  if (subscription?.consumers !== undefined) return { level: 'ok', label: 'Connected', scope: 'subscription' };
+  return knowsAllWorkers
+    ? { level: 'error', label: 'No workers', cause: 'No worker that reports its status runs the handler.', scope }
+    : { level: 'unknown', label: 'Unknown', scope: 'subscription' };
 }
 
-function stopped({ health }: WorkerFigures, { lastFailure, blockedBy }: StatusFacts): Condition {
+/** Sorts errors first, then failing handlers, then the other warnings. */
+export function byUrgency(a: { readonly status: HandlerStatus }, b: { readonly status: HandlerStatus }): number {
+  const rank = ({ level, label }: HandlerStatus): number =>
+    label === 'Failing' ? 1 : { error: 0, warning: 2, unknown: 3, ok: 4 }[level];
+  return rank(a.status) - rank(b.status);
+}
+
+function workersCondition({ sources, worker, pause }: StatusFacts): Condition {
+  const conditionOf = (figures: Figures, reports: readonly HandlerSource[]): Condition => {
+    const failures = failuresOf(reports);
+    return stopped(figures, failures) ?? failingCondition(figures, failures);
+  };
+  const combined = worker && conditionOf(worker, sources);
+  if (pause !== undefined && combined?.level !== 'error') return pausedCondition(pause, sources);
+  const each = sources.map((source) => conditionOf(source, [source]));
+  // The sums can hide one broken worker among many.
+  const condition = combined ?? each.find((one) => one?.label === 'Failing');
+  const affected = sources.filter((_, at) => each[at]?.label === condition?.label);
+  if (condition === undefined || affected.length === 0 || affected.length === sources.length) return condition;
+  const share = `On ${affected.length} of ${sources.length} workers, such as ${affected[0]?.worker}`;
+  return { ...condition, cause: `${share}: ${condition.cause}` };
+}
+
+function failuresOf(sources: readonly HandlerSource[]): Failures {
+  const latest = sources.flatMap(({ recentFailures }) => recentFailures[0] ?? []).sort((a, b) => b.atMs - a.atMs);
+  const blocked = sources.find(({ blockedKeys }) => blockedKeys.rows.length > 0);
+  return { lastFailure: latest[0]?.reason, blockedBy: blocked?.blockedKeys.rows[0]?.reason };
+}
+
+function pausedCondition({ reason }: SharedPause, sources: readonly HandlerSource[]): Condition {
+  const active = sources.filter(({ health }) => !health.pausedBy.includes('operator')).length;
+  const doubt = active === 0 ? '' : ` ${countOf(active, 'worker has', 'workers have')} not confirmed the pause.`;
+  const cause = `An operator paused the handler.${doubt}${reason ? ` Reason: ${reason}` : ''}`;
+  return { level: 'warning', label: 'Paused', cause };
+}
+
+function stopped({ health }: Figures, { lastFailure, blockedBy }: Failures): Condition {
   const { state, reason, pausedBy, dependenciesDown, blocked, fullKey } = health;
   if (state === 'draining') return { level: 'warning', label: 'Draining', cause: 'The worker is shutting down.' };
   if (dependenciesDown.length > 0) {
@@ -53,7 +105,7 @@ function stopped({ health }: WorkerFigures, { lastFailure, blockedBy }: StatusFa
     return { level: 'error', label: 'Stalled', cause: fullKey === undefined ? reason : `${reason}: ${fullKey}` };
   // The other pauses are backpressure. They make the handler degraded if they last.
   if (pausedBy.includes('operator'))
-    return { level: 'warning', label: 'Paused', cause: 'An operator paused the handler in this worker.' };
+    return { level: 'warning', label: 'Paused', cause: 'The handler was paused inside the worker.' };
   return undefined;
 }
 
@@ -64,10 +116,11 @@ function blockedText({ blocked, pausedBy }: WorkerFigures['health'], hasKeys: bo
   return sentences.join(' ');
 }
 
-function failingCondition({ health, lastMinute }: WorkerFigures, { lastFailure }: StatusFacts): Condition {
-  const failures = lastMinute.retried + lastMinute.failed;
-  const runs = failures + lastMinute.succeeded + lastMinute.skipped + lastMinute.deferred;
-  if (failures > 0 && failures >= FAILING_SHARE * runs) {
+function failingCondition({ health, lastMinute, perSecond }: Figures, { lastFailure }: Failures): Condition {
+  const [failures, runs] = failuresAndRuns(lastMinute);
+  const [failureRate, runRate] = failuresAndRuns(perSecond);
+  // The rates show a new failure before it makes up a tenth of the minute.
+  if (failures > 0 && (failures >= FAILING_SHARE * runs || failureRate > FAILING_SHARE * runRate)) {
     const cause = `${failures.toLocaleString('en-US')} of ${countOf(runs, 'run')} failed in the last minute.`;
     return { level: 'warning', label: 'Failing', cause: withError(cause, lastFailure) };
   }
@@ -75,6 +128,10 @@ function failingCondition({ health, lastMinute }: WorkerFigures, { lastFailure }
   if (oldestRunMs < LONG_RUN_MS) return undefined;
   const age = durationText(oldestRunMs - (oldestRunMs % minutes(1)));
   return { level: 'warning', label: 'Slow', cause: `A run started ${age} ago. Set "timeoutMs" to limit runs.` };
+}
+
+function failuresAndRuns({ retried, failed, succeeded, skipped, deferred }: OutcomeCounts): [number, number] {
+  return [retried + failed, retried + failed + succeeded + skipped + deferred];
 }
 
 function sharedCondition(subscription: SubscriptionFigures, { worker, history }: StatusFacts): Condition {
@@ -89,7 +146,8 @@ function sharedCondition(subscription: SubscriptionFigures, { worker, history }:
     const cause = 'The subscription does not exist. Start a worker, or check the namespace and PULSAR_ADMIN_URL.';
     return { level: 'error', label: 'Not subscribed', cause };
   }
-  if (consumers?.length !== 0) return noProgress(history, delayed) ?? fallingBehind(history);
+  if (consumers?.length !== 0)
+    return noProgress(history, delayed) ?? noAcks(history) ?? allRetried(history) ?? fallingBehind(history);
   return { level: 'error', label: 'No consumers', cause: 'No worker is connected to the subscription.' };
 }
 
@@ -102,6 +160,29 @@ function noProgress(history: readonly SubscriptionPoint[], delayed: number): Con
   const cause =
     'The backlog is not shrinking, and nothing is being delivered. The workers may be paused, blocked or waiting to retry; check their logs.';
   return { level: 'warning', label: 'No progress', cause };
+}
+
+/** Deliveries must recur, so that one long run does not count. */
+function noAcks(history: readonly SubscriptionPoint[]): Condition {
+  const { atMs: endMs = 0, ackMarker, backlog = 0 } = history.at(-1) ?? {};
+  const from = history.findLastIndex((point) => point.ackMarker !== ackMarker || point.deliveredPerSecond === undefined);
+  const [first, second] = history.slice(from + 1).filter(({ deliveredPerSecond = 0 }) => deliveredPerSecond > 0);
+  if (ackMarker === undefined || backlog === 0 || first === undefined || second === undefined) return undefined;
+  if (endMs - first.atMs < UNACKED_WINDOW_MS) return undefined;
+  const cause = `The broker delivers messages, but none was acknowledged for ${durationText(seconds(Math.floor((endMs - first.atMs) / 1_000)))}. The runs fail or take longer than that; check the workers' logs.`;
+  return { level: 'warning', label: 'Failing', cause };
+}
+
+/** A failed message that moves to the retry topic is acknowledged, so `noAcks` misses it. */
+function allRetried(history: readonly SubscriptionPoint[]): Condition {
+  const endMs = history.at(-1)?.atMs ?? 0;
+  const from = history.findLastIndex(({ atMs }) => endMs - atMs >= UNACKED_WINDOW_MS);
+  const total = (rate: 'deliveredPerSecond' | 'retriedPerSecond'): number =>
+    history.slice(from + 1).reduce((sum, point) => sum + (point[rate] ?? 0), 0);
+  const delivered = total('deliveredPerSecond');
+  if (from < 0 || delivered === 0 || total('retriedPerSecond') < RETRIED_SHARE * delivered) return undefined;
+  const cause = "The retry topic receives about as many messages as the broker delivers; check the workers' logs.";
+  return { level: 'warning', label: 'Failing', cause };
 }
 
 /** Both halves of the window must show growth, so that a single burst does not count. */

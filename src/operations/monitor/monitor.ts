@@ -1,20 +1,19 @@
-// Combines the figures of this worker, the broker and the workflow store. Only a request causes remote reads.
+// Combines the figures of the workers, the broker and the workflow store. Only a request causes remote reads.
 import { seconds } from '../../core/base/options.js';
-import type { Clock, Timer } from '../../ports/clock.js';
-import type { RuntimeView } from '../../ports/runtime-view.js';
+import type { Clock } from '../../ports/clock.js';
 import { explainHandler } from '../../runtime/explain/explanation.js';
 import { topologyOf } from '../../runtime/explain/topology.js';
 import type { HandlerPlan } from '../../runtime/plan/handler-plan.js';
 import type { StartPlan } from '../../runtime/plan/start-checks.js';
+import { HISTORY_MS, SAMPLE_MS } from '../../runtime/status/handler-activity.js';
+import { redactedText } from '../../runtime/status/shown-text.js';
 import type { SubscriptionRunner } from '../../runtime/subscription-runner.js';
 import { EVENT_SUBSCRIPTION, eventTopicName } from '../../workflow/events/event-message.js';
 import { attentionItems } from './attention.js';
 import { BrokerSurvey, countDeadLetters, sumIfKnown } from './broker-survey.js';
-import { CachedRead } from './cached-read.js';
-import { HISTORY_MS, HandlerActivity, SAMPLE_MS } from './handler-activity.js';
-import { blockedKeys, waitingRetries } from './handler-controls.js';
-import { handlerStatus } from './handler-status.js';
-import { redactedText } from './shown-text.js';
+import { CachedRead, type ReadResult } from './cached-read.js';
+import { combinedFigures, combinedLists } from './combined-figures.js';
+import { byUrgency, handlerStatus } from './handler-status.js';
 import { statsReader, type ReadStats } from './topic-stats.js';
 import type {
   Coverage,
@@ -23,24 +22,37 @@ import type {
   HandlerSummary,
   Overview,
   SubscriptionPoint,
+  WorkerList,
   WorkflowProblem,
 } from './types.js';
+import { workerRows } from './worker-rows.js';
+import { localSnapshot, type AllWorkers, type LocalWorker, type WorkerSnapshot } from './worker-sources.js';
 
 const REFRESH_MS = seconds(3);
 /** Larger applications are refreshed less often, which limits the load on the worker and the broker. */
 const REFRESH_MS_PER_TOPIC = 200;
 const MAX_REFRESH_MS = seconds(30);
-const NO_ROWS = { total: 0, rows: [] } as const;
 
 export interface MonitorOptions {
   /** The current handlers, whether or not they run in this process. */
   readonly application: () => StartPlan;
   readonly runners: () => readonly SubscriptionRunner[];
   /** Undefined if this process is not a worker. */
-  readonly worker: Pick<RuntimeView, 'stalls' | 'outboxHealth'> | undefined;
+  readonly worker: LocalWorker | undefined;
+  /** Set if the workers report their status. */
+  readonly allWorkers?: AllWorkers | undefined;
+  /** Has an error while the broker is unreachable. */
+  readonly probe?: CachedRead<true> | undefined;
   /** Used if the broker's statistics are not available. */
   readonly countDeadLetters: () => Promise<readonly Omit<DeadLetterCount, 'handlers'>[]>;
   readonly workflowProblems: () => Promise<readonly WorkflowProblem[]>;
+}
+
+interface Readings {
+  readonly survey: ReadResult<BrokerSurvey>;
+  readonly deadLetters: ReadResult<readonly DeadLetterCount[] | undefined>;
+  readonly snapshot: WorkerSnapshot;
+  readonly connectionError: string | undefined;
 }
 
 export class Monitor {
@@ -50,12 +62,9 @@ export class Monitor {
   readonly #survey: CachedRead<BrokerSurvey>;
   readonly #deadLetters: CachedRead<readonly DeadLetterCount[] | undefined>;
   readonly #workflows: CachedRead<readonly WorkflowProblem[]>;
-  readonly #activities: Map<string, HandlerActivity> = new Map();
   readonly #histories: Map<string, readonly SubscriptionPoint[]> = new Map();
   readonly #closing: AbortController = new AbortController();
   #lastSurvey: BrokerSurvey | undefined;
-  #sampledMs: number;
-  #timer: Timer | undefined;
 
   /** Create it before the first delivery. */
   constructor(options: MonitorOptions) {
@@ -65,7 +74,11 @@ export class Monitor {
     const brokerStats = typeof reader === 'function' ? 'available' : reader;
     this.#options = options;
     this.#clock = clock;
-    this.#coverage = { hasWorker: options.worker !== undefined, brokerStats };
+    this.#coverage = {
+      hasWorker: (options.worker ?? options.allWorkers) !== undefined,
+      workerScope: options.allWorkers === undefined ? 'worker' : 'workers',
+      brokerStats,
+    };
     this.#survey = new CachedRead(
       clock,
       () => this.#surveyBroker(read),
@@ -77,32 +90,31 @@ export class Monitor {
       (queues) => refreshMs(queues?.length),
     );
     this.#workflows = new CachedRead(clock, options.workflowProblems, () => SAMPLE_MS);
-    this.#sampledMs = clock.elapsedMs();
-    this.#watchRunners();
-    if (options.worker !== undefined) this.#timer = clock.setTimer(SAMPLE_MS, () => this.#sample());
+    options.worker?.activity();
   }
 
   async overview(): Promise<Overview> {
-    const results = await Promise.all([this.#survey.get(), this.#deadLetters.get(), this.#workflows.get()]);
-    const [survey, deadLetters, workflows] = results;
-    const { worker, application } = this.#options;
-    const { plans } = application();
-    this.#watchRunners();
-    const handlers = plans.map((plan) => this.#summary(plan, survey.value, deadLetters.value));
+    const [readings, workflows] = await Promise.all([this.#read(), this.#workflows.get()]);
+    const { survey, deadLetters, snapshot, connectionError } = readings;
+    const { plans } = this.#options.application();
+    const handlers = plans.map((plan) => this.#summary(plan, readings)).sort(byUrgency);
+    const finalFailureOf = (handler: string): string | undefined =>
+      plans
+        .flatMap((plan) => (plan.name === handler ? snapshot.sourcesOf(plan) : []))
+        .find(({ finalFailure }) => finalFailure !== undefined)?.finalFailure;
     const attention = attentionItems({
-      handlers,
-      stalls: worker?.stalls?.() ?? [],
-      outbox: worker?.outboxHealth?.(),
+      ...snapshot,
+      ...{ handlers, deadLetters, workflows, connectionError, finalFailureOf },
+      workerScope: this.#coverage.workerScope,
+      statusError: snapshot.error,
       brokerError: survey.error ?? survey.value?.errors.values().next().value,
-      deadLetters,
-      workflows,
-      finalFailureOf: (handler) => this.#activities.get(handler)?.lastReason('final'),
       shown: (text) => redactedText(text, plans),
     });
+    const isAwaited = (result: ReadResult<unknown>): boolean => !('value' in result || 'error' in result);
     return {
       ...this.#coverage,
       attention,
-      isLoading: results.some((result) => !('value' in result || 'error' in result)),
+      isLoading: snapshot.state === 'loading' || [survey, deadLetters, workflows].some(isAwaited),
       handlers,
       publishedPerSecond: Object.fromEntries(survey.value?.publishedPerSecond ?? []),
     };
@@ -113,75 +125,74 @@ export class Monitor {
     const { plans, options } = this.#options.application();
     const plan = plans.find((each) => each.name === name);
     if (plan === undefined) return undefined;
-    const [survey, deadLetters] = await Promise.all([this.#survey.get(), this.#deadLetters.get()]);
-    this.#watchRunners();
-    const [runner, activity, atMs] = [this.runner(name), this.#activities.get(name), this.#clock.now()];
-    const brokerError = survey.error ?? survey.value?.errors.get(name);
+    const readings = await this.#read();
+    const { survey, snapshot, connectionError } = readings;
+    const brokerError = connectionError ?? survey.error ?? survey.value?.errors.get(name) ?? snapshot.error;
     return {
       ...this.#coverage,
-      ...this.#summary(plan, survey.value, deadLetters.value),
-      atMs,
+      ...this.#summary(plan, readings),
+      ...combinedLists(snapshot.sourcesOf(plan)),
+      atMs: this.#clock.now(),
       policy: explainHandler(plan, { recordsAttempts: options.attemptStore !== undefined }),
       brokerError: brokerError && redactedText(brokerError, [plan]),
-      activity: activity?.points ?? [],
+      activity: snapshot.pointsOf(plan),
       subscriptionHistory: this.#histories.get(name) ?? [],
-      recentFailures: activity?.recentFailures() ?? [],
-      waitingRetries: runner === undefined ? NO_ROWS : waitingRetries(runner, atMs),
-      blockedKeys: runner === undefined ? NO_ROWS : blockedKeys(runner),
     };
   }
 
-  /** Undefined if the handler does not run in this process. */
-  runner(name: string): SubscriptionRunner | undefined {
-    return this.#options.runners().find(({ plan }) => plan.name === name);
+  async workers(): Promise<WorkerList> {
+    const [{ state, error, workers }, probe] = await Promise.all([this.#snapshot(), this.#options.probe?.get()]);
+    const { workerScope } = this.#coverage;
+    return { workerScope, isLoading: state === 'loading', error: probe?.error ?? error, workers: workerRows(workers) };
   }
 
   close(): void {
-    this.#timer?.cancel();
     this.#closing.abort();
   }
 
-  #summary(plan: HandlerPlan, survey?: BrokerSurvey, queues?: readonly DeadLetterCount[]): HandlerSummary {
+  async #read(): Promise<Readings> {
+    const [survey, deadLetters, probe, allWorkers] = await Promise.all([
+      this.#survey.get(),
+      this.#deadLetters.get(),
+      this.#options.probe?.get(),
+      this.#options.allWorkers?.snapshot(),
+    ]);
+    const snapshot = allWorkers ?? localSnapshot(this.#options.worker);
+    return { survey, deadLetters, snapshot, connectionError: probe?.error };
+  }
+
+  async #snapshot(): Promise<WorkerSnapshot> {
+    return this.#options.allWorkers?.snapshot() ?? localSnapshot(this.#options.worker);
+  }
+
+  #summary(plan: HandlerPlan, { survey, deadLetters, snapshot, connectionError }: Readings): HandlerSummary {
     const { name } = plan;
-    const [runner, activity] = [this.runner(name), this.#activities.get(name)];
-    const figures = { worker: activity?.figures(), subscription: survey?.subscriptions.get(name) };
-    const own = queues?.filter(({ handlers }) => handlers.includes(name));
+    const { workerScope } = this.#coverage;
+    const sources = snapshot.sourcesOf(plan);
+    const subscription = survey.value?.subscriptions.get(name);
+    const figures = { worker: combinedFigures(sources), pause: snapshot.pauseOf(plan), subscription };
+    const queues = deadLetters.value?.filter(({ handlers }) => handlers.includes(name));
+    const knowsAllWorkers = workerScope === 'workers' && snapshot.state === 'complete' && connectionError === undefined;
+    const history = this.#histories.get(name) ?? [];
     return {
-      ...describe(plan, activity?.outputs(this.#options.application().fullName) ?? []),
+      ...describe(
+        plan,
+        sources.flatMap(({ outputs }) => outputs),
+      ),
       ...figures,
-      deadLetters: own && sumIfKnown(own.map(({ count }) => count)),
-      status: handlerStatus({
-        ...figures,
-        history: this.#histories.get(name) ?? [],
-        lastFailure: activity?.lastReason('any'),
-        blockedBy: runner && blockedKeys(runner, 1).rows[0]?.reason,
-      }),
+      deadLetters: queues && sumIfKnown(queues.map(({ count }) => count)),
+      status: handlerStatus({ ...figures, sources, workerScope, knowsAllWorkers, history }),
     };
-  }
-
-  /** Workflows add handlers to a running worker. */
-  #watchRunners(): void {
-    for (const runner of this.#options.runners()) {
-      if (this.#activities.has(runner.plan.name)) continue;
-      const activity = new HandlerActivity(runner, this.#clock, this.#sampledMs);
-      this.#activities.set(runner.plan.name, activity);
-      runner.meter.listener = activity;
-    }
-  }
-
-  #sample(): void {
-    this.#watchRunners();
-    for (const activity of this.#activities.values()) activity.sample();
-    this.#sampledMs = this.#clock.elapsedMs();
-    this.#timer = this.#clock.setTimer(SAMPLE_MS, () => this.#sample());
   }
 
   async #surveyBroker(read: ReadStats | undefined): Promise<BrokerSurvey> {
     const survey = new BrokerSurvey(this.#options.application(), this.#lastSurvey);
     await survey.run(read, this.#options.runners());
-    for (const [name, { atMs, backlog, publishedPerSecond, deliveredPerSecond }] of survey.subscriptions) {
+    for (const [name, figures] of survey.subscriptions) {
+      const { atMs, backlog, publishedPerSecond, deliveredPerSecond, retriedPerSecond, ackMarker } = figures;
+      const latest = { atMs, backlog, publishedPerSecond, deliveredPerSecond, retriedPerSecond, ackMarker };
       const recent = (this.#histories.get(name) ?? []).filter((point) => atMs - point.atMs < HISTORY_MS);
-      this.#histories.set(name, [...recent, { atMs, backlog, publishedPerSecond, deliveredPerSecond }]);
+      this.#histories.set(name, [...recent, latest]);
     }
     this.#lastSurvey = survey;
     return survey;
@@ -202,7 +213,7 @@ function refreshMs(topics = 0): number {
 function describe(
   plan: HandlerPlan,
   observedOutputs: readonly string[],
-): Omit<HandlerSummary, 'worker' | 'subscription' | 'status' | 'deadLetters'> {
+): Omit<HandlerSummary, 'worker' | 'pause' | 'subscription' | 'status' | 'deadLetters'> {
   const topology = topologyOf([plan]);
   return {
     name: plan.name,

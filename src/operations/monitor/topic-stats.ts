@@ -17,6 +17,8 @@ export interface SubscriptionStats {
   readonly msgBacklog: number;
   readonly msgDelayed: number;
   readonly msgOutCounter: number;
+  /** Only a change is meaningful. The embedded broker provides a count instead of a time. */
+  readonly lastAckedTimestamp?: number;
   readonly blockedSubscriptionOnUnackedMsgs: boolean;
   readonly consumers: readonly {
     readonly consumerName: string;
@@ -92,7 +94,7 @@ function localStats(broker: LocalBroker, topic: string): PartitionStats[] {
     const { partitions, messagesIn, subscriptions } = broker.stats(topic);
     if (partitions > 0)
       return Array.from({ length: partitions }, (_, i) => localStats(broker, partitionName(topic, i))).flat();
-    const converted = [...subscriptions].map(([name, each]) => [name, localSubscription(each)] as const);
+    const converted = [...subscriptions].map(([name, each]) => [name, localSubscription(each, messagesIn)] as const);
     return [{ msgInCounter: messagesIn, subscriptions: Object.fromEntries(converted) }];
   } catch (error) {
     if (error instanceof PulseworkError && error.code === 'TOPIC_NOT_FOUND') return [];
@@ -100,10 +102,12 @@ function localStats(broker: LocalBroker, topic: string): PartitionStats[] {
   }
 }
 
-function localSubscription({ backlog, delayed, blocked, consumers }: LocalSubscription): SubscriptionStats {
+function localSubscription(stats: LocalSubscription, messagesIn: number): SubscriptionStats {
+  const { backlog, delayed, blocked, consumers } = stats;
   return {
     msgBacklog: backlog,
     msgDelayed: delayed,
+    lastAckedTimestamp: messagesIn - backlog,
     msgOutCounter: consumers.reduce((total, { delivered }) => total + delivered, 0),
     blockedSubscriptionOnUnackedMsgs: blocked,
     consumers: consumers.map((consumer) => ({

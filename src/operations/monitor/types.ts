@@ -1,33 +1,59 @@
 // The results of `Monitor`. They contain only JSON values, and their texts are redacted.
 import type { SubscriptionType } from '../../core/message/subscription-spec.js';
-import type { SubscriptionHealth } from '../../ports/runtime-view.js';
 import type { HandlerExplanation } from '../../runtime/explain/explanation-types.js';
-import type { CountedOutcome, OutcomeCounts } from '../../runtime/hooks/run-meter.js';
+import type { OutcomeCounts } from '../../runtime/hooks/run-meter.js';
+import type { ActivityPoint } from '../../runtime/status/handler-activity.js';
+import type { SharedPause } from '../../runtime/status/pause-state.js';
+import type {
+  BlockedKeyRow,
+  Excerpt,
+  Latency,
+  RecentFailure,
+  ReportedHealth,
+  WaitingRetryRow,
+  WorkerReport,
+} from '../../runtime/status/report-types.js';
 
-export interface Latency {
-  readonly p50Ms: number;
-  readonly p99Ms: number;
-  readonly maxMs: number;
-}
+/** `workers` stands for all workers, and needs the `status` option. `worker` is the one in this process. */
+export type WorkerScope = 'worker' | 'workers';
 
-/** The activity of a handler in this worker, during the interval that ends at `atMs`. */
-export interface ActivityPoint {
-  readonly atMs: number;
-  readonly perSecond: OutcomeCounts;
-  /** Undefined if no run ended. */
-  readonly latency: Latency | undefined;
-}
+/** `worker` is the worker's id, which is set if the scope is `workers`. */
+export type FromWorker<T> = T & { readonly worker?: string | undefined };
 
+/** The sums over the workers in scope. */
 export interface WorkerFigures {
-  readonly health: SubscriptionHealth;
+  readonly workers: number;
+  readonly health: ReportedHealth;
   readonly waitingRetries: number;
-  /** Since the worker started. */
+  readonly blockedKeys: number;
+  /** Since each worker started. */
   readonly totals: OutcomeCounts;
   readonly lastMinute: OutcomeCounts;
   /** Over the last 10 to 15 seconds. */
   readonly perSecond: OutcomeCounts;
   /** Over the last 5 to 10 seconds. */
   readonly latency: Latency | undefined;
+}
+
+export interface WorkerRow extends Pick<
+  WorkerReport,
+  'id' | 'host' | 'processId' | 'version' | 'pulseworkVersion' | 'startedMs'
+> {
+  readonly state: WorkerReport['state'] | 'missing';
+  readonly reportedMs: number;
+  /** The worker's first stall or other problem. */
+  readonly problem: string | undefined;
+  readonly handlers: number;
+  /** Of all its handlers. Undefined while the worker is missing. */
+  readonly perSecond: OutcomeCounts | undefined;
+}
+
+export interface WorkerList {
+  readonly workerScope: WorkerScope;
+  readonly isLoading: boolean;
+  /** Why the list is incomplete or outdated. */
+  readonly error: string | undefined;
+  readonly workers: readonly WorkerRow[];
 }
 
 export interface ConsumerFigures {
@@ -45,6 +71,10 @@ export interface SubscriptionPoint {
   readonly backlog: number | undefined;
   readonly publishedPerSecond?: number | undefined;
   readonly deliveredPerSecond?: number | undefined;
+  /** The messages that the workers move to the retry topic. */
+  readonly retriedPerSecond?: number | undefined;
+  /** Changes with every acknowledgement. */
+  readonly ackMarker?: number | undefined;
 }
 
 export interface SubscriptionFigures extends SubscriptionPoint {
@@ -79,7 +109,7 @@ export interface HandlerStatus {
   readonly level: 'error' | 'warning' | 'ok' | 'unknown';
   readonly label: string;
   readonly cause?: string | undefined;
-  readonly scope: 'worker' | 'subscription';
+  readonly scope: WorkerScope | 'subscription';
 }
 
 export interface HandlerSummary {
@@ -90,7 +120,7 @@ export interface HandlerSummary {
   readonly workflow: { readonly name: string; readonly role: 'events' | 'trigger' } | undefined;
   /** Full topic names, or the pattern. */
   readonly sources: readonly string[];
-  /** The topics in `publishes`, or else those to which the handler has published in this worker. */
+  /** The topics in `publishes`, or else those to which the handler has published. */
   readonly outputs: readonly string[];
   readonly hasRetries: boolean;
   readonly retryTopics: readonly string[];
@@ -98,7 +128,9 @@ export interface HandlerSummary {
   /** Includes the letters of other handlers that share a dead letter topic. */
   readonly deadLetters: number | undefined;
   readonly status: HandlerStatus;
-  /** Undefined if the handler does not run in this process. */
+  /** Set while the handler is paused on all workers. */
+  readonly pause: SharedPause | undefined;
+  /** Undefined if no worker in scope runs the handler. */
   readonly worker: WorkerFigures | undefined;
   readonly subscription: SubscriptionFigures | undefined;
 }
@@ -109,8 +141,9 @@ export interface AttentionItem {
   readonly level: 'error' | 'warning';
   readonly title: string;
   readonly cause: string;
-  readonly scope: 'worker' | 'subscription' | 'application';
+  readonly scope: WorkerScope | 'subscription' | 'application';
   readonly target?:
+    | { readonly view: 'workers' }
     | { readonly view: 'handler'; readonly handler: string }
     | { readonly view: 'dead-letters'; readonly handler: string | undefined }
     | { readonly view: 'workflows'; readonly workflow: string; readonly status: string };
@@ -118,7 +151,9 @@ export interface AttentionItem {
 
 /** Which figures this process can provide. */
 export interface Coverage {
+  /** Whether the figures of workers are available. */
   readonly hasWorker: boolean;
+  readonly workerScope: WorkerScope;
   readonly brokerStats: 'available' | 'no-admin-url' | 'unsupported';
 }
 
@@ -127,44 +162,21 @@ export interface Overview extends Coverage {
   readonly attention: readonly AttentionItem[];
   /** Whether the first answer of the broker or the workflow store is still outstanding. */
   readonly isLoading: boolean;
+  /** Those with a problem come first. */
   readonly handlers: readonly HandlerSummary[];
   /** By full topic name, for source topics. */
   readonly publishedPerSecond: Readonly<Record<string, number | undefined>>;
 }
 
-export interface MessageReference {
-  /** Full name, with its partition. */
-  readonly topic: string;
-  readonly messageId: string;
+export interface HandlerLists {
+  /** Newest first. */
+  readonly recentFailures: readonly FromWorker<RecentFailure>[];
+  /** Earliest first. */
+  readonly waitingRetries: Excerpt<FromWorker<WaitingRetryRow>>;
+  readonly blockedKeys: Excerpt<FromWorker<BlockedKeyRow>>;
 }
 
-export interface RecentFailure extends MessageReference {
-  readonly atMs: number;
-  readonly key: string | undefined;
-  readonly attempt: number;
-  readonly outcome: CountedOutcome;
-  readonly reason: string;
-}
-
-export interface BlockedKeyRow extends MessageReference {
-  readonly key: string;
-  readonly reason: string;
-  readonly waiting: number;
-  readonly stillRunning: boolean;
-}
-
-export interface WaitingRetryRow extends MessageReference {
-  readonly dueInMs: number;
-  readonly failures: number;
-}
-
-/** The first rows of a list. */
-export interface Excerpt<Row> {
-  readonly total: number;
-  readonly rows: readonly Row[];
-}
-
-export interface HandlerDetail extends HandlerSummary, Coverage {
+export interface HandlerDetail extends HandlerSummary, HandlerLists, Coverage {
   readonly atMs: number;
   readonly policy: HandlerExplanation;
   /** Why the broker's figures are missing, if a request failed. */
@@ -172,9 +184,4 @@ export interface HandlerDetail extends HandlerSummary, Coverage {
   readonly activity: readonly ActivityPoint[];
   /** Has gaps, because the broker is asked only on request. */
   readonly subscriptionHistory: readonly SubscriptionPoint[];
-  /** Newest first. */
-  readonly recentFailures: readonly RecentFailure[];
-  /** Earliest first. */
-  readonly waitingRetries: Excerpt<WaitingRetryRow>;
-  readonly blockedKeys: Excerpt<BlockedKeyRow>;
 }

@@ -61,6 +61,12 @@ export interface RuntimeOptions {
    * @default none
    */
   readonly outbox?: Outbox | undefined;
+  /**
+   * Reports the worker's status over the broker, and applies `pulsework pause` and the other commands for all workers.
+   * `version` is the application's version, which `pulsework run` reads from package.json.
+   * @default false
+   */
+  readonly status?: boolean | { readonly version?: string | undefined } | undefined;
   /** Milliseconds that `drain()` lets handlers finish; `Infinity` for no limit. @default 30 s */
   readonly drainDeadlineMs?: number | undefined;
   /** Timeout for a transport or store call, in milliseconds. @default 30 s */
@@ -127,6 +133,13 @@ export const RUNTIME_OPTIONS = {
   ),
   attemptStore: option.methods(['open', 'find', 'begin', 'end', 'delete', 'close'], 'e.g. fileAttemptStore()'),
   outbox: option.satisfying('an outbox such as postgresOutbox()', (value) => value instanceof Outbox),
+  status: option.custom(
+    (check, name, value) => {
+      if (typeof value !== 'boolean' && check.object(name, value, "true or { version: '1.4.0' }"))
+        checkOptions({ version: option.nonEmptyString() }, value, check, `${name}.`);
+    },
+    { default: false },
+  ),
   resolve: resolveOption,
   drainDeadlineMs: option.durationMs({ infinite: true, default: seconds(30) }),
   callTimeoutMs: option.durationMs({ minMs: 1, default: seconds(30) }),
@@ -164,7 +177,9 @@ export function runtimeOptionProblems(options: RuntimeOptions): readonly string[
   const check = new OptionChecker('runtime');
   if (!check.object('options', options)) return check.problems;
   checkOptions(RUNTIME_OPTIONS, options, check);
-  const { clock, transport } = options as Partial<RuntimeOptions>;
+  const { clock, transport, status } = options as Partial<RuntimeOptions>;
+  if (status && transport && transport.reader === undefined)
+    check.problem(`"status" needs wire() or embedded(), because the ${transport.name} transport has no readers`);
   if (clock !== undefined && transport?.clock !== undefined && clock !== transport.clock)
     check.problem('"clock" differs from the transport\'s clock, so delays would never end; remove the option');
   return check.problems;

@@ -73,7 +73,8 @@ export function planTest(given: unknown, kit: Omit<RuntimeOptions, 'handlers' | 
   };
   const partitions = resolvedPartitions(options['partitions'], plan, check);
   if (plan === undefined || check.problems.length > 0) throw new ConfigurationError(check.problems);
-  return { ...plan, config: { ...config, ...replaced, workflows }, partitions };
+  // No operator watches a test, and a report every 5 s would slow long jumps in virtual time.
+  return { ...plan, config: { ...config, ...replaced, workflows, status: false }, partitions };
 }
 
 /** Work that is due between scans has its own timer. Rare scans keep long sleeps fast. */

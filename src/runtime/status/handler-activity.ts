@@ -4,23 +4,40 @@ import { formatMessageId, type MessageId } from '../../core/message/message-id.j
 import type { MessageKey } from '../../core/message/message.js';
 import type { Outcome } from '../../core/outcome/outcome.js';
 import type { Clock } from '../../ports/clock.js';
-import {
-  NO_OUTCOMES,
-  type CountedOutcome,
-  type OutcomeCounts,
-  type RunListener,
-} from '../../runtime/hooks/run-meter.js';
-import type { DeliveryRecord } from '../../runtime/state/delivery-record.js';
-import type { SubscriptionRunner } from '../../runtime/subscription-runner.js';
+import { NO_OUTCOMES, type CountedOutcome, type OutcomeCounts, type RunListener } from '../hooks/run-meter.js';
+import type { DeliveryRecord } from '../state/delivery-record.js';
+import { blockedKeys, waitingRetries } from './handler-controls.js';
 import { LatencyHistogram } from './latency-histogram.js';
+import { identityOf, type ObservedRunner } from './observed-runner.js';
+import type { HandlerReport, Latency, RecentFailure } from './report-types.js';
 import { displayKey, redactedText } from './shown-text.js';
-import type { ActivityPoint, RecentFailure, WorkerFigures } from './types.js';
+import { REPORT_INTERVAL_MS } from './status-messages.js';
 
-export const SAMPLE_MS: number = seconds(5);
+export const SAMPLE_MS: number = REPORT_INTERVAL_MS;
 export const HISTORY_MS: number = minutes(30);
 const RATE_WINDOW_MS = seconds(10);
 const MAX_FAILURES = 10;
 const MAX_OUTPUTS = 10;
+/** Reading the clock twice would slow a fast handler, so only a sample is timed beyond this many runs per interval. */
+const FULLY_TIMED_RUNS = 1_000;
+/** A prime, so that the sample does not follow a pattern in the messages. */
+const SAMPLING_STRIDE = 61;
+const NOT_TIMED = -1;
+
+/** The activity of a handler during the interval that ends at `atMs`. */
+export interface ActivityPoint {
+  readonly atMs: number;
+  readonly perSecond: OutcomeCounts;
+  /** Undefined if no run ended. */
+  readonly latency: Latency | undefined;
+}
+
+/** The lengths of the lists in a report. */
+export interface RowLimits {
+  readonly failures: number;
+  readonly retries: number;
+  readonly blockedKeys: number;
+}
 
 interface Reading {
   readonly elapsedMs: number;
@@ -36,7 +53,8 @@ interface RawFailure extends Pick<RecentFailure, 'atMs' | 'attempt' | 'outcome' 
 export class HandlerActivity implements RunListener {
   readonly points: ActivityPoint[] = [];
   readonly #outputs: Set<string> = new Set();
-  readonly #runner: SubscriptionRunner;
+  readonly #runner: ObservedRunner;
+  readonly #fullName: (name: string) => string;
   readonly #clock: Clock;
   /** Those of the last minute, oldest first. */
   readonly #readings: [Reading, ...Reading[]];
@@ -44,20 +62,26 @@ export class HandlerActivity implements RunListener {
   #finalReason: string | undefined;
   #latency: LatencyHistogram = new LatencyHistogram();
   #previousLatency: LatencyHistogram = new LatencyHistogram();
+  #startedRuns = 0;
+  #timedRuns = 0;
 
   /** @param sinceMs an elapsed time at which the handler had not run yet. */
-  constructor(runner: SubscriptionRunner, clock: Clock, sinceMs: number) {
+  constructor(runner: ObservedRunner, clock: Clock, sinceMs: number, fullName: (name: string) => string) {
     this.#runner = runner;
     this.#clock = clock;
+    this.#fullName = fullName;
     this.#readings = [{ elapsedMs: sinceMs, counts: NO_OUTCOMES }];
   }
 
   started(): number {
-    return this.#clock.elapsedMs();
+    const run = ++this.#startedRuns;
+    return run <= FULLY_TIMED_RUNS || run % SAMPLING_STRIDE === 0 ? this.#clock.elapsedMs() : NOT_TIMED;
   }
 
   ended(startedMs: number): void {
-    this.#latency.add(this.#clock.elapsedMs() - startedMs);
+    if (startedMs === NOT_TIMED) return;
+    const weight = ++this.#timedRuns <= FULLY_TIMED_RUNS ? 1 : SAMPLING_STRIDE;
+    this.#latency.add(this.#clock.elapsedMs() - startedMs, weight);
   }
 
   settled(record: DeliveryRecord, outcome: Outcome, counted: CountedOutcome): void {
@@ -76,47 +100,45 @@ export class HandlerActivity implements RunListener {
   /** Ends the current interval. Call it every `SAMPLE_MS`. */
   sample(): void {
     const now = this.#read();
-    const latency = LatencyHistogram.summarize(this.#latency);
+    const latency = this.#latency.summary();
     this.points.push({ atMs: this.#clock.now(), perSecond: this.#rates(now, 0), latency });
     if (this.points.length > HISTORY_MS / SAMPLE_MS) this.points.shift();
     this.#readings.push(now);
     if (this.#readings.length > minutes(1) / SAMPLE_MS) this.#readings.shift();
     this.#previousLatency = this.#latency;
     this.#latency = new LatencyHistogram();
+    this.#startedRuns = this.#timedRuns = 0;
   }
 
-  figures(): WorkerFigures {
-    const { plan } = this.#runner;
+  report(limits: RowLimits): HandlerReport {
+    const runner = this.#runner;
+    const { plan } = runner;
     const now = this.#read();
-    const { reason, fullKey, ...health } = this.#runner.health();
+    const shown = (text: string | undefined): string | undefined => text && redactedText(text, [plan]);
+    const { state, reason, pausedBy, dependenciesDown, running, blocked, fullKey, oldestRunMs } = runner.health();
     return {
+      ...identityOf(plan),
       health: {
-        ...health,
-        reason: reason && redactedText(reason, [plan]),
+        ...{ state, pausedBy, dependenciesDown, running, blocked, oldestRunMs },
+        reason: shown(reason),
         fullKey: fullKey && displayKey(fullKey, plan),
       },
-      waitingRetries: health.held + health.kept === 0 ? 0 : [...this.#runner.waitingRetries()].length,
       totals: now.counts,
       lastMinute: difference(now.counts, this.#readings[0].counts, 1),
       perSecond: this.#rates(now, RATE_WINDOW_MS),
-      latency: LatencyHistogram.summarize(this.#latency, this.#previousLatency),
+      latency: LatencyHistogram.combine([this.#latency.buckets(), this.#previousLatency.buckets()]).buckets(),
+      outputs: [...this.#outputs].map((name) => this.#fullName(name)),
+      finalFailure: shown(this.#finalReason),
+      recentFailures: this.#recentFailures(limits.failures),
+      waitingRetries: waitingRetries(runner, this.#clock.now(), limits.retries),
+      blockedKeys: blockedKeys(runner, limits.blockedKeys),
     };
   }
 
-  /** The topics to which the handler has published, without reply topics. */
-  outputs(fullName: (name: string) => string): string[] {
-    return [...this.#outputs].map((name) => fullName(name));
-  }
-
-  lastReason(failure: 'any' | 'final'): string | undefined {
-    const reason = failure === 'final' ? this.#finalReason : this.#failures.at(-1)?.reason;
-    return reason && redactedText(reason, [this.#runner.plan]);
-  }
-
-  /** Newest first. */
-  recentFailures(): RecentFailure[] {
+  #recentFailures(limit: number): RecentFailure[] {
     const { plan } = this.#runner;
-    return this.#failures.toReversed().map(({ id, key, reason, ...rest }) => ({
+    const newest = this.#failures.toReversed().slice(0, limit);
+    return newest.map(({ id, key, reason, ...rest }) => ({
       ...rest,
       topic: id.topic,
       messageId: formatMessageId(id),

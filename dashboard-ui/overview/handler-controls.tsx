@@ -1,0 +1,53 @@
+// The buttons that pause and resume a handler, and the message about which workers confirmed a command.
+import type { JSX } from 'preact';
+import type { HandlerDetail } from '../../src/operations/monitor/types.js';
+import type { CommandResult } from '../../src/operations/workers/worker-commands.js';
+import { Action, toast } from '../frame/actions.js';
+import { post } from '../frame/api.js';
+import { plural } from '../frame/format.js';
+import { Field } from '../frame/layout.js';
+
+const NAMED_WORKERS = 5;
+
+/** @param done the start of the message after a success. */
+export async function sendCommand(action: string, body: object, done: string): Promise<void> {
+  const { confirmed, unconfirmed = [] } = await post<Partial<CommandResult>>(`handler/${action}`, body);
+  if (confirmed === undefined) return toast(done);
+  const share = `${done} ${confirmed.length} of ${plural(confirmed.length + unconfirmed.length, 'worker')} confirmed`;
+  if (unconfirmed.length === 0) return toast(confirmed.length === 0 ? `${share}.` : `${share}: ${listOf(confirmed)}.`);
+  toast(`${share}. Not confirmed: ${listOf(unconfirmed.map(({ worker, reason }) => `${worker} (${reason})`))}.`, 'bad');
+}
+
+function listOf(names: readonly string[]): string {
+  const others = names.length - NAMED_WORKERS;
+  return names.slice(0, NAMED_WORKERS).join(', ') + (others > 0 ? ` and ${others} more` : '');
+}
+
+export function PauseButton({ name: handler, workerScope, worker, pause }: HandlerDetail): JSX.Element | null {
+  if (workerScope === 'worker') {
+    const isPaused = worker?.health.pausedBy.includes('operator');
+    if (isPaused === undefined) return null;
+    const done = isPaused ? 'Resumed in this worker.' : 'Paused in this worker. Other workers keep running.';
+    return (
+      <Action
+        label={isPaused ? 'Resume in this worker' : 'Pause in this worker'}
+        run={() => sendCommand(isPaused ? 'resume' : 'pause', { handler }, done)}
+      />
+    );
+  }
+  if (pause !== undefined)
+    return <Action key="resume" label="Resume" run={() => sendCommand('resume', { handler }, 'Resumed.')} />;
+  return (
+    <Action
+      key="pause"
+      label="Pause"
+      confirm={{ title: `Pause ${handler} on all workers?` }}
+      run={(form) => sendCommand('pause', { handler, reason: form.get('reason') }, 'Paused.')}
+    >
+      <p>Runs in progress finish. The pause also applies to workers that start later, until you resume the handler.</p>
+      <Field label="Reason" hint="Optional. It is shown with the pause.">
+        <input name="reason" maxLength={500} autocomplete="off" />
+      </Field>
+    </Action>
+  );
+}

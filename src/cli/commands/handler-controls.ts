@@ -1,0 +1,123 @@
+// `pulsework pause`, `resume`, `release` and `skip`: control a handler on all workers.
+import type { Command } from 'commander';
+import { countOf } from '../../operations/monitor/handler-status.js';
+import type { HandlerRow } from '../../operations/workers/status-summary.js';
+import { sendCommand } from '../../operations/workers/worker-commands.js';
+import type { CommandAction, KeySelection } from '../../runtime/status/report-types.js';
+import { durationMs } from '../arguments.js';
+import type { Cli, CommandSpec } from '../cli.js';
+import { CliError, EXIT } from '../exit-codes.js';
+import { watchWorkers } from '../worker-watch.js';
+
+interface Flags {
+  readonly subscription?: string;
+  readonly timeout?: number;
+  readonly reason?: string;
+  readonly all?: boolean;
+}
+
+const PAST_TENSE = { pause: 'Paused', resume: 'Resumed', release: 'Released', skip: 'Skipped' } as const;
+
+export function addPauseCommand(program: Command, cli: Cli): void {
+  addControl(program, cli, 'pause <handler>', {
+    description: 'Pause a handler on all workers, including those that start later.',
+    examples: ['pulsework pause charge --reason "gateway incident"'],
+  })
+    .option('--reason <text>', 'shown with the pause')
+    .action((handler: string, flags: Flags) =>
+      control(cli, handler, flags, () => ({ action: 'pause', reason: flags.reason })),
+    );
+}
+
+export function addResumeCommand(program: Command, cli: Cli): void {
+  addControl(program, cli, 'resume <handler>', {
+    description: 'Resume a paused handler on all workers.',
+    examples: ['pulsework resume charge'],
+  }).action((handler: string, flags: Flags) => control(cli, handler, flags, () => ({ action: 'resume' })));
+}
+
+export function addReleaseCommand(program: Command, cli: Cli): void {
+  addControl(program, cli, 'release <handler> [key]', {
+    description: 'Retry the message that blocks a key, with its attempts reset.',
+    examples: ['pulsework release charge customer-7', 'pulsework release charge --all'],
+  })
+    .option('--all', 'release every blocked key of the handler')
+    .action((handler: string, key: string | undefined, flags: Flags) => {
+      if ((key === undefined) !== (flags.all === true)) throw new CliError('pass either a key or --all', EXIT.usage);
+      return control(cli, handler, flags, (row) => ({
+        action: 'release',
+        keys: key === undefined ? { all: true } : selectKey(row, key),
+      }));
+    });
+}
+
+export function addSkipCommand(program: Command, cli: Cli): void {
+  addControl(program, cli, 'skip <handler> <key>', {
+    description: 'Apply the "deadLetter" option to the message that blocks a key, so that the key continues.',
+    examples: ['pulsework skip charge customer-7'],
+    destructive: true,
+  }).action((handler: string, key: string, flags: Flags) =>
+    control(cli, handler, flags, async (row) => {
+      const keys = selectKey(row, key);
+      const message = 'message' in keys ? `message ${keys.message.messageId}` : `the message that blocks ${key}`;
+      await cli.confirm(`Skip ${message}? ${handler} dead-letters or drops it, as its "deadLetter" option says.`);
+      return { action: 'skip', keys };
+    }),
+  );
+}
+
+function addControl(program: Command, cli: Cli, usage: string, spec: CommandSpec): Command {
+  return cli
+    .command(program, usage, spec)
+    .option('--subscription <name>', "the handler's subscription, if several handlers have its name")
+    .option('--timeout <duration>', 'how long to wait for the workers to confirm (default: 10s)', durationMs);
+}
+
+async function control(
+  cli: Cli,
+  name: string,
+  flags: Flags,
+  actionFor: (row: HandlerRow) => CommandAction | Promise<CommandAction>,
+): Promise<void> {
+  const { watch, summary } = await watchWorkers(cli);
+  const row = findHandler(summary.handlers, name, flags.subscription);
+  const { handler, subscription } = row;
+  const request = await actionFor(row);
+  const result = await sendCommand(watch, { handler, subscription, ...request }, flags.timeout);
+  const { confirmed, unconfirmed, unblocked } = result;
+  const { action } = request;
+  const isUnblock = 'keys' in request;
+  cli.report({ handler, subscription, action, ...result }, () => {
+    const subject = isUnblock ? `${countOf(unblocked, action === 'skip' ? 'message' : 'key')} of ${handler}` : handler;
+    const workers = countOf(confirmed.length + unconfirmed.length, 'worker');
+    cli.out.line(`${PAST_TENSE[action]} ${subject}. ${confirmed.length} of ${workers} confirmed.`);
+    for (const worker of confirmed) cli.out.line(`  confirmed      ${worker}`);
+    for (const { worker, reason } of unconfirmed) cli.out.line(`  not confirmed  ${worker}: ${reason}`);
+  });
+  if (!isUnblock && (unconfirmed.length > 0 || confirmed.length === 0))
+    cli.out.note(`The ${action} is stored. A worker applies it when it starts or reconnects.`);
+  const foundNothing = isUnblock && unblocked === 0;
+  if (foundNothing) cli.out.note('No worker reported such a blocked key. "pulsework status" lists them.');
+  if (foundNothing || unconfirmed.length > 0) cli.exitCode = EXIT.failed;
+}
+
+function findHandler(rows: readonly HandlerRow[], name: string, subscription: string | undefined): HandlerRow {
+  const named = rows.filter((row) => row.handler === name && (subscription ?? row.subscription) === row.subscription);
+  const [only, other] = named;
+  if (only !== undefined && other === undefined) return only;
+  const known = rows.map((row) => `${row.handler} (${row.subscription})`).join(', ') || 'none';
+  throw new CliError(
+    only === undefined
+      ? `there is no such handler "${name}"; the known handlers and their subscriptions are: ${known}`
+      : `several handlers are named "${name}"; pass --subscription with one of: ${named.map((row) => row.subscription).join(', ')}`,
+    EXIT.usage,
+  );
+}
+
+/** Accepts a key or a message id. The reports list only the first keys, so the workers look up any other key. */
+function selectKey({ blockedKeys }: HandlerRow, text: string): KeySelection {
+  const [match, other] = blockedKeys.rows.filter(({ key, messageId }) => key === text || messageId === text);
+  if (match === undefined) return { key: text };
+  if (other === undefined) return { message: { topic: match.topic, messageId: match.messageId } };
+  throw new CliError(`several blocked keys match ${text}; pass a message id from "pulsework status"`, EXIT.usage);
+}

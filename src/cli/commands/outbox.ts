@@ -1,0 +1,75 @@
+// `pulsework outbox`: lists, retries or drops the outbox messages that the broker has rejected. It needs only the store.
+import type { Command } from 'commander';
+import type { Outbox, RefusedMessage } from '../../runtime/effects/outbox.js';
+import { positiveInteger } from '../arguments.js';
+import type { Cli } from '../cli.js';
+import { CliError, EXIT } from '../exit-codes.js';
+
+const DEFAULT_LIMIT = 100;
+const MAX_SELECTED = 10_000;
+
+export function addOutboxCommand(program: Command, cli: Cli): void {
+  const group = program.command('outbox').description('List, retry or drop rejected outbox messages.');
+  cli
+    .command(group, 'list', {
+      description: 'List the rejected messages, oldest first. Each blocks the later messages of its key.',
+      examples: ['pulsework outbox list'],
+      connects: false,
+    })
+    .option('--limit <count>', 'the number of messages to list', positiveInteger, DEFAULT_LIMIT)
+    .action(async ({ limit }: { readonly limit: number }) => {
+      const messages = await (await open(cli)).refused({ limit: limit + 1 });
+      print(cli, messages.slice(0, limit));
+      if (messages.length > limit) cli.out.note(`There are more than ${limit}; raise --limit to see them.`);
+    });
+  for (const [action, description] of [
+    ['retry', 'Publish rejected messages again, unchanged.'],
+    ['drop', 'Delete rejected messages permanently, so that their keys continue.'],
+  ] as const)
+    cli
+      .command(group, action, {
+        description,
+        examples: [`pulsework outbox ${action} 41 42`, `pulsework outbox ${action} --all`],
+        connects: false,
+        destructive: action === 'drop',
+      })
+      .argument('[ids...]', 'ids from "outbox list"', (id, ids: number[] = []) => [...ids, positiveInteger(id)])
+      .option('--all', `every message that is rejected now, up to ${MAX_SELECTED}`)
+      .action((ids: number[], { all = false }: { readonly all?: boolean }) => change(cli, action, ids, all));
+}
+
+async function open(cli: Cli): Promise<Outbox> {
+  const { outbox } = await cli.application();
+  if (outbox === undefined) throw new CliError('the config has no "outbox"', EXIT.usage);
+  await cli.runHooks();
+  await outbox.open();
+  return outbox;
+}
+
+async function change(cli: Cli, action: 'retry' | 'drop', given: readonly number[], all: boolean): Promise<void> {
+  if (all === given.length > 0) throw new CliError('pass either ids or --all', EXIT.usage);
+  const outbox = await open(cli);
+  const ids = all ? (await outbox.refused({ limit: MAX_SELECTED })).map(({ id }) => id) : [...new Set(given)];
+  if (ids.length === 0) return cli.out.note('The outbox has no rejected messages.');
+  if (action === 'drop')
+    await cli.confirm(`Delete ${ids.length} rejected outbox message${ids.length === 1 ? '' : 's'} without publishing?`);
+  for (const id of ids) {
+    const changed = await (action === 'drop' ? outbox.skip(id) : outbox.release(id));
+    const text = changed ? (action === 'drop' ? 'dropped' : 'queued again') : 'not a rejected message';
+    cli.report({ id, action, changed }, () => cli.out.line(`${id}: ${text}`));
+    if (!changed) cli.exitCode = EXIT.failed;
+  }
+}
+
+function print(cli: Cli, messages: readonly RefusedMessage[]): void {
+  const rows = messages.map(({ id, topic, key, payload, reason, refusedMs }) => ({
+    ...{ id, topic, key, reason, payload },
+    rejectedAt: new Date(refusedMs).toISOString(),
+  }));
+  if (cli.json) return rows.forEach((row) => cli.out.json(row));
+  if (rows.length === 0) return cli.out.line('The outbox has no rejected messages.');
+  cli.out.table(
+    ['ID', 'REJECTED', 'TOPIC', 'KEY', 'BYTES', 'REASON'],
+    rows.map(({ id, rejectedAt, topic, key, payload, reason }) => [id, rejectedAt, topic, key, payload?.length, reason]),
+  );
+}

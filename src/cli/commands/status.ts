@@ -1,0 +1,75 @@
+// `pulsework status`: every worker, and the combined figures of each handler.
+import type { Command } from 'commander';
+import type { WorkerRow } from '../../operations/monitor/types.js';
+import type { HandlerRow } from '../../operations/workers/status-summary.js';
+import type { OutcomeCounts } from '../../runtime/hooks/run-meter.js';
+import type { Cli } from '../cli.js';
+import { EXIT } from '../exit-codes.js';
+import type { Output } from '../output.js';
+import { watchWorkers } from '../worker-watch.js';
+
+const NUMBER = new Intl.NumberFormat('en-US', { maximumFractionDigits: 1 });
+
+export function addStatusCommand(program: Command, cli: Cli): void {
+  cli
+    .command(program, 'status', {
+      description: 'Show every worker and the state of each handler. Needs "status" in the config.',
+      examples: ['pulsework status', 'pulsework status --strict --json'],
+    })
+    .option('--strict', 'fail if a worker is missing or a handler needs attention')
+    .action(async ({ strict = false }: { readonly strict?: boolean }) => {
+      const { summary } = await watchWorkers(cli);
+      const { workers, handlers } = summary;
+      cli.report(summary, () => {
+        printWorkers(cli.out, workers);
+        printHandlers(cli.out, handlers);
+      });
+      const hasProblem =
+        workers.length === 0 ||
+        workers.some(({ state, problem }) => state === 'missing' || problem !== undefined) ||
+        handlers.some(({ status }) => status.level !== 'ok');
+      if (strict && hasProblem) cli.exitCode = EXIT.failed;
+    });
+}
+
+function printWorkers(out: Output, workers: readonly WorkerRow[]): void {
+  if (workers.length === 0) return out.line('No worker has reported in the last 5 minutes.');
+  out.table(
+    ['WORKER', 'STATE', 'VERSION', 'PULSEWORK', 'STARTED', 'LAST REPORT', 'PROBLEM'],
+    workers.map((each) => [
+      ...[each.id, each.state, each.version, each.pulseworkVersion],
+      ...[timeText(each.startedMs), timeText(each.reportedMs), each.problem],
+    ]),
+  );
+}
+
+function printHandlers(out: Output, handlers: readonly HandlerRow[]): void {
+  if (handlers.length === 0) return;
+  out.line();
+  out.table(
+    ['HANDLER', 'STATUS', 'WORKERS', 'RUNS/S', 'FAILURES/S', 'P99 MS', 'WAITING RETRIES', 'BLOCKED KEYS'],
+    handlers.map(({ handler, status, figures }) => [
+      ...[handler, status.label.toLowerCase(), figures?.workers ?? 0],
+      ...[figures && runRate(figures.perSecond), figures && figures.perSecond.retried + figures.perSecond.failed]
+        .concat(figures?.latency?.p99Ms, figures?.waitingRetries, figures?.blockedKeys)
+        .map((value) => (value === undefined ? undefined : NUMBER.format(value))),
+    ]),
+  );
+  for (const { handler, status, pause, blockedKeys } of handlers.filter((each) => each.status.level !== 'ok')) {
+    out.line();
+    out.line(`${handler}: ${status.cause ?? status.label}`);
+    if (pause !== undefined) out.line(`  paused at ${timeText(pause.atMs)}: ${pause.reason ?? 'no reason given'}`);
+    for (const { key, messageId, worker, reason } of blockedKeys.rows)
+      out.line(`  key ${key} is blocked by message ${messageId} on ${worker ?? '-'}: ${reason}`);
+    const others = blockedKeys.total - blockedKeys.rows.length;
+    if (others > 0) out.line(`  and ${NUMBER.format(others)} more`);
+  }
+}
+
+function runRate({ succeeded, skipped, deferred, retried, failed }: OutcomeCounts): number {
+  return succeeded + skipped + deferred + retried + failed;
+}
+
+function timeText(ms: number): string {
+  return new Date(ms).toISOString().replace(/\.\d+Z$/, 'Z');
+}

@@ -1,0 +1,23 @@
+// Connects a command to the status channel of the workers.
+import { planApplication } from '../operations/application-plan.js';
+import { deployedTopic } from '../operations/config.js';
+import { statusSummary, type StatusSummary } from '../operations/workers/status-summary.js';
+import { whenLive } from '../operations/workers/worker-commands.js';
+import { WorkerWatch } from '../operations/workers/worker-watch.js';
+import { identityOf } from '../runtime/status/observed-runner.js';
+import { systemClock } from '../system/system-clock.js';
+import type { Cli } from './cli.js';
+import { CliError, EXIT } from './exit-codes.js';
+
+/** Works without a config file too, because the reports name the handlers. */
+export async function watchWorkers(cli: Cli): Promise<{ watch: WorkerWatch; summary: StatusSummary }> {
+  const config = await cli.config();
+  const { plans } = planApplication(config);
+  if (plans.length > 0 && !config.status)
+    throw new CliError('the workers do not report their status; add "status: true" to the config and deploy', EXIT.usage);
+  const fullName = (name: string): string => deployedTopic(config, name);
+  const watch = new WorkerWatch({ transport: await cli.transport(), clock: systemClock, fullName });
+  cli.defer(() => watch.close());
+  await whenLive(watch);
+  return { watch, summary: statusSummary(watch, plans.map(identityOf)) };
+}

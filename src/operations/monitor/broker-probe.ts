@@ -1,0 +1,33 @@
+// Checks whether the broker answers. A process without consumers would not notice an outage otherwise.
+import { PulseworkError } from '../../core/base/errors.js';
+import { seconds } from '../../core/base/options.js';
+import { endsWithin } from '../../core/base/waits.js';
+import type { Clock } from '../../ports/clock.js';
+import type { Transport } from '../../ports/transport.js';
+import type { ClusterInspector } from '../../transports/wire/cluster/cluster-inspector.js';
+import { CachedRead } from './cached-read.js';
+
+const TIMEOUT_MS = seconds(5);
+const REFRESH_MS = seconds(2);
+
+/** The result has an error while the broker is unreachable. Only `wire()` is probed. */
+export function brokerProbe(transport: Transport, clock: Clock, namespace: string): CachedRead<true> {
+  const { inspector } = (transport as { client?: { inspector?: ClusterInspector } }).client ?? {};
+  const probe = async (): Promise<true> => {
+    if (inspector === undefined) return true;
+    const asking = ask(inspector, `persistent://${namespace}/lookup`);
+    const ended = asking.catch(() => undefined);
+    if (await endsWithin(clock, ended, TIMEOUT_MS)) return asking;
+    throw new Error(`the broker did not answer within ${TIMEOUT_MS / 1_000} s`);
+  };
+  return new CachedRead(clock, probe, () => REFRESH_MS);
+}
+
+async function ask(inspector: ClusterInspector, topic: string): Promise<true> {
+  await inspector.connect([topic]);
+  // An open connection proves nothing, but any answer does, even a denial.
+  await inspector.exists(topic).catch((error: unknown) => {
+    if (error instanceof PulseworkError && ['CONNECTION_LOST', 'CALL_TIMED_OUT'].includes(error.code)) throw error;
+  });
+  return true;
+}

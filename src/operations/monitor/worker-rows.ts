@@ -1,0 +1,42 @@
+// Describes each worker, and groups the workers' reports by handler.
+import type { HandlerReport } from '../../runtime/status/report-types.js';
+import { identityKey } from '../../runtime/status/status-messages.js';
+import type { KnownWorker } from '../workers/worker-watch.js';
+import { addedCounts, type HandlerSource } from './combined-figures.js';
+import type { WorkerRow } from './types.js';
+
+/** By `identityKey`. The figures of a missing worker are outdated, so they are left out. */
+export function sourcesByHandler(workers: readonly KnownWorker[]): Map<string, HandlerSource[]> {
+  const sources = new Map<string, HandlerSource[]>();
+  for (const { report } of workers.filter(({ isMissing }) => !isMissing))
+    for (const handler of report.handlers) {
+      const key = identityKey(handler);
+      const known = sources.get(key) ?? [];
+      known.push({ ...handler, worker: report.id });
+      sources.set(key, known);
+    }
+  return sources;
+}
+
+/** Workers with a problem come first. */
+export function workerRows(workers: readonly KnownWorker[]): WorkerRow[] {
+  const rank = ({ state, problem }: WorkerRow): number => (state === 'missing' ? 0 : problem === undefined ? 2 : 1);
+  return workers.map(workerRow).sort((a, b) => rank(a) - rank(b));
+}
+
+function workerRow({ report, reportedMs, isMissing }: KnownWorker): WorkerRow {
+  const { id, host, processId, version, pulseworkVersion, startedMs, handlers, stalls, controlError, outbox } = report;
+  const commandProblem = controlError && `Receives no commands: ${controlError}`;
+  return {
+    ...{ id, host, processId, version, pulseworkVersion, startedMs, reportedMs },
+    state: isMissing ? 'missing' : report.state,
+    problem: stalls[0]?.reason ?? commandProblem ?? degradedReason(handlers) ?? outbox?.reason,
+    handlers: handlers.length,
+    perSecond: isMissing ? undefined : addedCounts(handlers.map(({ perSecond }) => perSecond)),
+  };
+}
+
+function degradedReason(handlers: readonly HandlerReport[]): string | undefined {
+  const degraded = handlers.find(({ health }) => health.state === 'degraded');
+  return degraded && `${degraded.handler}: ${degraded.health.reason ?? 'stalled'}`;
+}

@@ -1,0 +1,122 @@
+// Follows the status reports of all workers and the pauses on the control topic.
+import { evictOldest } from '../../core/base/bounded.js';
+import { minutes } from '../../core/base/options.js';
+import { deferred, type Deferred } from '../../core/base/waits.js';
+import type { ReceivedMessage } from '../../core/message/message.js';
+import type { Clock } from '../../ports/clock.js';
+import type { Transport } from '../../ports/transport.js';
+import { PauseState } from '../../runtime/status/pause-state.js';
+import type { WorkerReport } from '../../runtime/status/report-types.js';
+import {
+  CONTROL_TOPIC,
+  MAX_MESSAGE_BYTES,
+  REPORT_INTERVAL_MS,
+  STATUS_TOPIC,
+  decodeCommand,
+  decodeReport,
+} from '../../runtime/status/status-messages.js';
+import { TopicFollower } from '../../runtime/status/topic-follower.js';
+
+const MISSING_AFTER_MS = 4 * REPORT_INTERVAL_MS;
+/** How long a silent worker stays listed, and thus how much history a new watch reads. */
+const LISTED_MS = minutes(5);
+const MAX_WORKERS = 2_000;
+
+export interface StatusChannel {
+  readonly transport: Transport;
+  readonly clock: Clock;
+  readonly fullName: (name: string) => string;
+}
+
+export interface KnownWorker {
+  readonly report: WorkerReport;
+  readonly reportedMs: number;
+  readonly isMissing: boolean;
+}
+
+/** Most reports are replaced before anyone looks at them, so they are decoded on demand. */
+interface LatestReport {
+  readonly reportedMs: number;
+  payload: Uint8Array | null;
+  report?: WorkerReport | undefined;
+}
+
+export class WorkerWatch {
+  readonly channel: StatusChannel;
+  readonly pauses: PauseState = new PauseState();
+  /** The number of commands that this watch has read. */
+  commandCount = 0;
+  /** Resolves when both topics have been read to their end, or one has failed. */
+  readonly firstResult: Promise<unknown>;
+  readonly #followers: readonly TopicFollower[];
+  readonly #reports: Map<string, LatestReport> = new Map();
+  #change: Deferred | undefined;
+
+  constructor(channel: StatusChannel) {
+    const { transport, clock, fullName } = channel;
+    const follow = (name: string, start: () => 'earliest' | Date, record: WorkerWatchListener): TopicFollower =>
+      new TopicFollower({
+        ...{ transport, clock, topic: fullName(name), start },
+        onMessage: (message, isLive) => {
+          record(message, isLive);
+          this.#change?.resolve();
+          this.#change = undefined;
+        },
+      });
+    const historyStart = (): Date => new Date(Math.max(0, clock.now() - LISTED_MS));
+    this.channel = channel;
+    this.#followers = [
+      follow(STATUS_TOPIC, historyStart, this.#recordReport.bind(this)),
+      follow(CONTROL_TOPIC, () => 'earliest', this.#recordCommand.bind(this)),
+    ];
+    this.firstResult = Promise.all(this.#followers.map(({ firstResult }) => firstResult));
+  }
+
+  get isLive(): boolean {
+    return this.#followers.every(({ isLive }) => isLive);
+  }
+
+  get error(): Error | undefined {
+    return this.#followers.find(({ error }) => error !== undefined)?.error;
+  }
+
+  /** Resolves after the next report or command. */
+  nextMessage(): Promise<void> {
+    return (this.#change ??= deferred()).promise;
+  }
+
+  /** Sorted by id. Leaves out the workers that have shut down gracefully. */
+  workers(): KnownWorker[] {
+    const nowMs = this.channel.clock.now();
+    const workers: KnownWorker[] = [];
+    for (const [id, latest] of this.#reports) {
+      const { reportedMs } = latest;
+      const report = (latest.report ??= decodeReport(latest.payload));
+      latest.payload = null;
+      if (report?.id !== id || report.state === 'stopped' || nowMs - reportedMs > LISTED_MS) this.#reports.delete(id);
+      else workers.push({ report, reportedMs, isMissing: nowMs - reportedMs > MISSING_AFTER_MS });
+    }
+    return workers.sort((a, b) => (a.report.id < b.report.id ? -1 : 1));
+  }
+
+  async close(): Promise<void> {
+    await Promise.all(this.#followers.map((follower) => follower.close()));
+  }
+
+  #recordReport({ key, payload, publishTimeMs }: ReceivedMessage, isLive: boolean): void {
+    if (typeof key !== 'string' || (payload?.length ?? 0) > MAX_MESSAGE_BYTES) return;
+    // The time of arrival does not depend on the worker's clock.
+    const reportedMs = Math.min(this.channel.clock.now(), isLive ? Infinity : publishTimeMs);
+    this.#reports.delete(key);
+    this.#reports.set(key, { reportedMs, payload });
+    evictOldest(this.#reports, MAX_WORKERS);
+  }
+
+  #recordCommand({ payload }: ReceivedMessage): void {
+    const command = decodeCommand(payload);
+    this.commandCount += 1;
+    if (command !== undefined) this.pauses.apply(command);
+  }
+}
+
+type WorkerWatchListener = (message: ReceivedMessage, isLive: boolean) => void;

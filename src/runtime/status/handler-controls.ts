@@ -1,0 +1,51 @@
+// Lists the waiting retries and blocked keys of a handler in this worker, and unblocks keys.
+import { formatMessageId } from '../../core/message/message-id.js';
+import type { BlockedKey } from '../../ports/runtime-view.js';
+import type { WaitingRetry } from '../state/delivery-registry.js';
+import type { ObservedRunner } from './observed-runner.js';
+import type { BlockedKeyRow, Excerpt, KeySelection, WaitingRetryRow } from './report-types.js';
+import { displayKey, isKeyText, redactedText } from './shown-text.js';
+
+export function waitingRetries(runner: ObservedRunner, nowMs: number, limit: number): Excerpt<WaitingRetryRow> {
+  const earliest: WaitingRetry[] = [];
+  let total = 0;
+  for (const retry of runner.waitingRetries()) {
+    total += 1;
+    if (retry.dueMs >= (earliest[limit - 1]?.dueMs ?? Infinity)) continue;
+    earliest.push(retry);
+    earliest.sort((a, b) => a.dueMs - b.dueMs).splice(limit);
+  }
+  const rows = earliest.map(({ id, dueMs, failures }) => ({
+    topic: id.topic,
+    messageId: formatMessageId(id),
+    dueInMs: Math.max(0, dueMs - nowMs),
+    failures,
+  }));
+  return { total, rows };
+}
+
+export function blockedKeys(runner: ObservedRunner, limit: number): Excerpt<BlockedKeyRow> {
+  const { plan } = runner;
+  const all = runner.blockedKeys();
+  const rows = all.slice(0, limit).map(({ key, topic, messageId, reason, waiting, stillRunning = false }) => ({
+    key: displayKey(key, plan),
+    topic,
+    messageId,
+    reason: redactedText(reason, [plan]),
+    waiting,
+    stillRunning,
+  }));
+  return { total: all.length, rows };
+}
+
+/**
+ * Prefer a selection by message: a repeated request then cannot skip a later message that blocks the same key.
+ * @returns the number of keys that were unblocked.
+ */
+export function unblock(runner: ObservedRunner, action: 'release' | 'skip', keys: KeySelection): number {
+  const isSelected = ({ key, topic, messageId }: BlockedKey): boolean => {
+    if ('message' in keys) return topic === keys.message.topic && messageId === keys.message.messageId;
+    return 'key' in keys ? isKeyText(key, keys.key) : true;
+  };
+  return runner.blockedKeys().filter((blocked) => isSelected(blocked) && runner[action](blocked.key)).length;
+}

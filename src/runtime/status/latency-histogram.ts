@@ -1,0 +1,47 @@
+// Records durations in constant time and memory. Percentiles are rounded up by at most 5%.
+import type { Latency, LatencyBuckets } from './report-types.js';
+
+const SMALLEST_MS = 0.001;
+const GROWTH = 1.05;
+const PER_LOG = 1 / Math.log(GROWTH);
+/** The last bucket ends after about three days. */
+const BUCKETS = 540;
+
+export class LatencyHistogram {
+  readonly #counts: Uint32Array = new Uint32Array(BUCKETS);
+  #maxMs = 0;
+
+  static combine(parts: readonly LatencyBuckets[]): LatencyHistogram {
+    const combined = new LatencyHistogram();
+    for (const { maxMs, counts } of parts) {
+      for (const { 0: bucket, 1: count } of counts) combined.#counts[bucket] = (combined.#counts[bucket] ?? 0) + count;
+      combined.#maxMs = Math.max(combined.#maxMs, maxMs);
+    }
+    return combined;
+  }
+
+  /** @param weight the number of runs that this sample stands for. */
+  add(durationMs: number, weight: number): void {
+    const bucket = Math.min(BUCKETS - 1, Math.ceil(Math.log(Math.max(1, durationMs / SMALLEST_MS)) * PER_LOG));
+    this.#counts[bucket] = (this.#counts[bucket] ?? 0) + weight;
+    if (durationMs > this.#maxMs) this.#maxMs = durationMs;
+  }
+
+  buckets(): LatencyBuckets {
+    const counts: [number, number][] = [];
+    this.#counts.forEach((count, bucket) => count > 0 && counts.push([bucket, count]));
+    return { maxMs: this.#maxMs, counts };
+  }
+
+  /** Undefined if the histogram is empty. */
+  summary(): Latency | undefined {
+    const total = this.#counts.reduce((sum, count) => sum + count, 0);
+    if (total === 0) return undefined;
+    const percentile = (share: number): number => {
+      let seen = 0;
+      const bucket = this.#counts.findIndex((count) => (seen += count) >= share * total);
+      return Math.min(this.#maxMs, SMALLEST_MS * GROWTH ** bucket);
+    };
+    return { p50Ms: percentile(0.5), p99Ms: percentile(0.99), maxMs: this.#maxMs };
+  }
+}

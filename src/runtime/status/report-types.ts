@@ -1,0 +1,115 @@
+// The status that a worker reports about itself. It contains only JSON values, and its texts are redacted.
+import type { OutboxHealth, StallHealth, SubscriptionHealth } from '../../ports/runtime-view.js';
+import type { CountedOutcome, OutcomeCounts } from '../hooks/run-meter.js';
+
+export interface Latency {
+  readonly p50Ms: number;
+  readonly p99Ms: number;
+  readonly maxMs: number;
+}
+
+/** Unlike percentiles, the histograms of several workers can be added up. */
+export interface LatencyBuckets {
+  readonly maxMs: number;
+  /** Pairs of a bucket index and a count. */
+  readonly counts: readonly (readonly [number, number])[];
+}
+
+export interface MessageReference {
+  /** Full name, with its partition. */
+  readonly topic: string;
+  readonly messageId: string;
+}
+
+export interface RecentFailure extends MessageReference {
+  readonly atMs: number;
+  readonly key: string | undefined;
+  readonly attempt: number;
+  readonly outcome: CountedOutcome;
+  readonly reason: string;
+}
+
+export interface BlockedKeyRow extends MessageReference {
+  readonly key: string;
+  readonly reason: string;
+  readonly waiting: number;
+  readonly stillRunning: boolean;
+}
+
+export interface WaitingRetryRow extends MessageReference {
+  readonly dueInMs: number;
+  readonly failures: number;
+}
+
+/** The first rows of a list. */
+export interface Excerpt<Row> {
+  readonly total: number;
+  readonly rows: readonly Row[];
+}
+
+/** Applications can share a namespace, so the name alone does not identify a handler. */
+export interface HandlerIdentity {
+  readonly handler: string;
+  readonly subscription: string;
+}
+
+export type ReportedHealth = Pick<
+  SubscriptionHealth,
+  'state' | 'reason' | 'pausedBy' | 'dependenciesDown' | 'running' | 'blocked' | 'fullKey' | 'oldestRunMs'
+>;
+
+export interface HandlerReport extends HandlerIdentity {
+  readonly health: ReportedHealth;
+  /** Since the worker started. */
+  readonly totals: OutcomeCounts;
+  readonly lastMinute: OutcomeCounts;
+  /** Over the last 10 to 15 seconds. */
+  readonly perSecond: OutcomeCounts;
+  /** Over the last 5 to 10 seconds. */
+  readonly latency: LatencyBuckets;
+  /** The topics to which the handler has published, without reply topics. */
+  readonly outputs: readonly string[];
+  /** The reason of the latest permanent failure. */
+  readonly finalFailure: string | undefined;
+  /** Newest first. */
+  readonly recentFailures: readonly RecentFailure[];
+  /** Earliest first. */
+  readonly waitingRetries: Excerpt<WaitingRetryRow>;
+  readonly blockedKeys: Excerpt<BlockedKeyRow>;
+}
+
+/** Confirms that a worker has carried out a command. */
+export interface Confirmation {
+  readonly commandId: string;
+  /** The number of keys that a `release` or `skip` unblocked. */
+  readonly unblocked: number;
+}
+
+export interface WorkerReport {
+  /** Unique for each start of a runtime. */
+  readonly id: string;
+  readonly host: string;
+  readonly processId: number;
+  /** The version of the application. */
+  readonly version: string | undefined;
+  readonly pulseworkVersion: string;
+  readonly startedMs: number;
+  /** `stopped` is the last report of a graceful shutdown. */
+  readonly state: 'running' | 'draining' | 'stopped';
+  /** Why the worker does not receive commands. */
+  readonly controlError: string | undefined;
+  readonly handlers: readonly HandlerReport[];
+  readonly stalls: readonly StallHealth[];
+  readonly outbox: Pick<OutboxHealth, 'reason' | 'refused'> | undefined;
+  readonly confirmations: readonly Confirmation[];
+}
+
+/** The blocked keys that a command applies to. */
+export type KeySelection = { readonly message: MessageReference } | { readonly key: string } | { readonly all: true };
+
+export type CommandAction =
+  | { readonly action: 'pause'; readonly reason: string | undefined }
+  | { readonly action: 'resume' }
+  | { readonly action: 'release' | 'skip'; readonly keys: KeySelection };
+
+export type Command = HandlerIdentity & CommandAction & { readonly id: string; readonly atMs: number };

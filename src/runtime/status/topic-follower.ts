@@ -1,0 +1,110 @@
+// Reads a topic of the status channel until it is closed, and reopens its reader after a failure.
+import { PulseworkError, toError } from '../../core/base/errors.js';
+import { seconds } from '../../core/base/options.js';
+import { deferred, endsWithin, sleep, type Deferred } from '../../core/base/waits.js';
+import type { ReceivedMessage } from '../../core/message/message.js';
+import type { Clock } from '../../ports/clock.js';
+import type { TopicReader, Transport } from '../../ports/transport.js';
+
+const REOPEN_DELAY_MS = seconds(5);
+/** A reader can skip a message without returning it, so the check for the end also repeats on a timer. */
+const RECHECK_MS = 100;
+
+export interface TopicFollowerOptions {
+  readonly transport: Transport;
+  readonly clock: Clock;
+  readonly topic: string;
+  /** Called for each new reader. */
+  readonly start: () => 'earliest' | Date;
+  /** @param isLive false for the messages that were stored before the reader reached the end of the topic. */
+  readonly onMessage: (message: ReceivedMessage, isLive: boolean) => void;
+  /** Called when the reader reaches the end of the topic, and with the error when it fails. */
+  readonly onState?: ((error: Error | undefined) => void) | undefined;
+}
+
+export class TopicFollower {
+  /** Whether the reader has read all the messages that were stored when it opened. */
+  isLive = false;
+  /** The latest failure, until the reader is live again. */
+  error: Error | undefined;
+  readonly #options: TopicFollowerOptions;
+  readonly #closing: AbortController = new AbortController();
+  readonly #firstResult: Deferred = deferred();
+  #arrival: Deferred | undefined;
+  #reader: TopicReader | undefined;
+
+  constructor(options: TopicFollowerOptions) {
+    this.#options = options;
+    void this.#follow();
+  }
+
+  /** Resolves when the first reader is live, has failed or is closed. */
+  get firstResult(): Promise<void> {
+    return this.#firstResult.promise;
+  }
+
+  /** Does not wait for a reader that is still opening. Never rejects. */
+  async close(): Promise<void> {
+    this.#closing.abort();
+    this.#firstResult.resolve();
+    this.#arrival?.resolve();
+    await this.#closeReader();
+  }
+
+  async #follow(): Promise<void> {
+    const { signal } = this.#closing;
+    while (!signal.aborted) {
+      await this.#readUntilFailure(signal).catch((error: unknown) => this.#changeState(explained(toError(error))));
+      await this.#closeReader();
+      await sleep(this.#options.clock, REOPEN_DELAY_MS, signal);
+    }
+  }
+
+  async #readUntilFailure(signal: AbortSignal): Promise<void> {
+    const { transport, topic, start, onMessage } = this.#options;
+    const reader = await transport.reader?.(topic, start());
+    if (reader === undefined) throw new Error(`the ${transport.name} transport has no readers`);
+    this.#reader = reader;
+    void this.#awaitEndOfTopic(reader);
+    while (!signal.aborted) {
+      const message = await reader.read(signal);
+      if (message === undefined) throw new Error('the reader was closed');
+      onMessage(message, this.isLive);
+      this.#arrival?.resolve();
+    }
+  }
+
+  /** Runs beside the reads, because each check costs a round trip. */
+  async #awaitEndOfTopic(reader: TopicReader): Promise<void> {
+    const isCurrent = (): boolean => this.#reader === reader && !this.#closing.signal.aborted;
+    while (isCurrent()) {
+      const { promise: arrived } = (this.#arrival = deferred());
+      const hasMore = await reader.hasMessageAvailable().catch(() => true);
+      if (!isCurrent()) return;
+      if (!hasMore) return this.#changeState(undefined);
+      await endsWithin(this.#options.clock, arrived, RECHECK_MS);
+    }
+  }
+
+  #changeState(error: Error | undefined): void {
+    if (this.#closing.signal.aborted) return;
+    this.isLive = error === undefined;
+    this.error = error;
+    this.#options.onState?.(error);
+    this.#firstResult.resolve();
+  }
+
+  async #closeReader(): Promise<void> {
+    const reader = this.#reader;
+    this.#reader = undefined;
+    await reader?.close().catch(() => undefined);
+  }
+}
+
+/** Adds the remedy for a topic that is missing or forbidden. */
+export function explained(error: Error): Error {
+  if (!(error instanceof PulseworkError) || (error.code !== 'TOPIC_NOT_FOUND' && error.code !== 'NOT_ALLOWED'))
+    return error;
+  const remedy = 'run "pulsework provision" to create the topics of "status" and grant access to them';
+  return new PulseworkError(error.code, `${error.message}; ${remedy}`, { cause: error });
+}
