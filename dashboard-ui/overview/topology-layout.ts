@@ -93,7 +93,7 @@ function sizeOf({ kind, label }: GraphNode): Size {
 function layOutGroup(nodes: readonly GraphNode[], edges: readonly GraphEdge[]): Group {
   const graph = new Graph<GraphLabel, NodeLabel, EdgeLabel>();
   graph.setGraph({ rankdir: 'LR', nodesep: 10, edgesep: 8, ranksep: 34 });
-  for (const node of nodes) graph.setNode(node.id, sizeOf(node));
+  for (const node of nodes) graph.setNode(node.id, { ...sizeOf(node) });
   for (const { from, to } of edges) graph.setEdge(from, to, {});
   layout(graph);
   const { width = 0, height = 0 } = graph.graph();

@@ -179,17 +179,56 @@ it('the handler status reports a backlog that keeps growing, but not a single bu
   expect(labels).toEqual(['Running', 'Running', 'Running', 'Falling behind', 'Running']);
 });
 
-it('a standalone dashboard detects a stuck subscription and ignores delayed messages', async () => {
-  const handler = defineHandler(base);
-  const { world, act } = await start(handler);
+function standaloneMonitor(world: World, handler: HandlerDefinition): Monitor {
   const plan = planStart({ transport: embedded({ broker: world.broker }), clock: world.clock, handlers: [handler] });
-  const monitor = new Monitor({
+  return new Monitor({
     application: () => plan,
     runners: () => [],
     worker: undefined,
     countDeadLetters: async () => [],
     workflowProblems: async () => [],
   });
+}
+
+it.each([
+  ['delayed nacks', { redelivery }],
+  ['a retry topic', { redelivery: { backoff: fixedBackoff(3_600_000) }, retryTopic: true }],
+])('a standalone dashboard reports a handler that fails every run, with %s', async (_, options) => {
+  let isBroken = false;
+  const handler = defineHandler({ ...base, ...options, handle: () => (isBroken ? retry('rejected') : success()) });
+  const { world } = await start(handler);
+  const monitor = standaloneMonitor(world, handler);
+  const statusAfter30Seconds = async (): Promise<string | undefined> => {
+    for (let n = 0; n < 10; n++) {
+      await world.publish('orders', n);
+      await world.clock.advanceBy(3_000).then(() => monitor.overview());
+    }
+    return (await monitor.handler('charge'))?.status.label;
+  };
+
+  expect(await statusAfter30Seconds()).toBe('Connected');
+  isBroken = true;
+  expect(await statusAfter30Seconds()).toBe('Failing');
+  isBroken = false;
+  expect(await statusAfter30Seconds()).toBe('Connected');
+});
+
+it('a handler that starts failing after a busy minute is failing within 5 s', async () => {
+  const { world, detail } = await start(
+    defineHandler({ ...base, redelivery, handle: ({ payload }) => (payload === 0 ? success() : retry('down')) }),
+  );
+  for (let second = 0; second < 64; second++) {
+    await world.publish('orders', second < 60 ? 0 : 1);
+    await world.clock.advanceBy(1_000);
+  }
+
+  expect((await detail()).status.label).toBe('Failing');
+});
+
+it('a standalone dashboard detects a stuck subscription and ignores delayed messages', async () => {
+  const handler = defineHandler(base);
+  const { world, act } = await start(handler);
+  const monitor = standaloneMonitor(world, handler);
   const statusAfterAMinute = async (): Promise<string | undefined> => {
     for (let n = 0; n < 6; n++) await world.clock.advanceBy(10_000).then(() => monitor.overview());
     return (await monitor.handler('charge'))?.status.label;

@@ -1,0 +1,119 @@
+// The commands and routes for all workers, on the broker of `pulsework dev`.
+import { Runtime, consoleLogger, defineHandler, poison, success, topic, type HandlerDefinition } from 'pulsework';
+import { provisionCommands } from 'pulsework/operations';
+import { wire } from 'pulsework/wire';
+import { expect, it } from 'vitest';
+import type { Session } from '../../src/dashboard/routes/session.js';
+import type { Overview, WorkerList } from '../../src/operations/monitor/types.js';
+import { closedAfterTest } from '../support/closed-after-test.js';
+import { callApi } from '../support/dashboard-api.js';
+import { runCli } from '../support/fixtures/run-cli.js';
+import { charge, startCommand } from './server-kit.js';
+import { switchableBroker } from './switchable-broker.js';
+
+const WAIT = { timeout: 60_000 };
+const logger = consoleLogger({ level: 'silent' });
+
+async function application(handler: HandlerDefinition) {
+  const broker = await switchableBroker();
+  await broker.start();
+  const { serviceUrl } = broker;
+  const setup = { env: { PULSAR_URL: serviceUrl }, config: { handlers: [handler], status: true, logger } };
+  return {
+    broker,
+    setup,
+    run: (...args: string[]) => runCli(args, setup),
+    worker: async (version = '1.0.0') =>
+      closedAfterTest(await Runtime.start({ ...setup.config, transport: wire({ serviceUrl }), status: { version } })),
+  };
+}
+
+it('`pulsework pause` and `resume` name the workers that confirmed, and `status` shows the pause', async () => {
+  const { setup, run, worker } = await application(charge);
+  const workers = [await worker('1.0.0'), await worker('1.1.0')];
+  await expect.poll(async () => (await run('status')).stdout, WAIT).toMatch(/charge +running +2/);
+
+  const paused = await run('pause', 'charge', '--reason', 'gateway incident');
+  expect(paused).toMatchObject({ code: 0, stderr: '' });
+  expect(paused.stdout).toMatch(/^Paused charge\. 2 of 2 workers confirmed\.\n( +confirmed +\S+\n){2}$/);
+  expect(workers.map((each) => each.health()[0]?.state)).toEqual(['paused', 'paused']);
+  const withoutConfig = await runCli(['status', '--strict'], { env: setup.env });
+  expect(withoutConfig.code).toBe(1);
+  expect(withoutConfig.stdout).toMatch(/running +1\.1\.0[^]*paused at \d{4}-\S+Z: gateway incident/);
+
+  expect((await run('resume', 'charge', '--json')).json()).toMatchObject([{ confirmed: { length: 2 } }]);
+  expect((await run('status', '--strict')).code).toBe(0);
+});
+
+it('`pulsework release` and `skip` unblock a key, and fail if no such key is blocked', async () => {
+  const handled: unknown[] = [];
+  let isBroken = true;
+  const { run, worker } = await application(
+    defineHandler({
+      ...{ name: 'charge', source: 'orders', subscription: 'billing' },
+      ...{ type: 'key-shared', ordering: 'key', onDeadLetter: 'block-key' },
+      handle: ({ payload }) => (isBroken ? poison('declined') : (handled.push(payload), success())),
+    }),
+  );
+  const runtime = await worker();
+  for (const id of ['ann-1', 'bob-1', 'bob-2'])
+    await runtime.publisher(topic('orders')).publish(id, { key: id.slice(0, 3) });
+  await expect.poll(() => runtime.health()[0]?.blocked, WAIT).toBe(2);
+  isBroken = false;
+
+  expect((await run('release', 'charge', 'ann')).stdout).toContain('Released 1 key of charge.');
+  expect((await run('status')).stdout).toMatch(/key bob is blocked by message \S+ on \S+: declined/);
+  expect(await run('skip', 'charge', 'bob')).toMatchObject({ code: 2, stdout: '' });
+  expect((await run('skip', 'charge', 'bob', '--yes')).stdout).toContain('Skipped 1 message of charge.');
+  expect((await run('release', 'charge', 'bob')).code).toBe(1);
+  await expect.poll(() => handled, WAIT).toEqual(['ann-1', 'bob-2']);
+});
+
+it('the commands for all workers reject a wrong handler, a missing key and a config without "status"', async () => {
+  const { setup, run } = await application(charge);
+  const results = [
+    await run('pause', 'chrage'),
+    await run('release', 'charge'),
+    await run('pause', 'charge', '--reason', 'x'.repeat(501)),
+    await runCli(['status'], { ...setup, config: { handlers: [charge] } }),
+  ];
+
+  expect(results.map(({ code, stderr }) => `${code} ${stderr}`)).toEqual([
+    expect.stringMatching(/^2 .*charge \(billing\)/),
+    expect.stringMatching(/^2 .*either a key or --all/),
+    expect.stringMatching(/^2 [^]*at most 500 characters/),
+    expect.stringMatching(/^2 .*add "status: true"/),
+  ]);
+});
+
+it('`explain` and `provision` list the topics of the "status" option', async () => {
+  const config = { handlers: [charge], status: true };
+  const commands = (await provisionCommands(config, { role: 'billing', partitions: 4 })).join('\n');
+
+  expect((await runCli(['explain'], { config })).stdout).toContain('commands on persistent://public/default/pulsework-control');
+  expect(commands).toMatch(/create-subscription.*pulsework-control.*pulsework-control/);
+  for (const name of ['status', 'control']) {
+    expect(commands).toContain(`topics create persistent://public/default/pulsework-${name}`);
+    expect(commands).toContain(`--actions produce,consume persistent://public/default/pulsework-${name}`);
+  }
+});
+
+it('a standalone dashboard controls all workers, and says when the broker is unreachable', async () => {
+  const { broker, setup, worker } = await application(charge);
+  const runtime = await worker();
+  const address = await startCommand(['dashboard', '--port', '0'], setup);
+  const brokerState = async () => (await callApi<Session>(address, 'session')).body.broker;
+  await expect.poll(async () => (await callApi<WorkerList>(address, 'workers')).body.workers, WAIT).toHaveLength(1);
+
+  const { body } = await callApi(address, 'handler/pause', { handler: 'charge', reason: 'incident' });
+  expect([body, runtime.health()[0]?.state]).toMatchObject([{ confirmed: { length: 1 } }, 'paused']);
+  expect((await callApi<Overview>(address, 'overview')).body.attention).toMatchObject([
+    { title: 'charge: paused', cause: 'An operator paused the handler. Reason: incident', scope: 'workers' },
+  ]);
+  await expect.poll(brokerState, WAIT).toBe('connected');
+
+  await runtime.drain();
+  await broker.close();
+  await expect.poll(brokerState, WAIT).toBe('unreachable');
+  expect((await callApi<Overview>(address, 'overview')).body.attention[0]?.title).toBe('The broker is unreachable');
+});

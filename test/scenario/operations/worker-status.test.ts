@@ -1,0 +1,324 @@
+// The `status` option in virtual time: reports, pauses for all workers, and failures of the channel.
+import { expect, it, onTestFinished } from 'vitest';
+import { z } from 'zod';
+import { Handler, Subscribe } from 'pulsework/decorators';
+import { embedded } from '../../../src/embedded.js';
+import {
+  Runtime,
+  TransportError,
+  defineHandler,
+  fixedBackoff,
+  hours,
+  poison,
+  retry,
+  success,
+  topic,
+  type HandlerDefinition,
+  type Outcome,
+  type RuntimeOptions,
+  type Transport,
+} from '../../../src/index.js';
+import { statusSummary } from '../../../src/operations/workers/status-summary.js';
+import { sendCommand } from '../../../src/operations/workers/worker-commands.js';
+import { WorkerWatch } from '../../../src/operations/workers/worker-watch.js';
+import type { TransportObserver } from '../../../src/ports/transport.js';
+import type { CommandAction } from '../../../src/runtime/status/report-types.js';
+import { testRuntime } from '../../../src/testing.js';
+import { Workflows, defineWorkflow, memoryWorkflowStore } from '../../../src/workflow.js';
+import { World, payloadOf } from '../../support/fixtures/runtime-world.js';
+
+const CHARGE = { handler: 'charge', subscription: 'billing' };
+const PAUSE = { action: 'pause', reason: 'gateway incident' } as const;
+const base = { name: 'charge', source: 'orders', subscription: 'billing', handle: (): Outcome => success() };
+const blocking = { ...base, type: 'key-shared', ordering: 'key', onDeadLetter: 'block-key' } as const;
+
+function cluster() {
+  const world = new World();
+  const { clock, broker } = world;
+  let workers = 0;
+  const whenDone = async <T>(work: Promise<T>): Promise<T> => {
+    let isDone = false;
+    const ended = work.finally(() => (isDone = true));
+    await clock.advanceUntil(() => isDone, { stepMs: 50, maxMs: 60_000 });
+    return ended;
+  };
+  const newWatch = (): WorkerWatch => {
+    const opened = new WorkerWatch({ transport: embedded({ broker }), clock, fullName: (name) => broker.fullName(name) });
+    onTestFinished(() => opened.close());
+    return opened;
+  };
+  const watch = newWatch();
+  onTestFinished(() => world.end());
+  return {
+    world,
+    newWatch,
+    start: (handler: HandlerDefinition, options: Partial<RuntimeOptions> = {}) => {
+      const random = ++workers / 100;
+      return whenDone(world.start({ handlers: [handler], status: true, random: () => random, ...options }));
+    },
+    send: (action: CommandAction, identity = CHARGE) => whenDone(sendCommand(watch, { ...identity, ...action })),
+    summary: () => statusSummary(watch, []),
+    warnings: () => world.log.filter(({ level }) => level === 'warn').map(({ message }) => message),
+    /** A transport whose status channel the test can break. */
+    transportWith(overrides: (real: Transport) => Partial<Transport>): Transport {
+      const transport = embedded({ broker });
+      const own = overrides(embedded({ broker }));
+      return Object.assign(transport, own);
+    },
+  };
+}
+
+function recording(handled: unknown[]): HandlerDefinition {
+  return defineHandler({ ...base, handle: ({ payload }) => (handled.push(payload), success()) });
+}
+
+it('the status lists every worker with its version, and adds up outcomes, latency and waiting retries', async () => {
+  const { world, start, summary } = cluster();
+  const slowOrFailing = (delayMs: number) =>
+    defineHandler({
+      ...base,
+      redact: [/sk_\w+/],
+      redelivery: { backoff: fixedBackoff(60_000) },
+      async handle({ payload }) {
+        await new Promise<void>((resolve) => world.clock.setTimer(delayMs, resolve));
+        return payload === 'busy' ? retry('key sk_live is busy') : success();
+      },
+    });
+  await start(slowOrFailing(10), { status: { version: '1.0.0' } });
+  await start(slowOrFailing(400), { status: { version: '1.1.0' } });
+  for (let n = 0; n < 40; n++) await world.publish('orders', n < 30 ? 'valid' : 'busy');
+  await world.clock.advanceBy(5_500);
+
+  const { workers, handlers } = summary();
+  expect(workers.map(({ version, state }) => `${version} ${state}`).sort()).toEqual(['1.0.0 running', '1.1.0 running']);
+  expect(handlers).toMatchObject([
+    {
+      status: { label: 'Failing', cause: expect.stringContaining('Error: key [redacted] is busy') as unknown },
+      figures: { workers: 2, totals: { succeeded: 30, retried: 10 }, waitingRetries: 10, latency: { maxMs: 400 } },
+    },
+  ]);
+  expect(JSON.stringify((await world.read('pulsework-status')).map(payloadOf))).not.toContain('sk_live');
+});
+
+it('latency percentiles stay accurate when only a sample of the runs is timed', async () => {
+  const { world, start, summary } = cluster();
+  const handle = ({ payload }: { readonly payload: unknown }): Outcome | Promise<Outcome> =>
+    payload === 0 ? success() : new Promise((resolve) => world.clock.setTimer(10, () => resolve(success())));
+  await start(defineHandler({ ...base, concurrency: 500, handle }));
+  await world.publishBatch('orders', Array<number>(1_000).fill(0));
+  await world.publishBatch('orders', Array<number>(1_500).fill(10));
+  await world.clock.advanceBy(5_500);
+
+  expect(summary().handlers[0]?.figures).toMatchObject({ totals: { succeeded: 2_500 }, latency: { p50Ms: 10 } });
+});
+
+it('a worker that stops reporting is missing, also for a new observer, and a drained worker is not listed', async () => {
+  const { world, start, summary, newWatch, transportWith } = cluster();
+  let isCut = false;
+  const transport = transportWith((real) => ({
+    async publisher(name) {
+      const publisher = await real.publisher(name);
+      const publish = publisher.publish.bind(publisher);
+      publisher.publish = (...args) => (isCut ? new Promise(() => undefined) : publish(...args));
+      return publisher;
+    },
+  }));
+  await start(defineHandler(base), { transport, status: { version: 'silent' } });
+  const drained = await start(defineHandler(base));
+  await world.clock.advanceBy(100);
+  expect(summary().workers).toHaveLength(2);
+
+  isCut = true;
+  await world.drain(drained);
+  const later = newWatch();
+  await world.clock.advanceBy(1_000);
+
+  for (const { workers, handlers } of [summary(), statusSummary(later, [])]) {
+    expect(workers).toMatchObject([{ version: 'silent', state: 'missing' }]);
+    expect(handlers).toMatchObject([{ handler: 'charge', status: { label: 'No workers' } }]);
+  }
+  await world.clock.advanceBy(5 * 60_000);
+  expect(summary().workers).toEqual([]);
+});
+
+it('a handler that fails on one of many workers is reported with that worker', async () => {
+  const { world, start, summary } = cluster();
+  await start(defineHandler({ ...base, source: 'other', handle: () => poison('disk full') }));
+  await start(defineHandler(base));
+  await world.publish('other', 1);
+  await world.publishBatch('orders', Array<number>(50).fill(0));
+  await world.clock.advanceBy(5_500);
+
+  expect(summary().handlers[0]?.status.cause).toMatch(/^On 1 of 2 workers, such as \S+: 1 of 1 run failed.*disk full/);
+});
+
+it('a pause stops all workers, lasts through a deploy, and ends with a resume', async () => {
+  const { world, start, send, summary } = cluster();
+  const handled: unknown[] = [];
+  const old = [await start(recording(handled)), await start(recording(handled))];
+  const pausedAtMs = world.clock.now();
+
+  expect(await send(PAUSE)).toMatchObject({ confirmed: { length: 2 }, unconfirmed: [] });
+  for (const n of [1, 2, 3]) await world.publish('orders', n);
+  for (const runtime of old) await world.drain(runtime);
+  const fresh = await start(recording(handled));
+  fresh.subscription('billing', 'orders').resume();
+  await world.clock.advanceBy(10_000);
+
+  expect(handled).toEqual([]);
+  expect(summary().handlers).toMatchObject([
+    { status: { label: 'Paused' }, pause: { atMs: expect.closeTo(pausedAtMs, -3) as unknown, reason: PAUSE.reason } },
+  ]);
+  expect(world.backlog('pulsework-control', 'pulsework-control')).toBe(1);
+  expect(await send({ action: 'resume' })).toMatchObject({ confirmed: { length: 1 } });
+  await world.clock.advanceBy(1_000);
+  expect(handled.toSorted()).toEqual([1, 2, 3]);
+});
+
+it('a pause applies to decorated classes and workflow handlers, but not to a namesake with another subscription', async () => {
+  @Handler({ subscription: 'shipping' })
+  class Shipping {
+    @Subscribe(topic('orders'))
+    ship(): Outcome {
+      return success();
+    }
+  }
+  const { start, send } = cluster();
+  const flow = defineWorkflow({ name: 'fulfil', version: 1, input: z.number(), run: async () => undefined });
+  await send(PAUSE, { handler: 'Shipping.ship', subscription: 'shipping' });
+  await send(PAUSE, { handler: 'charge', subscription: 'other-application' });
+  await send(PAUSE, { handler: 'pulsework-workflow-fulfil', subscription: 'pulsework-workflows' });
+  const runtime = await start(defineHandler(base), { handlers: [defineHandler(base), Shipping] });
+  await Workflows.start({ runtime, store: memoryWorkflowStore(), definitions: [flow] });
+
+  expect(runtime.health().map(({ handler, state }) => `${handler} ${state}`)).toEqual([
+    'charge running',
+    'Shipping.ship paused',
+    'pulsework-workflow-fulfil paused',
+  ]);
+});
+
+it('old commands leave the backlog of the control topic, but a current pause stays', async () => {
+  const { world, send } = cluster();
+  for (let n = 0; n < 100; n++) await send({ action: 'resume' });
+  await world.clock.advanceBy(hours(25));
+  await send(PAUSE);
+  await world.clock.advanceBy(hours(100));
+  await send({ action: 'resume' }, { handler: 'other', subscription: 'other' });
+
+  expect(world.backlog('pulsework-control', 'pulsework-control')).toBe(2);
+});
+
+it('release and skip reach the worker that holds the key, and a new worker does not repeat them', async () => {
+  const { world, start, send, summary } = cluster();
+  const handled: unknown[] = [];
+  let isBroken = true;
+  const handler = defineHandler({
+    ...blocking,
+    handle: ({ payload }) => (isBroken ? poison('declined') : (handled.push(payload), success())),
+  });
+  const old = [await start(handler), await start(handler)];
+  for (const id of ['ann-1', 'bob-1', 'bob-2', 'cat-1']) await world.publish('orders', id, { key: id.slice(0, 3) });
+  await world.clock.advanceBy(5_500);
+  expect(summary().handlers).toMatchObject([{ status: { label: 'Blocked' }, figures: { blockedKeys: 3 } }]);
+
+  isBroken = false;
+  expect(await send({ action: 'skip', keys: { key: 'bob' } })).toMatchObject({ unblocked: 1, unconfirmed: [] });
+  expect(await send({ action: 'release', keys: { all: true } })).toMatchObject({ unblocked: 2 });
+  await world.clock.advanceBy(1_000);
+  expect(handled.toSorted()).toEqual(['ann-1', 'bob-2', 'cat-1']);
+
+  isBroken = true;
+  await world.publish('orders', 'bob-3', { key: 'bob' });
+  for (const runtime of old) void runtime.close();
+  await world.clock.advanceBy(2_000);
+  const fresh = await start(handler);
+  await world.clock.advanceBy(1_000);
+  expect(fresh.subscription('billing', 'orders').blockedKeys()).toMatchObject([{ key: 'bob' }]);
+});
+
+it('a worker that cannot read the pause state starts after 5 s, warns, and pauses once it can', async () => {
+  const { world, start, send, summary, warnings, transportWith } = cluster();
+  const handled: unknown[] = [];
+  let answer!: () => void;
+  const answered = new Promise<void>((resolve) => (answer = resolve));
+  const transport = transportWith((real) => ({ reader: (...args) => answered.then(() => real.reader!(...args)) }));
+  const beforeMs = world.clock.now();
+  const runtime = await start(recording(handled), { transport });
+  expect(world.clock.now() - beforeMs).toBeCloseTo(5_000, -3);
+  await world.publish('orders', 1);
+
+  expect(await send(PAUSE)).toMatchObject({
+    confirmed: [],
+    unconfirmed: [{ reason: 'the broker did not answer within 5 s' }],
+  });
+  expect([handled, warnings()]).toEqual([[1], [expect.stringContaining('cannot read the pause state')]]);
+  expect(summary().handlers[0]?.status.cause).toContain('1 worker has not confirmed the pause');
+
+  answer();
+  await world.clock.advanceBy(1_000);
+  expect(runtime.health()[0]?.pausedBy).toEqual(['operator']);
+});
+
+it('missing status topics cause one warning each with the remedy, and fail neither messages nor health', async () => {
+  const { world, start, warnings, transportWith } = cluster();
+  const handled: unknown[] = [];
+  const error = new TransportError('TOPIC_NOT_FOUND', 'no such topic', { retriable: false });
+  let observer: TransportObserver | undefined;
+  const reject = (name: string): Promise<never> => {
+    observer?.stalled({ kind: 'publish', topic: name, error });
+    return Promise.reject(error);
+  };
+  const transport = transportWith(() => ({ reader: reject, publisher: reject, observe: (own) => (observer = own) }));
+  const runtime = await start(recording(handled), { transport });
+  await world.publish('orders', 1);
+  await world.clock.advanceBy(60_000);
+
+  expect([handled, runtime.stalls()]).toEqual([[1], []]);
+  expect(warnings()).toEqual([expect.stringContaining('pause state'), expect.stringContaining('status report')]);
+  expect(world.log.find(({ level }) => level === 'warn')?.fields['error']).toContain('pulsework provision');
+});
+
+it('invalid messages and newer formats on the status and control topics are ignored', async () => {
+  const { world, start, summary } = cluster();
+  const runtime = await start(defineHandler(base));
+  await world.clock.advanceBy(100);
+  const [report] = (await world.read('pulsework-status')).map(payloadOf) as object[];
+  const command = { format: 1, id: 'a', atMs: world.clock.now(), ...CHARGE };
+  for (const value of [null, 'text', { ...command, ...PAUSE, format: 2 }, { ...command, action: 'skip', keys: {} }])
+    await world.publish('pulsework-control', value);
+  for (const change of [{ format: 2 }, { handlers: [null] }, { stalls: 7 }, { startedMs: 1e300 }])
+    await world.publish('pulsework-status', { ...report, id: 'other', ...change }, { key: 'other' }).then(async () => {
+      await world.clock.advanceBy(100);
+      expect(summary().workers).toHaveLength(1);
+    });
+
+  expect(runtime.health()[0]?.state).toBe('running');
+});
+
+it('a pattern subscription does not receive status reports', async () => {
+  const { world, start } = cluster();
+  const runtime = await start(defineHandler({ ...base, source: { pattern: /.*/ } }));
+  await world.publish('orders', 1);
+  await world.clock.advanceBy(70_000);
+
+  expect(runtime.health()[0]?.topics).toEqual(['persistent://public/default/orders']);
+});
+
+it('startup rejects an invalid "status", and a transport without readers', async () => {
+  const { transportWith } = cluster();
+  const transport = transportWith(() => ({ reader: undefined }) as never);
+
+  await expect(Runtime.start({ transport, handlers: [], status: true })).rejects.toThrow('needs wire() or embedded()');
+  await expect(Runtime.start({ transport: embedded(), handlers: [], status: { version: '' } })).rejects.toThrow(
+    '"status.version"',
+  );
+});
+
+it('the test kit accepts a config with "status" and publishes no reports', async () => {
+  await using kit = await testRuntime({ handlers: [defineHandler(base)], status: true });
+  await kit.publish('orders', 1);
+  await kit.advanceBy(hours(1));
+
+  expect([kit.outcomes().length, kit.broker.hasTopic('pulsework-status')]).toEqual([1, false]);
+});
