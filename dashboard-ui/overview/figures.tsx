@@ -4,7 +4,12 @@ import type { Coverage, HandlerStatus, WorkerFigures } from '../../src/operation
 import { shortTopic } from '../frame/format.js';
 import { Badge, Notice } from '../frame/layout.js';
 
-export const SCOPES = { worker: 'This worker', workers: 'All workers', subscription: 'Whole subscription', application: 'Whole application' };
+export const SCOPES = {
+  worker: 'This worker',
+  workers: 'All workers',
+  subscription: 'Whole subscription',
+  application: 'Whole application',
+};
 export const TONES = { error: 'bad', warning: 'warn', ok: 'good', unknown: 'neutral' } as const;
 
 /** A topic or a pattern, without its namespace. */
@@ -37,9 +42,9 @@ export function CoverageNote({ hasWorker, workerScope, brokerStats }: Coverage):
     <Notice tone="neutral">
       {brokerStats === 'no-admin-url' && (
         <p>
-          The {(!hasWorker || workerScope === 'workers') && 'backlog, '}rates and consumers of a whole subscription come from Pulsar's admin API. To
-          see them on a cluster, set <code>PULSAR_ADMIN_URL</code> or the transport's <code>adminUrl</code>. The broker
-          of <code>pulsework dev</code> has no admin API.
+          The {(!hasWorker || workerScope === 'workers') && 'backlog, '}rates and consumers of a whole subscription come
+          from Pulsar's admin API. To see them on a cluster, set <code>PULSAR_ADMIN_URL</code> or the transport's{' '}
+          <code>adminUrl</code>. The broker of <code>pulsework dev</code> has no admin API.
         </p>
       )}
       {brokerStats === 'unsupported' && (

@@ -11,7 +11,10 @@ const NAMED_WORKERS = 5;
 
 /** @param done the start of the message after a success. */
 export async function sendCommand(action: string, body: object, done: string): Promise<void> {
-  const { confirmed, unconfirmed = [] } = await post<Partial<CommandResult>>(`handler/${action}`, body);
+  showResult(await post<Partial<CommandResult>>(`handler/${action}`, body), done);
+}
+
+function showResult({ confirmed, unconfirmed = [] }: Partial<CommandResult>, done: string): void {
   if (confirmed === undefined) return toast(done);
   const share = `${done} ${confirmed.length} of ${plural(confirmed.length + unconfirmed.length, 'worker')} confirmed`;
   if (unconfirmed.length === 0) return toast(confirmed.length === 0 ? `${share}.` : `${share}: ${listOf(confirmed)}.`);

@@ -115,7 +115,11 @@ export function RecentFailures({ recentFailures, workerScope }: HandlerDetail): 
           MESSAGE,
           { header: 'Attempt', cell: ({ attempt }) => attempt, numeric: true },
         ]}
-        empty={<Empty title="No failures">No run has failed since {workerScope === 'worker' ? 'this worker' : 'the workers'} started.</Empty>}
+        empty={
+          <Empty title="No failures">
+            No run has failed since {workerScope === 'worker' ? 'this worker' : 'the workers'} started.
+          </Empty>
+        }
       />
     </Card>
   );

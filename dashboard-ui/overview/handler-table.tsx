@@ -34,7 +34,9 @@ const WORKER: Columns = {
 
 export function HandlerTable({ overview }: { readonly overview: Overview }): JSX.Element {
   const shared = Object.entries({ ...BACKLOGS, ...(overview.brokerStats === 'available' && BROKER_STATS) });
-  const local = overview.hasWorker ? Object.entries({ ...(overview.workerScope === 'workers' && WORKER_COUNT), ...WORKER }) : [];
+  const local = overview.hasWorker
+    ? Object.entries({ ...(overview.workerScope === 'workers' && WORKER_COUNT), ...WORKER })
+    : [];
   const columns = [shared, local].flatMap((group) =>
     group.map(([header, cell], i) => ({ header, cell, style: i === 0 ? 'numeric group-start' : 'numeric' })),
   );

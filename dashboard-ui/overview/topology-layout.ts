@@ -3,7 +3,10 @@ import { Graph, graphlib, layout, type EdgeLabel, type GraphLabel, type NodeLabe
 import type { HandlerSummary } from '../../src/operations/monitor/types.js';
 import { shortSource } from './figures.js';
 
-export type Wiring = Pick<HandlerSummary, 'name' | 'workflow' | 'sources' | 'outputs' | 'hasRetries' | 'deadLetterTopics'>;
+export type Wiring = Pick<
+  HandlerSummary,
+  'name' | 'workflow' | 'sources' | 'outputs' | 'hasRetries' | 'deadLetterTopics'
+>;
 export type EdgeKind = 'message' | 'retry' | 'dead';
 
 export interface GraphNode {
@@ -66,19 +69,19 @@ export function layOut(handlers: readonly Wiring[]): Group[] {
   }
   const whole = new Graph<object, object, object>();
   for (const { from, to } of edges) whole.setEdge(from, to);
-  return graphlib.alg
-    .components(whole)
-    .map((ids) =>
-      layOutGroup(
-        [...nodes.values()].filter(({ id }) => ids.includes(id)),
-        edges.filter(({ from }) => ids.includes(from)),
-      ),
-    );
+  return graphlib.alg.components(whole).map((ids) =>
+    layOutGroup(
+      [...nodes.values()].filter(({ id }) => ids.includes(id)),
+      edges.filter(({ from }) => ids.includes(from)),
+    ),
+  );
 }
 
 /** Topics that differ only in their namespace keep it. */
 function topicLabels(handlers: readonly Wiring[]): (topic: string) => string {
-  const shortNames = [...new Set(handlers.flatMap(({ sources, outputs }) => [...sources, ...outputs]))].map(shortSource);
+  const shortNames = [...new Set(handlers.flatMap(({ sources, outputs }) => [...sources, ...outputs]))].map(
+    shortSource,
+  );
   return (topic) => {
     const short = shortSource(topic);
     return shortNames.indexOf(short) === shortNames.lastIndexOf(short) ? short : topic.replace(/^persistent:\/\//, '');

@@ -127,7 +127,9 @@ function RetryNode({
 }): JSX.Element {
   const { retryTopics, subscription, worker } = handler;
   const [count, place] =
-    retryTopics.length > 0 ? [subscription?.retryBacklog, 'on topic'] : [worker?.waitingRetries, (worker?.workers ?? 1) > 1 ? 'in workers' : 'in worker'];
+    retryTopics.length > 0
+      ? [subscription?.retryBacklog, 'on topic']
+      : [worker?.waitingRetries, (worker?.workers ?? 1) > 1 ? 'in workers' : 'in worker'];
   return (
     <div class={`node node-retry ${count ? 'node-warning' : ''}`} style={style} title={retryTopics.join('\n')}>
       <small>

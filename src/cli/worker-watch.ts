@@ -14,7 +14,10 @@ export async function watchWorkers(cli: Cli): Promise<{ watch: WorkerWatch; summ
   const config = await cli.config();
   const { plans } = planApplication(config);
   if (plans.length > 0 && !config.status)
-    throw new CliError('the workers do not report their status; add "status: true" to the config and deploy', EXIT.usage);
+    throw new CliError(
+      'the workers do not report their status; add "status: true" to the config and deploy',
+      EXIT.usage,
+    );
   const fullName = (name: string): string => deployedTopic(config, name);
   const watch = new WorkerWatch({ transport: await cli.transport(), clock: systemClock, fullName });
   cli.defer(() => watch.close());

@@ -101,14 +101,22 @@ it('the handler view charts outcomes and latency, and shows the retry policy', a
   expect(await page.getByRole('list', { name: 'Latency values' }).innerText()).toContain('p99 110 ms');
   await page.getByRole('img', { name: 'Latency over time' }).locator('canvas').waitFor();
   await page.getByText('2 min, 2 min').waitFor();
+  await page.getByText('Times in UTC').first().waitFor();
   expect(await page.getByRole('table', { name: 'Waiting retries' }).locator('tbody tr').count()).toBe(4);
   await expectAccessible(page);
   await screenshots(page, 'handler');
 });
 
-it('the overview draws 30 handlers without overlap, hides workflow event handlers, and can be filtered', async (context) => {
-  const areas = ['orders', 'payments', 'shipments', 'returns', 'accounts', 'reviews'];
-  const handlers = areas.flatMap((area) =>
+it('the overview fits 30 handlers on two screens with the failing one first and no name cut, hides workflow event handlers, and can be filtered', async (context) => {
+  const areas = [
+    'orders',
+    'payments',
+    'shipments',
+    'returns',
+    'customer-account-events-eu',
+    'customer-account-events-us',
+  ];
+  const handlers = areas.toReversed().flatMap((area) =>
     ['validate', 'audit', 'store', 'notify', 'index'].map((verb, i) =>
       defineHandler({
         name: `${verb}-${area}`,
@@ -145,7 +153,15 @@ it('the overview draws 30 handlers without overlap, hides workflow event handler
       boxes.some((b) => a !== b && a.left < b.right && b.left < a.right && a.top < b.bottom && b.top < a.bottom),
     ),
   ).toEqual([]);
+  const rows = page.getByRole('table', { name: 'Handlers' }).locator('tbody tr');
+  expect([await rows.count(), await rows.first().innerText()]).toEqual([12, expect.stringMatching(/Failing/)]);
+  expect(await page.evaluate<number>('document.documentElement.scrollHeight')).toBeLessThan(2 * 860);
+  const cutLabels = `[...document.querySelectorAll('.node > span, .node > strong')]
+    .filter((label) => label.scrollWidth > label.clientWidth).map((label) => label.textContent)`;
+  expect(await page.evaluate(cutLabels)).toEqual([]);
   await screenshots(page, 'overview-30');
+  await page.getByRole('button', { name: 'Show all 30 handlers' }).click();
+  await expect.poll(() => rows.count(), WAIT).toBe(30);
 
   await page.getByLabel('Show 1 workflow event handler').press('Space');
   await expect.poll(() => nodes.count(), WAIT).toBe(31);
@@ -217,12 +233,15 @@ it('the overview shows the backlog on the development broker, and reports a brok
   for (const n of [0, 1, 2]) await runtime.publisher(topic('orders')).publish(n);
   const page = await browser.open(context, plugin, '/');
   await page.getByText('backlog 2').waitFor();
+  await page.getByText('Live', { exact: true }).waitFor();
   await page.getByText('2 retries in worker').waitFor();
   await page.getByRole('link', { name: 'charge: 1 dead letter' }).waitFor();
   await page.getByText('PULSAR_ADMIN_URL').waitFor();
 
   await server.close();
   await page.getByText('The broker connection is down').waitFor();
+  await page.getByRole('banner').getByText('Broker unreachable').waitFor();
+  expect(await page.getByText('Live', { exact: true }).count()).toBe(0);
   await expect.poll(() => page.locator('.node-handler small').innerText(), WAIT).toBe('Stalled');
   await screenshots(page, 'overview-broker-down');
 });

@@ -90,7 +90,9 @@ it('`explain` and `provision` list the topics of the "status" option', async () 
   const config = { handlers: [charge], status: true };
   const commands = (await provisionCommands(config, { role: 'billing', partitions: 4 })).join('\n');
 
-  expect((await runCli(['explain'], { config })).stdout).toContain('commands on persistent://public/default/pulsework-control');
+  expect((await runCli(['explain'], { config })).stdout).toContain(
+    'commands on persistent://public/default/pulsework-control',
+  );
   expect(commands).toMatch(/create-subscription.*pulsework-control.*pulsework-control/);
   for (const name of ['status', 'control']) {
     expect(commands).toContain(`topics create persistent://public/default/pulsework-${name}`);

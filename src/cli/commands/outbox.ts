@@ -33,7 +33,7 @@ export function addOutboxCommand(program: Command, cli: Cli): void {
         connects: false,
         destructive: action === 'drop',
       })
-      .argument('[ids...]', 'ids from "outbox list"', (id, ids: number[] = []) => [...ids, positiveInteger(id)])
+      .argument('[ids...]', 'ids from "outbox list"', (id, ids: number[]) => [...ids, positiveInteger(id)], [])
       .option('--all', `every message that is rejected now, up to ${MAX_SELECTED}`)
       .action((ids: number[], { all = false }: { readonly all?: boolean }) => change(cli, action, ids, all));
 }
@@ -50,8 +50,8 @@ async function change(cli: Cli, action: 'retry' | 'drop', given: readonly number
   if (all === given.length > 0) throw new CliError('pass either ids or --all', EXIT.usage);
   const outbox = await open(cli);
   const ids = all ? (await outbox.refused({ limit: MAX_SELECTED })).map(({ id }) => id) : [...new Set(given)];
-  if (ids.length === 0) return cli.out.note('The outbox has no rejected messages.');
-  if (action === 'drop')
+  if (ids.length === 0) cli.out.note('The outbox has no rejected messages.');
+  else if (action === 'drop')
     await cli.confirm(`Delete ${ids.length} rejected outbox message${ids.length === 1 ? '' : 's'} without publishing?`);
   for (const id of ids) {
     const changed = await (action === 'drop' ? outbox.skip(id) : outbox.release(id));
@@ -70,6 +70,13 @@ function print(cli: Cli, messages: readonly RefusedMessage[]): void {
   if (rows.length === 0) return cli.out.line('The outbox has no rejected messages.');
   cli.out.table(
     ['ID', 'REJECTED', 'TOPIC', 'KEY', 'BYTES', 'REASON'],
-    rows.map(({ id, rejectedAt, topic, key, payload, reason }) => [id, rejectedAt, topic, key, payload?.length, reason]),
+    rows.map(({ id, rejectedAt, topic, key, payload, reason }) => [
+      id,
+      rejectedAt,
+      topic,
+      key,
+      payload?.length,
+      reason,
+    ]),
   );
 }

@@ -30,5 +30,7 @@ export function sessionRoutes({ readOnly, config, clock, startPlan, runtime, ser
     if (error !== undefined || runtime.stalls().some(({ kind }) => kind === 'connection')) return 'unreachable';
     return value === undefined ? 'connecting' : 'connected';
   };
-  return [read('session', async (): Promise<Session> => ({ ...session, broker: await brokerState(), nowMs: clock.now() }))];
+  return [
+    read('session', async (): Promise<Session> => ({ ...session, broker: await brokerState(), nowMs: clock.now() })),
+  ];
 }

@@ -137,7 +137,10 @@ function deadLetterItem(queue: DeadLetterCount, { finalFailureOf, workerScope }:
       id: `dead-letters ${topic} ${subscription}`,
       level: 'warning',
       title: `${handler ?? localName(topic)}: ${countOf(count, 'dead letter')}`,
-      cause: reason === undefined ? `Open ${localName(topic)} to see the errors.` : `${workerScope === 'worker' ? 'Latest in this worker' : 'For example'}: ${reason}`,
+      cause:
+        reason === undefined
+          ? `Open ${localName(topic)} to see the errors.`
+          : `${workerScope === 'worker' ? 'Latest in this worker' : 'For example'}: ${reason}`,
       scope: 'subscription',
       target: { view: 'dead-letters', handler },
     },

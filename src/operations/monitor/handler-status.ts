@@ -39,7 +39,8 @@ export function handlerStatus(facts: StatusFacts): HandlerStatus {
   const { worker, subscription, workerScope: scope, knowsAllWorkers } = facts;
   const reported = workersCondition(facts);
   const shared = subscription && sharedCondition(subscription, facts);
-  if (reported !== undefined && (reported.level === 'error' || shared?.level !== 'error')) return { ...reported, scope };
+  if (reported !== undefined && (reported.level === 'error' || shared?.level !== 'error'))
+    return { ...reported, scope };
   if (shared !== undefined) return { ...shared, scope: 'subscription' };
   if (worker !== undefined) return { level: 'ok', label: 'Running', cause: worker.health.reason, scope };
   if (subscription?.consumers !== undefined) return { level: 'ok', label: 'Connected', scope: 'subscription' };
@@ -165,7 +166,9 @@ function noProgress(history: readonly SubscriptionPoint[], delayed: number): Con
 /** Deliveries must recur, so that one long run does not count. */
 function noAcks(history: readonly SubscriptionPoint[]): Condition {
   const { atMs: endMs = 0, ackMarker, backlog = 0 } = history.at(-1) ?? {};
-  const from = history.findLastIndex((point) => point.ackMarker !== ackMarker || point.deliveredPerSecond === undefined);
+  const from = history.findLastIndex(
+    (point) => point.ackMarker !== ackMarker || point.deliveredPerSecond === undefined,
+  );
   const [first, second] = history.slice(from + 1).filter(({ deliveredPerSecond = 0 }) => deliveredPerSecond > 0);
   if (ackMarker === undefined || backlog === 0 || first === undefined || second === undefined) return undefined;
   if (endMs - first.atMs < UNACKED_WINDOW_MS) return undefined;

@@ -69,9 +69,11 @@ export async function sendCommand(
 async function publish({ transport, fullName }: StatusChannel, command: Command): Promise<void> {
   try {
     const publisher = await transport.publisher(fullName(CONTROL_TOPIC), { initialSubscription: CONTROL_SUBSCRIPTION });
-    await publisher
-      .publish(encodeCommand(command), publisher.nextSequenceId())
-      .finally(() => publisher.close().catch(() => undefined));
+    try {
+      await publisher.publish(encodeCommand(command), publisher.nextSequenceId());
+    } finally {
+      await publisher.close().catch(() => undefined);
+    }
   } catch (error) {
     throw explained(toError(error));
   }
@@ -115,5 +117,9 @@ async function trimHistory({ channel, pauses }: WorkerWatch): Promise<void> {
     initialPosition: 'earliest',
     prefetch: 0,
   });
-  await subscription.seek(new Date(Math.max(0, oldestMs - TRIM_MARGIN_MS))).finally(() => subscription.close());
+  try {
+    await subscription.seek(new Date(Math.max(0, oldestMs - TRIM_MARGIN_MS)));
+  } finally {
+    await subscription.close();
+  }
 }

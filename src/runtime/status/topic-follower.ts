@@ -80,10 +80,10 @@ export class TopicFollower {
     while (isCurrent()) {
       const { promise: arrived } = (this.#arrival = deferred());
       const hasMore = await reader.hasMessageAvailable().catch(() => true);
-      if (!isCurrent()) return;
-      if (!hasMore) return this.#changeState(undefined);
+      if (!hasMore || !isCurrent()) break;
       await endsWithin(this.#options.clock, arrived, RECHECK_MS);
     }
+    if (isCurrent()) this.#changeState(undefined);
   }
 
   #changeState(error: Error | undefined): void {

@@ -43,7 +43,11 @@ function cluster() {
     return ended;
   };
   const newWatch = (): WorkerWatch => {
-    const opened = new WorkerWatch({ transport: embedded({ broker }), clock, fullName: (name) => broker.fullName(name) });
+    const opened = new WorkerWatch({
+      transport: embedded({ broker }),
+      clock,
+      fullName: (name) => broker.fullName(name),
+    });
     onTestFinished(() => opened.close());
     return opened;
   };
@@ -60,7 +64,7 @@ function cluster() {
     summary: () => statusSummary(watch, []),
     warnings: () => world.log.filter(({ level }) => level === 'warn').map(({ message }) => message),
     /** A transport whose status channel the test can break. */
-    transportWith(overrides: (real: Transport) => Partial<Transport>): Transport {
+    transportWith: (overrides: (real: Transport) => Partial<Transport>): Transport => {
       const transport = embedded({ broker });
       const own = overrides(embedded({ broker }));
       return Object.assign(transport, own);
