@@ -25,6 +25,7 @@ const withDashboard: Consume = async (serviceUrl, topicName, round) => {
 export const dashboardBenchmarks: readonly Benchmark[] = [
   benchmarkOf({ messages: 200_000, batched: true, keyed: false }),
   benchmarkOf({ messages: 80_000, batched: false, keyed: false }),
+  statusBenchmarkOf({ messages: 200_000, batched: true, keyed: false }),
 ];
 
 function benchmarkOf(backlog: Backlog): Benchmark {
@@ -51,6 +52,21 @@ function benchmarkOf(backlog: Backlog): Benchmark {
       { ...variant('open dashboard', withDashboard), baseline: BASELINE, lessBaseline: true },
     ],
   };
+}
+
+/** The cost of `status: true`. Batched input has the least CPU time per message, so an overhead shows most there. */
+function statusBenchmarkOf(backlog: Backlog): Benchmark {
+  const variant = (name: string, status: boolean): Variant => ({
+    name,
+    warmUpRounds: 1,
+    measure: async () => {
+      const round = new Round(backlog.messages);
+      await handler({}, { status })(serviceUrlOf(0), topicOf(backlog), round);
+      return round.result;
+    },
+  });
+  const reporting = { ...variant('status reports', true), baseline: 'no status', lessBaseline: true };
+  return { ...benchmarkOf(backlog), name: 'worker/status', variants: [variant('no status', false), reporting] };
 }
 
 function poll(url: string, token: string): Promise<void> {

@@ -14,12 +14,13 @@ export interface HandlerJob {
   readonly sampledShare?: number;
   readonly codec?: Codec;
   readonly plugins?: readonly Plugin[];
+  readonly status?: boolean;
   readonly build?: Build;
 }
 
 export function handler(
   options: Pick<HandlerOptions, 'type' | 'ordering' | 'transactional'>,
-  { publishes, sampledShare, codec, plugins = [], build = 'this build' }: HandlerJob = {},
+  { publishes, sampledShare, codec, plugins = [], status, build = 'this build' }: HandlerJob = {},
 ): Consume {
   return async (serviceUrl, topicName, round) => {
     const { Runtime, defineHandler, success, topic } = await loadEntryPoint('index', build);
@@ -42,6 +43,7 @@ export function handler(
       transport: wire({ serviceUrl }),
       handlers: [definition],
       plugins,
+      ...(status && { status }),
       telemetry: sampledShare === undefined ? undefined : openTelemetry(),
       logger: QUIET,
     });

@@ -67,6 +67,12 @@ export interface Transport {
    * @internal
    */
   backlogOf?(topic: string, subscription: string): Promise<number>;
+  /**
+   * Reads all partitions of a topic without leaving a subscription behind. The `status` option requires it.
+   * @param start a Date is compared with the publish time.
+   * @internal
+   */
+  reader?(topic: string, start: 'earliest' | Date): Promise<TopicReader>;
   /** Whether producers and consumers can declare this schema. A transport without this method supports none. */
   supportsSchema?(schema: SchemaInfo): boolean;
   /**
@@ -206,6 +212,15 @@ export interface SubscriptionState {
   readonly state: 'connected' | 'lost' | 'active' | 'standby' | 'suspended';
   /** Whether this broker preserves key order after a failure. @default false */
   readonly orderedNegativeAck?: boolean | undefined;
+}
+
+/** The result of `Transport.reader`. */
+export interface TopicReader {
+  /** The next message; undefined once `close()` was called or `signal` aborted. One call at a time. */
+  read(signal: AbortSignal): Promise<ReceivedMessage | undefined>;
+  /** Whether the broker has a message that `read` has not returned yet. */
+  hasMessageAvailable(): Promise<boolean>;
+  close(): Promise<void>;
 }
 
 /** One producer on a topic. */

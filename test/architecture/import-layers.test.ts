@@ -7,6 +7,7 @@ type ImportGraph = ReadonlyMap<string, readonly string[]>;
 /** A sub-folder may import only those listed after it. Files directly in the folder are above all sub-folders. */
 const LAYERS: Readonly<Record<string, readonly string[]>> = {
   'src/runtime': [
+    'status',
     'explain',
     'receive',
     'schedule',

@@ -28,8 +28,8 @@ const PATTERN_FORMAT = /^(?:(persistent|non-persistent):\/\/)?(?:([-=:.\w]+)\/([
  */
 const PORTABLE_SYNTAX =
   /^(?:[-\w =~!@#%&,;'"<>]|\\[dDwW]|\\[-.*+?()[\]{}|$^\\]|\.|[*+?]|\{\d{1,3}(?:,\d{0,3})?\}|\((?:\?:|(?!\?))|\)|\||\[\^?(?:[-\w.=]|\\[-dDwW.])+\])+$/;
-/** Local names of the broker's system topics. */
-const INTERNAL = /^__|__transaction_pending_ack$|^transaction_coordinator_assign$/;
+/** Local names of the broker's system topics, and of the topics of the `status` option. */
+const INTERNAL = /^__|__transaction_pending_ack$|^transaction_coordinator_assign$|pulsework-(status|control)$/;
 const LETTER_SUFFIX = /-(DLQ|RETRY)$/;
 
 /**

@@ -98,6 +98,8 @@ export class LocalHandlers {
       resolve: undefined,
       attemptStore: undefined,
       outbox: undefined,
+      // A redrive is not a worker, and a pause does not apply to it.
+      status: false,
       // The cursor already drops repeats.
       duplicateWindowMs: 0,
     });

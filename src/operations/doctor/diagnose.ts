@@ -17,6 +17,7 @@ import {
   namespaceOf,
   patternNamespace,
   sourceTopics,
+  statusTopics,
   topicUses,
   unconsumedRetryTopics,
   workflowOutputs,
@@ -64,7 +65,7 @@ export async function diagnose(
     uses.push(...topicUses(plan, await doctor.sourcesOf(plan)));
     if (plan.transactional !== undefined) await doctor.checkTransactions(plan.name);
   }
-  for (const use of [...uses, ...workflowOutputs(config)]) {
+  for (const use of [...uses, ...workflowOutputs(config), ...statusTopics(config)]) {
     onTopic?.(use.topic);
     await doctor.checkTopic(use);
   }

@@ -8,7 +8,7 @@ import { namespaceOf, type TopicUse } from './topic-uses.js';
 
 export function* retentionFindings(use: TopicUse, policies: TopicPolicies): Generator<Finding> {
   const { topic, role } = use;
-  if (role === 'output') return;
+  if (role === 'output' || role === 'status') return;
   if (policies.ttlSeconds === undefined || policies.subscriptionExpiryMinutes === undefined)
     yield finding(
       'retention',
@@ -27,7 +27,7 @@ export function* retentionFindings(use: TopicUse, policies: TopicPolicies): Gene
       `the backlog quota of ${topic} discards its oldest messages`,
       'change the policy of the quota to producer_request_hold',
     );
-  if (role === 'dead letter') yield* deadLetterFindings(use, policies);
+  if (role === 'dead letter' || role === 'control') yield* deadLetterFindings(use, policies);
 }
 
 /** For an existing topic that the broker would not create again. */
@@ -45,19 +45,20 @@ function* ttlFindings({ topic, role, handler, unacknowledgedMs = 0 }: TopicUse, 
   const ttl = `the TTL of ${topic} (${durationText(ttlMs)})`;
   const fix = `pulsar-admin topicPolicies set-message-ttl --ttl 0 ${topic}`;
   if (role === 'dead letter') yield finding('retention', 'warning', `${ttl} deletes dead letters`, fix);
+  else if (role === 'control') yield finding('retention', 'warning', `${ttl} ends a pause at the next deploy`, fix);
   else if (ttlMs <= unacknowledgedMs)
     yield finding('retention', 'error', `${ttl} deletes messages that "${handler}" is still retrying`, fix);
   else yield finding('retention', 'warning', `${ttl} deletes unprocessed messages during a longer outage`, fix);
 }
 
-function* deadLetterFindings({ topic, subscription }: TopicUse, policies: TopicPolicies): Generator<Finding> {
+function* deadLetterFindings({ topic, role, subscription }: TopicUse, policies: TopicPolicies): Generator<Finding> {
   const { subscriptionExpiryMinutes = 0, subscriptions = [], retention } = policies;
   const retainedMinutes = retention?.retentionTimeInMinutes ?? 0;
   if (subscriptionExpiryMinutes > 0)
     yield finding(
       'retention',
       'error',
-      `the subscription that keeps the dead letters of ${topic} expires after ${durationText(minutes(subscriptionExpiryMinutes))} without a consumer`,
+      `the subscription that keeps the ${role === 'control' ? 'pauses' : 'dead letters'} of ${topic} expires after ${durationText(minutes(subscriptionExpiryMinutes))} without a consumer`,
       `pulsar-admin namespaces set-subscription-expiration-time --time 0 ${namespaceOf(topic)}`,
     );
   if (subscription !== undefined || subscriptions.length > 0 || retainedMinutes < 0) return;

@@ -7,6 +7,7 @@ import { subscribesTo, topicPattern } from '../../core/message/topic-pattern.js'
 import { explainHandler } from '../../runtime/explain/explanation.js';
 import type { HandlerPlan } from '../../runtime/plan/handler-plan.js';
 import { deadLetterTopics } from '../../runtime/plan/destination-warnings.js';
+import { CONTROL_SUBSCRIPTION, CONTROL_TOPIC, STATUS_TOPIC } from '../../runtime/status/status-messages.js';
 import type { WireTransport } from '../../transports/wire/wire-transport.js';
 import { readDefinitions } from '../../workflow/define/workflow-plans.js';
 import { eventTopicName } from '../../workflow/events/event-message.js';
@@ -16,7 +17,7 @@ export type TopicAction = 'produce' | 'consume';
 
 export interface TopicUse {
   readonly topic: string;
-  readonly role: 'source' | 'output' | 'retry' | 'dead letter';
+  readonly role: 'source' | 'output' | 'retry' | 'dead letter' | 'status' | 'control';
   /** The name of the handler or the workflow. */
   readonly handler: string;
   /** The subscription that the worker opens or creates on the topic. */
@@ -101,9 +102,19 @@ export function workflowOutputs(config: PulseworkConfig): TopicUse[] {
   ]);
 }
 
+/** The topics of the `status` option. */
+export function statusTopics(config: PulseworkConfig): TopicUse[] {
+  if (!config.status) return [];
+  const handler = 'status';
+  return [
+    { topic: deployedTopic(config, STATUS_TOPIC), role: 'status', handler },
+    { topic: deployedTopic(config, CONTROL_TOPIC), role: 'control', handler, subscription: CONTROL_SUBSCRIPTION },
+  ];
+}
+
 export function actionsOf({ role, subscription }: TopicUse): TopicAction[] {
   if (role === 'source') return ['consume'];
-  return subscription === undefined ? ['produce'] : ['produce', 'consume'];
+  return subscription === undefined && role !== 'status' ? ['produce'] : ['produce', 'consume'];
 }
 
 export function namespaceOf(topic: string): string {

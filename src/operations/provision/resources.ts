@@ -8,6 +8,7 @@ import {
   actionsOf,
   patternNamespace,
   sourceTopics,
+  statusTopics,
   topicUses,
   workflowOutputs,
   type TopicAction,
@@ -51,7 +52,7 @@ export async function neededResources(
 ): Promise<Resources> {
   checkOptions(options);
   const { plans } = planApplication(config);
-  const uses = workflowOutputs(config);
+  const uses = [...workflowOutputs(config), ...statusTopics(config)];
   for (const plan of plans) uses.push(...topicUses(plan, await sourceTopics(plan, transport)));
 
   const topics = new Map<string, NeededTopic>();

@@ -18,7 +18,7 @@ import {
 import { topicPattern } from '../../core/message/topic-pattern.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Logger } from '../../ports/logger.js';
-import type { Capability, PublisherRequest, Transport, TransportObserver } from '../../ports/transport.js';
+import type { Capability, PublisherRequest, TopicReader, Transport, TransportObserver } from '../../ports/transport.js';
 import type { MetadataStore } from '../../ports/metadata-store.js';
 import type { Transaction, TransactionOptions } from '../../ports/transaction.js';
 import { keepAlive } from '../../system/keep-alive.js';
@@ -37,6 +37,7 @@ import { resolveTransactionOptions } from '../../transactions/transaction-option
 import { OpenTransaction } from '../../transactions/open-transaction.js';
 import { coordinatorCalls } from './embedded-transaction.js';
 import { EmbeddedPublisher } from './embedded-publisher.js';
+import { EmbeddedReader } from './embedded-reader.js';
 import { EmbeddedSubscription } from './embedded-subscription.js';
 import { NamedTopics, PatternTopics, type TopicSource } from './topic-source.js';
 import type { SchemaInfo } from '../../core/message/schema-info.js';
@@ -251,6 +252,12 @@ export class EmbeddedTransport implements Transport {
       (sum, name) => sum + (broker.stats(name).subscriptions.get(subscription)?.backlog ?? 0),
       0,
     );
+  }
+
+  /** @internal */
+  async reader(topic: string, start: 'earliest' | Date): Promise<TopicReader> {
+    if (!this.broker.isOpen) await this.#openBroker('reader');
+    return EmbeddedReader.open(this, this.broker, topic, start);
   }
 
   supportsSchema(): boolean {

@@ -6,6 +6,7 @@ import type {
   Publisher,
   PublisherRequest,
   Subscription,
+  TopicReader,
   Transport,
   TransportObserver,
 } from '../../ports/transport.js';
@@ -91,6 +92,11 @@ export class WireTransport implements Transport {
   /** @internal */
   backlogOf(topic: string, subscription: string): Promise<number> {
     return this.client.backlogOf(topic, subscription);
+  }
+
+  /** @internal */
+  reader(topic: string, start: 'earliest' | Date): Promise<TopicReader> {
+    return this.client.reader({ topic, start });
   }
 
   supportsSchema(): boolean {

@@ -160,6 +160,7 @@ export const SAMPLES: Readonly<Record<string, readonly unknown[]>> = {
   'runtime.callTimeoutMs': [minutes(1)],
   'runtime.duplicateWindowMs': [0],
   'runtime.clock': BUILT,
+  'runtime.status': [true],
   'runtime.currentDelivery': [true],
   'runtime.random': BUILT,
   'runtime.health': [false, { port: 0 }],

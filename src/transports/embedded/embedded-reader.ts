@@ -1,0 +1,59 @@
+// Reads a topic through a temporary subscription, because the embedded broker has only durable ones.
+import type { EmbeddedBroker } from '../../broker/embedded-broker.js';
+import type { ReceivedMessage } from '../../core/message/message.js';
+import type { Subscription, TopicReader, Transport } from '../../ports/transport.js';
+
+const PREFIX = 'pulsework-reader-';
+const PREFETCH = 1_000;
+
+export class EmbeddedReader implements TopicReader {
+  readonly #broker: EmbeddedBroker;
+  readonly #topic: string;
+  readonly #name: string;
+  readonly #subscription: Subscription;
+
+  private constructor(broker: EmbeddedBroker, topic: string, name: string, subscription: Subscription) {
+    this.#broker = broker;
+    this.#topic = topic;
+    this.#name = name;
+    this.#subscription = subscription;
+  }
+
+  /** @param broker must be open. */
+  static async open(
+    transport: Transport,
+    broker: EmbeddedBroker,
+    topic: string,
+    start: 'earliest' | Date,
+  ): Promise<EmbeddedReader> {
+    const name = PREFIX + broker.newProducerName();
+    const spec = { subscription: name, consumerName: name, type: 'exclusive', initialPosition: 'earliest' } as const;
+    const subscription = await transport.subscribe({ ...spec, topics: [topic], prefetch: PREFETCH });
+    const reader = new EmbeddedReader(broker, topic, name, subscription);
+    // A crash leaves the subscriptions of its readers in a durable store.
+    reader.#deleteUnusedSubscriptions();
+    if (start instanceof Date) await subscription.seek(start);
+    return reader;
+  }
+
+  async read(signal: AbortSignal): Promise<ReceivedMessage | undefined> {
+    const message = await this.#subscription.receive(signal);
+    // A lost acknowledgement only repeats the message.
+    if (message !== undefined) this.#subscription.acknowledge([message.id]).catch(() => undefined);
+    return message;
+  }
+
+  async hasMessageAvailable(): Promise<boolean> {
+    return (this.#broker.stats(this.#topic).subscriptions.get(this.#name)?.backlog ?? 0) > 0;
+  }
+
+  async close(): Promise<void> {
+    await this.#subscription.close();
+    if (this.#broker.isOpen) this.#deleteUnusedSubscriptions();
+  }
+
+  #deleteUnusedSubscriptions(): void {
+    for (const { name, consumers } of this.#broker.stats(this.#topic).subscriptions.values())
+      if (name.startsWith(PREFIX) && consumers.length === 0) this.#broker.deleteSubscription(this.#topic, name);
+  }
+}
