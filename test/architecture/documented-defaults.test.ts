@@ -19,6 +19,7 @@ import { DEFAULT_WIRE_SUBSCRIPTION } from '../../src/transports/wire/consumer/wi
 import { DEFAULT_WIRE_OPTIONS } from '../../src/transports/wire/network/wire-options.js';
 import { DEFAULT_WORKFLOWS_OPTIONS } from '../../src/workflow/workflows-options.js';
 import { codeSpans, sectionOf, tableRows } from './markdown.js';
+import { textOf } from './source-files.js';
 
 const UNITS: Record<string, number> = {
   '': 1,
@@ -87,9 +88,6 @@ it.each<[string, string, object]>([
   ['options', 'transactional', DEFAULT_TRANSACTIONAL],
   ['options', 'Runtime.start', { ...runtimeDefaults, telemetry, attemptStore, outbox }],
   ['transports', 'wire', DEFAULT_WIRE_OPTIONS],
-  ['transports', 'pulsar', DEFAULT_PULSAR_OPTIONS],
-  ['transports', 'Broker options', DEFAULT_BROKER_OPTIONS],
-  ['transports', 'Transaction options', DEFAULT_COORDINATOR_OPTIONS],
   ['workflows', 'Workflows.start', DEFAULT_WORKFLOWS_OPTIONS],
   ['wire-client', 'Publisher options', DEFAULT_WIRE_PUBLISHER],
   ['wire-client', 'Batching', DEFAULT_BATCHING],
@@ -98,6 +96,28 @@ it.each<[string, string, object]>([
 ])('%s.md documents the actual defaults under "%s"', (page, heading, defaults) => {
   expect(documentedDefaults(page, heading)).toMatchObject(defaults);
 });
+
+it.each<[string, object]>([
+  ['src/transports/pulsar/pulsar-options.ts', DEFAULT_PULSAR_OPTIONS],
+  ['src/broker/base/broker-options.ts', DEFAULT_BROKER_OPTIONS],
+  ['src/broker/transactions/coordinator-options.ts', DEFAULT_COORDINATOR_OPTIONS],
+])('the docstrings in %s state the actual defaults', (path, defaults) => {
+  const tags = textOf(path).matchAll(/@default ([^\n*]*)\s*\*\/\s*readonly (\w+)\?/g);
+  const stated = [...tags].map(([, text = '', name = '']) => [name, parseDefaultTag(text)]);
+
+  expect(Object.fromEntries(stated)).toMatchObject(defaults);
+});
+
+/** Parses the start of a tag such as "5 minutes, as in Pulsar" or "5 MiB minus 64 KiB: ...". */
+function parseDefaultTag(text: string): unknown {
+  const [value = '', less] = text
+    .trim()
+    .replace(/[,:] [^]*/, '')
+    .replace(/seconds?/, 's')
+    .replace(/minutes?/, 'min')
+    .split(' minus ');
+  return less === undefined ? parseDefault(value) : Number(parseDefault(value)) - Number(parseDefault(less));
+}
 
 it('handler defaults that depend on other options are as documented', () => {
   expect(documentedDefaults('options', 'Handler options')).toMatchObject({

@@ -1,4 +1,4 @@
-// Every member of a public option type must appear in its section of the reference.
+// Every member of a public option type must appear in its section of the reference, or have a docstring.
 import ts from 'typescript-6';
 import { expect, it } from 'vitest';
 import { codeSpans, firstColumn, sectionOf } from './markdown.js';
@@ -12,53 +12,26 @@ const SECTIONS: Record<string, Record<string, string[]>> = {
     redelivery: ['RedeliveryPolicyOptions'],
     exponentialBackoff: ['ExponentialBackoffOptions'],
     batch: ['BatchOptions'],
-    outage: ['OutageRule'],
     deliveryPause: ['DeliveryPauseOptions'],
-    fairness: ['FairnessOptions'],
     transactional: ['TransactionalOptions'],
-    idempotent: ['IdempotentOptions'],
-    effects: ['EffectsOptions'],
-    Outcomes: ['DependencyDownOptions'],
     Delivery: ['Delivery'],
     topic: ['TopicOptions'],
     'Message options': ['MessageOptions'],
     'Runtime.start': ['RuntimeOptions'],
     'Runtime members': ['Runtime'],
-    'Subscription health': ['SubscriptionHealth'],
     Stalls: ['StallHealth'],
-    'Outbox health': ['OutboxHealth'],
     explain: ['ExplainOptions'],
-    drainOnSignals: ['DrainOnSignalsOptions'],
     healthEndpoint: ['HealthEndpointOptions'],
-    rateLimit: ['RateLimitOptions'],
-    slowHandlerWarning: ['SlowHandlerWarningOptions'],
-    auditLog: ['AuditLogOptions', 'AuditRecord'],
-    testRuntime: ['TestRuntimeOptions'],
-    FakeClock: ['AdvanceUntilOptions'],
-    'broker.inject': ['FaultOptions', 'FaultRule'],
-    FaultyTransport: ['FaultPlan'],
-    checkPlugin: ['PluginCheckOptions'],
-    RecordingTelemetry: ['RecordingTelemetryOptions'],
   },
   transports: {
     wire: ['WireOptions'],
     TLS: ['TlsOptions'],
     Authentication: ['BasicAuthenticationOptions'],
-    oauth2Authentication: ['OAuth2Options'],
-    pulsar: ['PulsarOptions'],
-    'TLS and authentication for pulsar': ['PulsarTlsOptions'],
-    embedded: ['EmbeddedOptions', 'EmbeddedPublisherOptions'],
-    'Broker options': ['BrokerOptions'],
-    EmbeddedBroker: ['EmbeddedBrokerOptions', 'BrokerTransactionOptions'],
-    'Transaction options': ['CoordinatorOptions'],
-    sqliteStore: ['SqliteStoreOptions'],
   },
   stores: {
     PostgreSQL: ['PostgresStoreOptions', 'PostgresAttemptOptions', 'PostgresOutboxOptions'],
     SQLite: ['SqliteTableOptions', 'SqliteAttemptOptions', 'SqliteUserDatabaseOptions'],
-    sqliteMetadataStore: ['SqliteMetadataStoreOptions', 'PutOptions'],
     File: ['FileAttemptStoreOptions'],
-    Memory: ['MemoryIdempotencyStoreOptions', 'MemoryAttemptStoreOptions'],
   },
   telemetry: { Options: ['OpenTelemetryOptions'], consoleLogger: ['ConsoleLoggerOptions'] },
   workflows: {
@@ -121,8 +94,12 @@ const sources = filesUnder('src', 'decorators')
   .map(textOf)
   .map((text) => ({ text, declares: new Set(text.match(/(?<=^export (?:interface|class) )\w+/gm)) }));
 
-/** The public instance members that an interface or class declares itself. */
 function membersOf(type: string): string[] {
+  return declarationsOf(type).flatMap(({ name }) => (name !== undefined && ts.isIdentifier(name) ? [name.text] : []));
+}
+
+/** The public instance members that an interface or class declares itself. */
+function declarationsOf(type: string): (ts.TypeElement | ts.ClassElement)[] {
   const hidden = ts.ModifierFlags.Static | ts.ModifierFlags.Private;
   return sources
     .filter(({ declares }) => declares.has(type))
@@ -130,8 +107,7 @@ function membersOf(type: string): string[] {
     .filter((node) => ts.isInterfaceDeclaration(node) || ts.isClassDeclaration(node))
     .filter(({ name }) => name?.text === type)
     .flatMap(({ members }) => [...members])
-    .filter((member) => (ts.getCombinedModifierFlags(member) & hidden) === 0)
-    .flatMap(({ name }) => (name !== undefined && ts.isIdentifier(name) ? [name.text] : []));
+    .filter((member) => (ts.getCombinedModifierFlags(member) & hidden) === 0);
 }
 
 it.each(documented)('$path documents every member of $type', ({ path, heading, type }) => {
@@ -149,8 +125,6 @@ const TABULATED = [
   'MessageOptions',
   'Delivery',
   'WireOptions',
-  'PulsarOptions',
-  'BrokerOptions',
   'WorkflowsOptions',
 ];
 
@@ -163,11 +137,16 @@ it.each(documented.filter(({ type }) => TABULATED.includes(type)))(
   },
 );
 
-it('every exported option type has a section', () => {
-  const exported = textOf('test/architecture/public-api.txt').match(/\b\w+Options\b/g) ?? [];
-  // These aliases declare no members: they pick those of WorkflowFilter and of Nest's own types.
-  const covered = new Set(['ListOptions', 'PulseworkModuleAsyncOptions', ...documented.map(({ type }) => type)]);
+it('every optional member of an exported option type without a section has a docstring', () => {
+  const exported = new Set(textOf('test/architecture/public-api.txt').match(/\b\w+Options\b/g));
+  for (const { type } of documented) exported.delete(type);
+  const bare = [...exported].flatMap((type) =>
+    declarationsOf(type)
+      .filter((member) => (member as ts.TypeElement).questionToken !== undefined)
+      .filter((member) => ts.getJSDocCommentsAndTags(member).length === 0)
+      .map(({ name }) => `${type}.${name?.getText()}`),
+  );
 
-  expect(exported).toContain('HandlerOptions');
-  expect(exported.filter((type) => !covered.has(type))).toEqual([]);
+  expect(exported).toContain('BrokerOptions');
+  expect(bare).toEqual([]);
 });

@@ -23,7 +23,7 @@ const NUMBERS = numbersOf(
   'G 1-23',
 );
 
-const PAGE = 'docs/internals/broker-semantics.md';
+const PAGE = 'test/conformance/rules.md';
 const COVERAGE = sectionOf(PAGE, 'Conformance coverage');
 /** Rules without a conformance case, each with the rest of its table row. */
 const NOT_COVERED = rulesIn(COVERAGE);

@@ -49,6 +49,10 @@ export type CountedCall =
 export interface FaultPlan {
   /** The 1-based number of the call that fails, or 0 for none. */
   readonly at: number;
+  /**
+   * What the caller sees: an error (`throws`, `rejects-late` after 5 s), no response (`hangs`) or a crash (`process-gone`).
+   * With `answer-lost`, `hangs-done` and `process-gone-done`, the broker has executed the call.
+   */
   readonly fault: Fault;
   readonly clock: Clock;
   /** Called before each counted call. */

@@ -36,7 +36,9 @@ export type PulsarAuthentication =
 export interface PulsarTlsOptions {
   /** A PEM file of trusted certificate authorities. @default the bundle installed with the client */
   readonly trustCertsFilePath?: string | undefined;
+  /** The client certificate, for mutual TLS. @default none */
   readonly certificateFilePath?: string | undefined;
+  /** The key of the client certificate. @default none */
   readonly privateKeyFilePath?: string | undefined;
   /** Whether the certificate must match the host name. @default true, unlike in `pulsar-client` */
   readonly validateHostname?: boolean | undefined;

@@ -5,7 +5,7 @@ import type { CaseNames } from '../case-titles.js';
 import type { ConformanceWorld } from './conformance-world.js';
 import { MEMBER_OF, type ConformanceHarness, type HarnessAbility, type OptionalMember } from './conformance-harness.js';
 
-/** A rule from docs/internals/broker-semantics.md: its number, a colon and a sentence that states it. */
+/** A rule from test/conformance/rules.md: its number, a colon and a sentence that states it. */
 export type ConformanceRule = `${'N' | 'A' | 'D' | 'K' | 'Y' | 'T' | 'S' | 'G'}-${number}: ${string}`;
 
 export interface ConformanceCase {
