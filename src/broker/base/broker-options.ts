@@ -38,8 +38,8 @@ export interface BrokerOptions {
    */
   readonly maxUnackedPerSubscription?: number | undefined;
   /**
-   * Key_Shared look-ahead limit per consumer: entries queued for consumers that cannot accept them yet. @default
-   * 2,000
+   * Key_Shared look-ahead limit per consumer: entries queued for consumers that cannot accept them yet.
+   * @default 2,000
    */
   readonly keySharedLookAheadPerConsumer?: number | undefined;
   /** Key_Shared look-ahead limit per subscription. @default 20,000 */
@@ -72,8 +72,8 @@ export interface BrokerOptions {
    */
   readonly messageTtlMs?: number | undefined;
   /**
-   * Maximum delivery delay in milliseconds, or 0 for no limit. Longer delays fail with NOT_ALLOWED. @default 0,
-   * as delayedDeliveryMaxDelayInMillis
+   * Maximum delivery delay in milliseconds, or 0 for no limit. Longer delays fail with NOT_ALLOWED.
+   * @default 0, as delayedDeliveryMaxDelayInMillis
    */
   readonly maxDeliveryDelayMs?: number | undefined;
   /**
