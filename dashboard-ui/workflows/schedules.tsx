@@ -4,7 +4,7 @@ import type { ScheduleRow, ScheduleView } from '../../src/dashboard/routes/workf
 import { Action, toast } from '../frame/actions.js';
 import { post } from '../frame/api.js';
 import { Badge, Card, Empty, Facts, Loaded, Notice, PageHeader, Time } from '../frame/layout.js';
-import { href, type PageProps } from '../frame/router.js';
+import { href, navigate, type PageProps } from '../frame/router.js';
 import { Table, type Column } from '../frame/table.js';
 import { usePoll } from '../frame/use-poll.js';
 import { Value } from '../frame/value.js';
@@ -100,6 +100,10 @@ function ScheduleActions({
     const { workflowId } = await post<{ workflowId: string }>('schedules/trigger', { name, id });
     toast(`Requested workflow ${workflowId}`);
   };
+  const remove = async (): Promise<void> => {
+    await post('schedules/delete', { name, id });
+    navigate(href(['schedules']));
+  };
   return (
     <div class="schedule-actions">
       <Action
@@ -112,6 +116,15 @@ function ScheduleActions({
       </Action>
       <Action label="Trigger" confirm={{ title: `Trigger ${id}?` }} run={trigger}>
         <p>An extra {name} workflow starts now, even if the schedule is paused or its last workflow is unfinished.</p>
+      </Action>
+      <Action
+        label="Delete"
+        kind="danger"
+        confirm={{ title: `Delete ${id}?`, label: 'Delete schedule' }}
+        run={remove}
+        done="Schedule deleted"
+      >
+        <p>The schedule starts no more workflows. Those that are running continue.</p>
       </Action>
     </div>
   );

@@ -5,9 +5,13 @@ import type { WorkflowList, WorkflowRow } from '../../src/dashboard/routes/workf
 import { formatDuration, plural } from '../frame/format.js';
 import { Card, Empty, Field, Loaded, PageHeader, Time } from '../frame/layout.js';
 import { href, navigate, type PageProps } from '../frame/router.js';
+import { selectionColumn, useSelection } from '../frame/selection.js';
+import { useSession } from '../frame/session.js';
 import { Table, type Column } from '../frame/table.js';
 import { usePoll } from '../frame/use-poll.js';
+import { BulkActions } from './bulk-actions.js';
 import { ATTRIBUTE, STATUS_TONES, StateBadge, WorkflowLink } from './labels.js';
+import { StartAction } from './start-action.js';
 
 type Filters = Readonly<Record<string, string | undefined>>;
 
@@ -31,6 +35,10 @@ export function SearchPage({ query }: PageProps): VNode {
   const names = usePoll<readonly string[]>('workflows/names', {}, 10_000).data;
   const list = usePoll<WorkflowList>('workflows', query);
   const filters = Object.fromEntries([...query].filter(([key]) => !key.startsWith('after')));
+  const { readOnly } = useSession();
+  const selection = useSelection(query.toString());
+  const listed = list.data?.rows ?? [];
+  const selected = listed.filter((row) => selection.keys.has(keyOf(row)));
   const empty =
     query.size > 0 ? (
       <Empty title="No workflows match">Ids and attributes must match exactly.</Empty>
@@ -41,20 +49,27 @@ export function SearchPage({ query }: PageProps): VNode {
     );
   return (
     <>
-      <PageHeader title="Workflows" subtitle="From the workflow store, across all workers" />
+      <PageHeader title="Workflows" subtitle="From the workflow store, across all workers">
+        {names !== undefined && names.length > 0 && <StartAction names={names} />}
+      </PageHeader>
       <SearchForm filters={filters} names={names ?? []} />
       <Card
         flush
         note={list.data && `${plural(list.data.rows.length, 'workflow')} on this page, ${list.data.order} first`}
-        actions={<Pager filters={filters} list={list.data} isFirst={!query.has('afterMs')} />}
+        actions={
+          <>
+            <BulkActions selected={selected} filters={filters} onDone={selection.clear} />
+            <Pager filters={filters} list={list.data} isFirst={!query.has('afterMs')} />
+          </>
+        }
       >
         <Loaded poll={list}>
           {({ rows }) => (
             <Table
               label="Workflows"
               rows={rows}
-              rowKey={({ name, id }) => `${name}/${id}`}
-              columns={COLUMNS}
+              rowKey={keyOf}
+              columns={readOnly ? COLUMNS : [selectionColumn(selection, rows, keyOf), ...COLUMNS]}
               empty={empty}
             />
           )}
@@ -62,6 +77,10 @@ export function SearchPage({ query }: PageProps): VNode {
       </Card>
     </>
   );
+}
+
+function keyOf({ name, id }: WorkflowRow): string {
+  return `${name}/${id}`;
 }
 
 function show(filters: Filters): void {

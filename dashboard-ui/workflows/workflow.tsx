@@ -1,11 +1,11 @@
 // One workflow: its state, timeline, values and actions.
 import type { VNode } from 'preact';
 import type { WorkflowView } from '../../src/dashboard/routes/workflow-views.js';
-import { Action } from '../frame/actions.js';
-import { post } from '../frame/api.js';
+import { Action, toast } from '../frame/actions.js';
+import { download, messageOf, post } from '../frame/api.js';
 import { formatDuration, formatTime } from '../frame/format.js';
 import { Card, Facts, Field, Loaded, Notice, PageHeader } from '../frame/layout.js';
-import { href, type PageProps } from '../frame/router.js';
+import { href, navigate, withQuery, type PageProps } from '../frame/router.js';
 import { usePoll } from '../frame/use-poll.js';
 import { Value } from '../frame/value.js';
 import { ATTRIBUTE, ParentWarning, StateBadge, TONES, WorkflowLink } from './labels.js';
@@ -30,6 +30,7 @@ export function WorkflowPage({ params: { name = '', id = '' }, query }: PageProp
       <PageHeader title={id} subtitle={name} back={back} badge={data && <StateBadge state={data.status} />}>
         {data?.canRetry && <RetryAction workflow={data} />}
         {data && data.endedMs === undefined && <RunningActions workflow={data} />}
+        {data && <RecordActions workflow={data} />}
       </PageHeader>
       <Loaded poll={poll}>
         {(workflow) => (
@@ -107,6 +108,49 @@ function RetryAction({ workflow: { name, id, status, parent } }: Props): VNode {
       </p>
       {status !== 'stuck' && <ParentWarning parent={parent} />}
     </Action>
+  );
+}
+
+function RecordActions({ workflow: { name, id, status, createdMs, endedMs } }: Props): VNode {
+  const fork = async (form: FormData): Promise<void> => {
+    const fields = Object.fromEntries(form) as Record<'forkId', string>;
+    await post('workflows/fork', { ...fields, name, id });
+    navigate(href(['workflows', name, fields.forkId]));
+  };
+  const remove = async (): Promise<void> => {
+    await post('workflows/delete', { name, id, status, createdMs });
+    navigate(href(['workflows']));
+  };
+  const exportHistory = (): void =>
+    void download(withQuery('workflows/export', { name, id, download: 'history' }), `${name}-history.json`).catch(
+      (error: unknown) => toast(messageOf(error), 'bad'),
+    );
+  return (
+    <>
+      <Action label="Fork" confirm={{ title: `Fork ${id}` }} run={fork} done="Fork started">
+        <p>A copy starts with the results that this workflow has recorded. This workflow does not change.</p>
+        <Field label="New id">
+          <input name="forkId" required autocomplete="off" />
+        </Field>
+        <Field label="First step to run again" hint="Optional. The name or number of a step.">
+          <input name="from" autocomplete="off" />
+        </Field>
+      </Action>
+      <button type="button" onClick={exportHistory}>
+        Export
+      </button>
+      {endedMs !== undefined && (
+        <Action
+          label="Delete"
+          kind="danger"
+          confirm={{ title: `Delete ${id}?`, label: 'Delete workflow' }}
+          run={remove}
+          done="Workflow deleted"
+        >
+          <p>The workflow and its history are deleted permanently. Its id can then be used again.</p>
+        </Action>
+      )}
+    </>
   );
 }
 

@@ -1,4 +1,5 @@
 // Splits JSON or NDJSON input into records, keeping the exact text and the line number of each.
+import { parse } from 'lossless-json';
 import { toError } from '../core/base/errors.js';
 import { InputError, MAX_TEXT_LENGTH, readLines, type ByteSource } from './text-lines.js';
 
@@ -16,6 +17,21 @@ export function isJson(text: string): boolean {
   } catch {
     return false;
   }
+}
+
+/** Says where and why a text is not JSON, or returns undefined. Quotes at most a few characters of the text. */
+export function jsonProblem(text: string): string | undefined {
+  if (isJson(text)) return undefined;
+  try {
+    // Unlike JSON.parse, this parser always reports a position.
+    parse(text, null, { onDuplicateKey: () => null });
+  } catch (error) {
+    const [, reason, position] = /^(.*) at position (\d+)$/s.exec(toError(error).message) ?? [];
+    const lines = text.slice(0, Number(position)).split('\n');
+    const place = `line ${lines.length}, column ${(lines.at(-1) ?? '').length + 1}`;
+    if (reason !== undefined) return `${place}: ${reason.replace(/'[^']{8,}'/, '"…"').slice(0, 100)}`;
+  }
+  return 'it cannot be parsed';
 }
 
 /** Reads a whole text file. @throws InputError */
@@ -136,6 +152,17 @@ function closingQuote(line: string, opening: number): number {
   return at;
 }
 
+/** A regular expression would search again from every quote inside a string that is not closed. */
+function withoutStrings(text: string): string {
+  let result = '';
+  let from = 0;
+  for (let at = text.indexOf('"'); at !== -1; at = text.indexOf('"', from)) {
+    result += `${text.slice(from, at)}""`;
+    from = closingQuote(text, at) + 1;
+  }
+  return result + text.slice(from);
+}
+
 /** Common mistakes, matched outside strings. */
 const HINTS: readonly (readonly [RegExp, string])[] = [
   [/^```/, '; remove the Markdown fence'],
@@ -157,7 +184,8 @@ function validated(record: JsonRecord): JsonRecord {
     // Some messages quote the payload.
     const reason =
       message.replace(/( in JSON)? at position.*|(, )?(\.\.\.)?".*is not valid JSON$/s, '') || 'not a value';
-    const [, hint = ''] = HINTS.find(([pattern]) => pattern.test(text.replace(/"[^"\\]*(\\.[^"\\]*)*"/g, '""'))) ?? [];
+    const outsideStrings = withoutStrings(text);
+    const [, hint = ''] = HINTS.find(([pattern]) => pattern.test(outsideStrings)) ?? [];
     throw new InputError(line + linesBefore, `invalid JSON: ${reason}${hint}`);
   }
 }

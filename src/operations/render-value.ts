@@ -3,6 +3,7 @@ import { isUtf8 } from 'node:buffer';
 import { types } from 'node:util';
 import { redactText, type Redact } from '../core/outcome/redaction.js';
 import { NumberText, stringifyLossless } from '../schemas/lossless-json-codec.js';
+import { systemClock } from '../system/system-clock.js';
 
 export interface RenderedValue {
   readonly text: string;
@@ -12,10 +13,33 @@ export interface RenderedValue {
 }
 
 const MAX_DEPTH = 64;
+/** A few milliseconds of work. */
+const CHARACTERS_PER_TURN = 200_000;
+const FIELD_OVERHEAD = 100;
 const JSON_TOKEN = /\\.|\{\}|\[\]|["{}[\],:]/g;
+
+/** A computation that yields the number of characters that it has just processed. */
+type Steps<T> = Generator<number, T, undefined>;
 
 /** The whole value as redacted text. Bytes are shown as text if they are readable. */
 export function renderValue(value: unknown, redact: Redact | undefined): RenderedValue {
+  const steps = render(value, redact);
+  for (let step = steps.next(); ; step = steps.next()) if (step.done === true) return step.value;
+}
+
+/** Like `renderValue`, but lets the handlers of a worker run while it redacts a large value. */
+export async function renderValueInTurns(value: unknown, redact: Redact | undefined): Promise<RenderedValue> {
+  const steps = render(value, redact);
+  for (let step = steps.next(), work = 0; ; step = steps.next()) {
+    if (step.done === true) return step.value;
+    work += step.value + FIELD_OVERHEAD;
+    if (work < CHARACTERS_PER_TURN) continue;
+    work = 0;
+    await new Promise<void>((resolve) => systemClock.nextTurn(resolve));
+  }
+}
+
+function* render(value: unknown, redact: Redact | undefined): Steps<RenderedValue> {
   if (value === undefined) return { text: 'undefined', format: 'text', redacted: false };
   if (typeof value === 'string') {
     const text = redactText(value, redact);
@@ -23,7 +47,7 @@ export function renderValue(value: unknown, redact: Redact | undefined): Rendere
   }
   if (types.isUint8Array(value)) {
     const text = isUtf8(value) ? Buffer.from(value).toString() : undefined;
-    if (text !== undefined && !/[^\P{Cc}\t\r\n]/u.test(text)) return renderValue(text, redact);
+    if (text !== undefined && !/[^\P{Cc}\t\r\n]/u.test(text)) return yield* render(text, redact);
     const original = new Bytes(Buffer.from(value));
     const shown = original.redact(redact);
     return { text: shown.toJSON().base64, format: 'base64', redacted: shown !== original };
@@ -31,8 +55,10 @@ export function renderValue(value: unknown, redact: Redact | undefined): Rendere
   const original = plain(value, []);
   const rules = typeof redact === 'function' ? [redact] : (redact ?? []).map((pattern) => [pattern]);
   let shown = original;
-  for (const rule of rules) shown = redactField(undefined, shown, rule).value;
-  return { text: indent(stringifyLossless(shown)), format: 'json', redacted: shown !== original };
+  for (const rule of rules) shown = (yield* redactField(undefined, shown, rule)).value;
+  const json = stringifyLossless(shown);
+  yield json.length;
+  return { text: indent(json), format: 'json', redacted: shown !== original };
 }
 
 class Bytes {
@@ -93,27 +119,29 @@ interface Redacted {
  * A rule may match inside a string, as /Bearer \S+/ does, or match JSON text, as /"pin":\d+/ does. The second kind hides
  * the smallest field that contains the match.
  */
-function redactField(name: string | undefined, original: unknown, rule: Redact): Redacted {
+function* redactField(name: string | undefined, original: unknown, rule: Redact): Steps<Redacted> {
   if (original === undefined) return { value: original, rest: '' };
-  const { value, rest } = redactContents(original, rule);
+  const { value, rest } = yield* redactContents(original, rule);
+  yield rest.length;
   const label = name === undefined ? '' : `${JSON.stringify(name)}:`;
   const texts = name === undefined ? [rest] : [rest, label + rest, `${label} ${rest}`];
   const matches = texts.some((text) => redactText(text, rule) !== text);
   return matches ? { value: '[redacted]', rest: '' } : { value, rest: label + rest };
 }
 
-function redactContents(original: unknown, rule: Redact): Redacted {
+function* redactContents(original: unknown, rule: Redact): Steps<Redacted> {
   if (original instanceof Bytes) return { value: original.redact(rule), rest: '"…"' };
   if (typeof original !== 'object' || original === null || original instanceof NumberText) {
     const value = typeof original === 'string' ? redactText(original, rule) : original;
     return { value, rest: stringifyLossless(value === original ? value : '…') };
   }
   const isArray = Array.isArray(original);
-  const fields = Object.entries(original).map(([name, field]) => {
-    const { value, rest } = redactField(isArray ? undefined : name, field, rule);
+  const fields: (Redacted & { readonly name: string; readonly isSame: boolean })[] = [];
+  for (const [name, field] of Object.entries(original)) {
+    const { value, rest } = yield* redactField(isArray ? undefined : name, field, rule);
     const shownName = isArray ? name : redactText(name, rule);
-    return { name: shownName, value, rest, isSame: shownName === name && value === field };
-  });
+    fields.push({ name: shownName, value, rest, isSame: shownName === name && value === field });
+  }
   const inner = fields.flatMap(({ rest }) => rest || []).join(',');
   const rest = isArray ? `[${inner}]` : `{${inner}}`;
   if (fields.every(({ isSame }) => isSame)) return { value: original, rest };

@@ -36,8 +36,10 @@ export class WorkflowHandlers {
       if (this.#host === undefined) throw new PulseworkError('ILLEGAL_STATE', 'the workflow store is not open');
       return this.#host;
     };
-    this.triggers = newest.flatMap(([name, { triggers = [] }]) => triggerHandlers(name, triggers, host));
-    this.all = [...newest.map(([name]) => eventHandler(name, host)), ...this.triggers];
+    this.triggers = newest.flatMap(([name, { triggers = [] }]) =>
+      triggerHandlers(name, triggers, host, workflows?.redact),
+    );
+    this.all = [...newest.map(([name]) => eventHandler(name, host, workflows?.redact)), ...this.triggers];
   }
 
   has(handler: string): boolean {

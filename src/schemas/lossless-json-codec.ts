@@ -43,7 +43,7 @@ export function parseLossless(text: string, keepsFractions = false): unknown {
   const options = { parseNumber, onDuplicateKey: ({ newValue }: { newValue: unknown }) => newValue };
   if (!/__proto__|\\u00[5-7]/.test(text)) return parse(text, null, options);
   // The library would assign the key "__proto__", and so replace the object's prototype. A prefix on each key prevents that.
-  const prefixed = text.replace(/"([^"\\]*(?:\\.[^"\\]*)*"(\s*:)?)/g, (token, rest: string, colon?: string) =>
+  const prefixed = text.replace(/"([^"\\]*(?:\\.[^"\\]*)*(?:"(\s*:)?)?)/g, (token, rest: string, colon?: string) =>
     colon === undefined ? token : `"_${rest}`,
   );
   return mapJson(
@@ -78,7 +78,7 @@ function mapJson(value: unknown, change: (scalar: unknown) => unknown, rename = 
 
 /** Keeps the digits of a decimal that a double would round. */
 export function quoteLongFractions(text: string): string {
-  return text.replace(/"[^"\\]*(?:\\.[^"\\]*)*"|(-?\d+\.\d+(?:e[+-]?\d+)?)/gi, (token, number?: string) =>
+  return text.replace(/"[^"\\]*(?:\\.[^"\\]*)*"?|(-?\d+\.\d+(?:e[+-]?\d+)?)|\d+/gi, (token, number?: string) =>
     number === undefined || fitsDouble(number) ? token : `"${number}"`,
   );
 }

@@ -78,7 +78,7 @@ it('the dead letter view links the trace, keeps a rejected edit and reports a re
   await click(page, 'Edit and redrive');
   await page.getByLabel('New payload').fill('{"n": 7');
   await click(page, 'Continue');
-  await inspect(page, 'new payload is invalid', 'edit');
+  await inspect(page, 'new payload is invalid JSON: line 1, column 8', 'edit');
   expect(await page.getByLabel('New payload').inputValue()).toBe('{"n": 7');
   world.outcome = () => poison('still declined');
 

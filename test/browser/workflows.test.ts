@@ -6,7 +6,7 @@ import { z } from 'zod';
 import { createRecord } from '../../src/workflow/events/controller-record.js';
 import { NO_SCHEDULE, SCHEDULE_PREFIX } from '../../src/workflow/schedules/schedule-state.js';
 import { longHistory, storedRecord } from '../support/workflow/stored-workflows.js';
-import { MARKUP, expectAccessible, useBrowser } from '../support/browser.js';
+import { MARKUP, expectAccessible, screenshots, useBrowser } from '../support/browser.js';
 import { confirmAction, openShop, retryFailedOrder, showsStatus } from '../support/workflow/dashboard-shop.js';
 import { storeWith } from '../support/workflow/store-with.js';
 
@@ -189,4 +189,47 @@ test('markup in heartbeats, updates and schedule errors is shown as text', async
   await page.goto(`${board.url}#/schedules`);
   await page.getByRole('row', { name: state.error }).getByRole('link').click();
   await page.getByRole('alert').getByText(state.error).waitFor();
+});
+
+test('an operator retries all matches of a search, and cancels selected workflows', async (context) => {
+  const { board, workflows, faults, reaches } = await openShop(context);
+  for (const id of ['A-1', 'A-2']) await workflows.start('order', { id, input: 'tea' });
+  for (const id of ['E-1', 'E-2']) await workflows.start('approval', { id, input: 'go' });
+  for (const id of ['A-1', 'A-2']) await reaches('order', id, 'failed');
+  faults.shipping = false;
+  const page = await browser.open(context, board, '/workflows');
+
+  await page.getByRole('button', { name: 'Retry all matches' }).click();
+  await page.getByLabel('Affected workflows').getByText('A-2').waitFor();
+  await expectAccessible(page);
+  await screenshots(page, 'workflows-retry-all');
+  await page.getByRole('button', { name: 'Retry 2 workflows' }).click();
+  await page.getByText('Retry requested for 2 workflows').waitFor();
+  await page.getByLabel('Select approval/E-1').check();
+  await screenshots(page, 'workflows-selected');
+  await confirmAction(page, 'Cancel 1 selected');
+
+  for (const id of ['A-1', 'A-2']) await reaches('order', id, 'completed');
+  await reaches('approval', 'E-1', 'cancelled');
+  await reaches('approval', 'E-2', 'running');
+});
+
+test('an operator starts a workflow, forks it and deletes the fork', async (context) => {
+  const { board, workflows } = await openShop(context);
+  const page = await browser.open(context, board, '/workflows');
+  const submit = async (button: string, fields: Record<string, string>): Promise<void> => {
+    await page.getByRole('button', { name: button, exact: true }).click();
+    if (button !== 'Fork') await page.locator('dialog select').selectOption('parcel');
+    for (const [name, value] of Object.entries(fields)) await page.locator(`dialog [name=${name}]`).fill(value);
+    await screenshots(page, `workflows-${button.split(' ')[0]}`);
+    await page.locator('dialog [type=submit]').click();
+    await page.getByRole('heading', { name: fields['id'] ?? fields['forkId']!, exact: true }).waitFor();
+    await showsStatus(page, 'completed');
+  };
+
+  await submit('Start a workflow', { id: 'first', input: '"tea"' });
+  await submit('Fork', { forkId: 'second' });
+  await confirmAction(page, 'Delete');
+
+  expect(await workflows.list()).toMatchObject([{ id: 'first', result: 'tea' }]);
 });

@@ -74,16 +74,16 @@ it('renderValue renders a 5 MB string of escaped characters', () => {
   expect(renderValue(value, undefined).text).toHaveLength(JSON.stringify(value, null, 2).length);
 });
 
-it('a preview is redacted again only when the value or the rule has changed', () => {
+it('a preview is redacted again only when the value or the rule has changed', async () => {
   const previews = new Previews();
   const redact = vi.fn((text: string) => text);
   const value = Buffer.from('first value');
-  previews.of('link', value, redact, 5);
+  await previews.of('link', value, redact, 5);
 
-  expect(previews.of('link', value, redact, 5).text).toBe('first');
+  expect((await previews.of('link', value, redact, 5)).text).toBe('first');
   expect(redact).toHaveBeenCalledOnce();
-  expect(previews.of('link', 'other value', redact, 5).text).toBe('other');
-  expect(previews.of('link', value, [/first/], 5).text).toBe('[reda');
+  expect((await previews.of('link', 'other value', redact, 5)).text).toBe('other');
+  expect((await previews.of('link', value, [/first/], 5)).text).toBe('[reda');
 });
 
 it('truncation does not split a surrogate pair', () => {

@@ -198,3 +198,26 @@ it('no other entry point, including the CLI, loads the dashboard code', async ()
   expect(entryPoints).toContain('src/cli/bin.ts');
   expect(entryPoints.filter(loadsDashboard)).toEqual(['src/dashboard.ts']);
 });
+
+it('the dashboard server logs rejected requests without their token or query, and limits those lines', async () => {
+  const { status, lines } = await startServer();
+
+  await status('/api/session', { 'x-pulsework-token': '' });
+  await status('/api/item?id=private', { 'x-pulsework-token': 'private' });
+  for (let n = 0; n < 25; n++)
+    await status('/api/remove', { 'x-pulsework-token': '', 'x-forwarded-for': '192.0.2.7' }, '{}');
+
+  expect(lines.slice(0, 2)).toMatchObject([
+    { level: 'warn', message: 'dashboard read rejected', path: '/api/item', reason: 'the token is missing or wrong' },
+    { level: 'warn', message: 'dashboard change rejected', client: '127.0.0.1', forwardedFor: '192.0.2.7' },
+  ]);
+  expect(lines.length).toBeLessThan(26);
+  expect(JSON.stringify(lines)).not.toContain('private');
+});
+
+it.each([
+  [{}, 'set "publicUrl"'],
+  [{ publicUrl }, 'make the proxy pass on the Host header'],
+])('the dashboard under options %j answers an unknown host with the advice to %s', (options, advice) => {
+  expect(() => new Access(TOKEN, options).checkHost({ host: 'dashboard:8090' })).toThrow(advice);
+});

@@ -78,6 +78,25 @@ test('encrypted dead letters need the key, and their replacements stay encrypted
   expect(await keyless.letters().redrive()).toMatchObject({ completed: 0, problems });
 });
 
+test('an import restores purged dead letters with their ids, and encrypts them again', async ({ pulsar }) => {
+  const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'secp521r1' });
+  const keyless = worldOn(pulsar);
+  const app = String(privateKey.export({ type: 'sec1', format: 'pem' }));
+  const world = worldOn(pulsar, keyless.source, { encryptionKeys: { app } });
+  await world.fail([world.handler()], 2, topic(world.source, { producer: { encryptWith: ['app'] } }));
+  const letters = world.letters();
+  const before = (await listAll(letters)).map(({ id, payload, failedAtMs }) => ({ id, payload, failedAtMs }));
+  const input = [];
+  for await (const line of letters.export()) input.push(Buffer.from(line));
+  await letters.purge();
+
+  const results = [await letters.import({ input }), await letters.import({ input })];
+
+  expect(results).toMatchObject([{ imported: 2 }, { existing: 2 }]);
+  expect(await listAll(letters)).toMatchObject(before);
+  expect((await listAll(keyless.letters()))[0]?.payloadError).toContain('encrypted');
+});
+
 for (const { client, test } of CLIENTS)
   test(`dead letters written by the ${client} client are listed and redriven`, async ({ pulsar, peer }) => {
     const world = worldOn(pulsar);

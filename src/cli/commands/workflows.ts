@@ -4,15 +4,13 @@ import { Option, type Command } from 'commander';
 import { toError } from '../../core/base/errors.js';
 import { WORKFLOW_STATUSES, type WorkflowStatus } from '../../core/records/workflow-journal.js';
 import {
-  canRetry,
   parseValue,
-  recordOf,
-  retryOrResume,
-  unfinished,
-  type Handle,
+  performAction,
+  type ActionResult,
+  type WorkflowAction,
 } from '../../operations/workflows/actions.js';
 import { stateText } from '../../operations/workflows/descriptions.js';
-import type { WorkflowRecord } from '../../ports/workflow-store.js';
+import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
 import { decodeTextFile } from '../../system/text-file.js';
 import { referencedName } from '../../workflow/define/definition.js';
 import { describeKey, notRegistered } from '../../workflow/define/workflow-errors.js';
@@ -22,6 +20,7 @@ import { durationMs, nameValue, pointInTime, positiveInteger } from '../argument
 import type { Cli } from '../cli.js';
 import { CliError, EXIT } from '../exit-codes.js';
 import { toJson } from '../../operations/json-text.js';
+import { addBulkCommands } from '../workflow-bulk-commands.js';
 import { workflowClient, workflowReader } from '../workflow-client.js';
 
 interface Flags {
@@ -46,6 +45,7 @@ export function addWorkflowsCommand(program: Command, cli: Cli): void {
   addReadCommands(group, cli);
   addSendCommands(group, cli);
   addRepairCommands(group, cli);
+  addBulkCommands(group, cli);
 }
 
 function addReadCommands(group: Command, cli: Cli): void {
@@ -87,13 +87,7 @@ function addSendCommands(group: Command, cli: Cli): void {
     .option('--attribute <name=value>', 'a search attribute (repeatable)', nameValue);
   withWait(startCommand).action(async (name: string, id: string, json: string | undefined, flags: Flags) => {
     const input = await readValue(cli, json);
-    const client = await workflowClient(cli);
-    const existing = await client.describe(name, id);
-    if (existing !== undefined) {
-      const remedy = `use another id${canRetry(existing.status) ? ', or "pulsework workflows retry"' : ''}`;
-      throw new CliError(`workflow ${describeKey(existing)} already exists and is ${existing.status}; ${remedy}`);
-    }
-    await finish(cli, await client.start(name, { id, input, attributes: flags.attribute }), 'started', flags);
+    await perform(cli, { name, id }, { kind: 'start', input, attributes: flags.attribute }, flags);
   });
   const signalCommand = cli
     .command(group, 'signal <name> <id> <signal> [payload]', {
@@ -103,9 +97,7 @@ function addSendCommands(group: Command, cli: Cli): void {
     .option('--event-id <id>', 'ignore the signal if one with this id was already sent');
   signalCommand.action(async (name: string, id: string, signal: string, json: string | undefined) => {
     const payload = await readValue(cli, json);
-    const handle = await unfinished((await workflowClient(cli)).handle(name, id));
-    await handle.signal(signal, payload, { eventId: signalCommand.opts<Flags>().eventId });
-    await finish(cli, handle, 'signalled');
+    await perform(cli, { name, id }, { kind: 'signal', signal, payload, eventId: signalCommand.opts<Flags>().eventId });
   });
 }
 
@@ -118,10 +110,10 @@ function addRepairCommands(group: Command, cli: Cli): void {
     })
     .option('--terminate', 'end it at once, without compensations')
     .action(async (name: string, id: string, { terminate }: Flags) => {
-      const handle = await unfinished((await workflowClient(cli)).handle(name, id));
-      await cli.confirm(`${terminate ? 'Terminate' : 'Cancel'} workflow ${describeKey(handle)}?`);
-      await (terminate ? handle.terminate() : handle.cancel());
-      await finish(cli, handle, terminate ? 'termination requested' : 'cancellation requested');
+      const confirm = (): Promise<void> =>
+        cli.confirm(`${terminate ? 'Terminate' : 'Cancel'} workflow ${describeKey({ name, id })}?`);
+      const action = { kind: terminate ? 'terminate' : 'cancel' } as const;
+      await finish(cli, await performAction(await workflowClient(cli), { name, id }, action, confirm));
     });
   const retryCommand = cli
     .command(group, 'retry <name> <id>', {
@@ -142,10 +134,9 @@ function addRepairCommands(group: Command, cli: Cli): void {
       connects: false,
     })
     .action(async (name: string, id: string) => {
-      const handle = (await workflowReader(cli)).handle(name, id);
-      await cli.confirm(`Delete the ${(await recordOf(handle)).status} workflow ${describeKey(handle)}?`);
-      await handle.delete();
-      await finish(cli, handle, 'deleted');
+      const confirm = (record: WorkflowRecord): Promise<void> =>
+        cli.confirm(`Delete the ${record.status} workflow ${describeKey(record)}?`);
+      await finish(cli, await performAction(await workflowReader(cli), { name, id }, { kind: 'delete' }, confirm));
     });
 }
 
@@ -191,14 +182,22 @@ async function show(cli: Cli, name: string, id: string): Promise<void> {
   });
 }
 
-async function retry(cli: Cli, name: string, id: string, flags: Flags): Promise<void> {
-  const handle = (await workflowClient(cli)).handle(name, id);
+function retry(cli: Cli, name: string, id: string, flags: Flags): Promise<void> {
   const from = /^\d+$/.test(flags.from ?? '') ? Number(flags.from) : flags.from;
-  if (flags.fork !== undefined) return finish(cli, await handle.fork({ id: flags.fork, from }), 'forked', flags);
-  return finish(cli, handle, await retryOrResume(handle, from), flags);
+  const action: WorkflowAction =
+    flags.fork === undefined ? { kind: 'retry', from } : { kind: 'fork', id: flags.fork, from };
+  return perform(cli, { name, id }, action, flags);
 }
 
-async function finish(cli: Cli, handle: Handle, action: string, { wait, timeout }: Flags = {}): Promise<void> {
+async function perform(cli: Cli, key: WorkflowKey, action: WorkflowAction, flags?: Flags): Promise<void> {
+  await finish(cli, await performAction(await workflowClient(cli), key, action), flags);
+}
+
+async function finish(
+  cli: Cli,
+  { handle, outcome: action }: ActionResult,
+  { wait, timeout }: Flags = {},
+): Promise<void> {
   const about = { name: handle.name, id: handle.id, action };
   const message = `Workflow ${describeKey(handle)}: ${action}.`;
   if (!wait) {

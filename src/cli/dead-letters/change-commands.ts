@@ -5,7 +5,7 @@ import { InvalidArgumentError, Option, type Command } from 'commander';
 import { toError } from '../../core/base/errors.js';
 import { REDRIVE_ROUTES } from '../../operations/dead-letters/query.js';
 import type { DeadLetterResult, PurgeOptions, RedriveRoute } from '../../operations/dead-letters/types.js';
-import { decodeText } from '../../operations/json-input.js';
+import { decodeText, jsonProblem } from '../../operations/json-input.js';
 import { parseLossless } from '../../schemas/lossless-json-codec.js';
 import { limitHeapGrowth } from '../../system/heap-growth.js';
 import { systemClock } from '../../system/system-clock.js';
@@ -161,8 +161,12 @@ function routesText({ routes }: DeadLetterResult): string {
 
 async function editedPayload(cli: Cli, { payload, payloadFile }: RedriveFlags): Promise<unknown> {
   try {
-    if (payloadFile === undefined) return payload === undefined ? undefined : parseLossless(payload, true);
-    return parseLossless(await decodeText(createReadStream(resolve(cli.host.cwd, payloadFile))), true);
+    const text =
+      payloadFile === undefined ? payload : await decodeText(createReadStream(resolve(cli.host.cwd, payloadFile)));
+    if (text === undefined) return undefined;
+    const problem = jsonProblem(text);
+    if (problem !== undefined) throw new SyntaxError(problem);
+    return parseLossless(text, true);
   } catch (error) {
     throw new CliError(`cannot read the new payload as JSON: ${toError(error).message}`, EXIT.usage);
   }

@@ -70,6 +70,7 @@ async function importLetters(cli: Cli, file: string, { subscription, dryRun = fa
     { imported, existing, dryRun, failure: failure && { line: failure.line, message: failure.error.message } },
     () => cli.out.line(`${dryRun ? 'Would import' : 'Imported'} ${countText(imported)}.${skipped}`),
   );
+  if (failure === undefined && imported + existing === 0) cli.out.note('warning: the export is empty');
   if (failure === undefined) return;
   if (imported > 0 && !dryRun) cli.out.note('You can repeat the import. It skips the letters that are already there.');
   const { error, line } = failure;

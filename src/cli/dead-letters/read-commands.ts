@@ -2,6 +2,7 @@
 import type { Command } from 'commander';
 import { DEAD_LETTER_PROPERTIES } from '../../core/outcome/dead-letter.js';
 import type { DeadLetter } from '../../operations/dead-letters/types.js';
+import { userFramesFirst } from '../../operations/stack-trace.js';
 import type { Cli } from '../cli.js';
 import { CliError } from '../exit-codes.js';
 import { toJson } from '../../operations/json-text.js';
@@ -11,6 +12,7 @@ import { countText, openDeadLetters, queryOf, withFilters, withLocation, type Se
 const LIST_LIMIT = 50;
 const ROWS_PER_TABLE = 1_000;
 const MAX_CELL_LENGTH = 60;
+const MAX_NAME_LENGTH = 300;
 const NONE = 'No dead letters match.';
 
 export function addReadCommands(group: Command, cli: Cli): void {
@@ -38,7 +40,18 @@ async function list(cli: Cli, flags: SelectionFlags): Promise<void> {
   for await (const letter of (await openDeadLetters(cli)).list(queryOf(cli, flags))) {
     const { id, failedAtMs, handler, cause, key, reason } = letter;
     count += 1;
-    cli.report(letter, () => void rows.push([id, timeText(failedAtMs), handler, cause, cell(key), cell(reason)]));
+    cli.report(
+      letter,
+      () =>
+        void rows.push([
+          id,
+          timeText(failedAtMs),
+          cell(handler, MAX_NAME_LENGTH),
+          cell(cause),
+          cell(key),
+          cell(reason),
+        ]),
+    );
     if (rows.length === ROWS_PER_TABLE) flush();
     await cli.out.drained();
   }
@@ -78,7 +91,7 @@ function printLetter(out: Output, letter: DeadLetter): void {
   };
   for (const [name, value] of Object.entries(fields))
     if (value !== undefined) out.line(name.padEnd(16) + String(value));
-  if (letter.stack !== undefined) out.text(`\n${letter.stack}`);
+  if (letter.stack !== undefined) out.text(`\n${userFramesFirst(letter.stack)}`);
 }
 
 async function groups(cli: Cli, flags: SelectionFlags): Promise<void> {
@@ -90,8 +103,8 @@ async function groups(cli: Cli, flags: SelectionFlags): Promise<void> {
       ['COUNT', 'HANDLER', 'CAUSE', 'LAST FAILED', 'EXAMPLE', 'FINGERPRINT', 'REASON'],
       found.map(({ count, handler, cause, lastFailedAtMs, exampleId, fingerprint, reason }) => [
         count,
-        handler,
-        cause,
+        cell(handler, MAX_NAME_LENGTH),
+        cell(cause),
         timeText(lastFailedAtMs),
         exampleId,
         fingerprint,
@@ -111,6 +124,6 @@ function timeText(epochMs: number): string {
   return new Date(epochMs).toISOString().replace(/\.\d+Z$/, 'Z');
 }
 
-function cell(text: string | undefined): string | undefined {
-  return text !== undefined && text.length > MAX_CELL_LENGTH ? `${text.slice(0, MAX_CELL_LENGTH - 3)}...` : text;
+function cell(text: string | undefined, maxLength = MAX_CELL_LENGTH): string | undefined {
+  return text !== undefined && text.length > maxLength ? `${text.slice(0, maxLength - 3)}...` : text;
 }

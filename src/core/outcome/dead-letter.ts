@@ -7,13 +7,14 @@ import {
   errorName,
   errorStack,
   failureFingerprint,
+  redactorFor,
   type DeadLetterCause,
   type Failure,
 } from './failure-report.js';
 import { bytesWithoutProperties, propertyBytes } from '../message/message-bytes.js';
 import { republishedMessage, type EncodedMessage, type ReceivedMessage } from '../message/message.js';
 import { copyProperties } from '../message/properties.js';
-import { redactText, type Redact } from './redaction.js';
+import type { Redact } from './redaction.js';
 import { cutToBytes } from '../base/text.js';
 import { VERSION } from '../base/version.js';
 
@@ -113,13 +114,13 @@ function roomForProperties(message: ReceivedMessage, maxMessageBytes: number): n
 
 function reasonProperties(facts: DeadLetterFacts): Record<string, string> {
   const { error, reason } = facts.failure;
-  const redacted = (text: string): string => redactText(text, facts.redact);
+  const redacted = redactorFor(error, facts.redact);
   const truncated = (text: string): string => cutText(redacted(text));
   const common = {
     'pulsework-dead-letter-version': DEAD_LETTER_VERSION,
     'pulsework-cause': facts.cause,
     'pulsework-reason': truncated(reason),
-    'pulsework-fingerprint': truncated(failureFingerprint(facts.failure)),
+    'pulsework-fingerprint': cutText(failureFingerprint(facts.failure, facts.redact)),
     'pulsework-handler': facts.handler,
     'pulsework-subscription': facts.subscription,
     'pulsework-attempt': String(facts.attempt),

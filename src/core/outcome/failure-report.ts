@@ -1,6 +1,7 @@
 // Formats and fingerprints errors. Errors come from user code, so every property read tolerates a throwing getter.
 import { describeValue, isError } from '../base/errors.js';
 import { cutToBytes } from '../base/text.js';
+import { redactText, type Redact } from './redaction.js';
 
 /** A one-line reason for a failure, and the underlying error if there is one. */
 export interface Failure {
@@ -15,6 +16,25 @@ const MAX_CAUSES = 10;
 /** Size limits for dead letters, spans and logs. An error message can be megabytes long. */
 const MAX_TEXT_BYTES = 2 * 1024;
 const MAX_STACK_BYTES = 8 * 1024;
+
+/**
+ * Returns the function that redacts every text about `error`. A thrown value that is not an Error appears in those texts
+ * cut and escaped, where no pattern would match. The function therefore describes the redacted value in its place.
+ */
+export function redactorFor(error: unknown, redact: Redact | undefined): (text: string) => string {
+  if (redact === undefined) return (text) => text;
+  let root = error;
+  for (let depth = 0; depth < MAX_CAUSES && isError(root); depth++) root = causeOf(root);
+  const thrown = typeof root === 'string' || typeof root === 'symbol' ? String(root) : '';
+  const redacted = thrown && redactText(thrown, redact);
+  if (redacted === thrown) return (text) => redactText(text, redact);
+  const [described, replacement] = [describeValue(root), describeValue(redacted)];
+  return (text) =>
+    text
+      .split(described)
+      .map((part) => redactText(part, redact))
+      .join(replacement);
+}
 
 /** Truncates a reason or an error message. */
 export function cutText(text: string): string {
@@ -78,14 +98,18 @@ export function causeChain(error: Error): string {
  * Groups dead letters by fault: error name and the topmost frame of the user's own code, without line numbers, paths
  * and ids, so that it survives deploys and hosts. Without an error it is the reason, without numbers and ids.
  */
-export function failureFingerprint(failure: Failure): string {
+export function failureFingerprint(failure: Failure, redact?: Redact): string {
   const { error, reason } = failure;
-  if (error === undefined) return withoutNumbers(reason);
-  const frame = topUserFrame(errorStack(error));
-  return frame === undefined
-    ? `${errorName(error)}: ${withoutNumbers(errorMessage(error))}`
-    : `${errorName(error)} at ${frame}`;
+  const redacted = redactorFor(error, redact);
+  const normalized = (text: string): string => withoutNumbers(cutText(redacted(text)));
+  if (error === undefined) return normalized(reason);
+  const name = redacted(errorName(error));
+  const frame = topUserFrame(redacted(errorStack(error)));
+  return frame === undefined ? `${name}: ${normalized(errorMessage(error))}` : `${name} at ${frame}`;
 }
+
+/** A stack starts with the error's message, whose lines can be megabytes long. */
+const MAX_FRAME_LENGTH = 2_000;
 
 /** Node's own files, packages, built-in functions, and the `index 0` of `async Promise.all (index 0)`. */
 const LIBRARY_FRAME = /^node:|node_modules|^<anonymous>$|^native$|^index \d+$/;
@@ -93,6 +117,7 @@ const LIBRARY_FRAME = /^node:|node_modules|^<anonymous>$|^native$|^index \d+$/;
 /** `function (file)` of the first frame outside Node and node_modules; undefined when the stack shows none. */
 function topUserFrame(stack: string): string | undefined {
   for (const line of stack.split('\n')) {
+    if (line.length > MAX_FRAME_LENGTH) continue;
     const match = /^\s+at (?:async )?(?:(.*) \()?([^()]+?)(?::\d+)?(?::\d+)?\)?$/.exec(line);
     const file = match?.[2];
     if (file === undefined || LIBRARY_FRAME.test(file)) continue;
@@ -138,14 +163,15 @@ export interface ShownError {
   readonly causes?: string;
 }
 
-/** @param shown redacts each string before it is truncated. */
-export function shownError(error: Error, shown: (text: string) => string = (text) => text): ShownError {
+/** Redacts each string before it is truncated. */
+export function shownError(error: Error, redact?: Redact): ShownError {
+  const shown = redactorFor(error, redact);
   const code = readString(() => (error as { readonly code?: unknown }).code ?? '', '');
   const chain = causeChain(error);
   return {
     name: cutText(shown(errorName(error))),
     message: cutText(shown(errorMessage(error))),
-    ...(code === '' ? {} : { code: cutText(code) }),
+    ...(code === '' ? {} : { code: cutText(shown(code)) }),
     stack: cutStack(shown(errorStack(error))),
     ...(chain === '' ? {} : { causes: cutText(shown(chain)) }),
   };

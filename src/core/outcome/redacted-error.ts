@@ -1,12 +1,38 @@
-// Redacts an error that leaves its handler, and so can be logged without the handler's `redact` option.
-import { causeChain, errorMessage, errorStack, shownError } from './failure-report.js';
-import { redactText, type Redact } from './redaction.js';
+// Redacts errors and failures that leave their handler, for receivers that do not know its `redact` option.
+import { PulseworkError } from '../base/errors.js';
+import { hasErrorClass } from '../base/error-class.js';
+import {
+  causeChain,
+  errorMessage,
+  errorName,
+  errorStack,
+  redactorFor,
+  shownError,
+  type Failure,
+} from './failure-report.js';
+import type { Redact } from './redaction.js';
 
 /** Returns `error` itself if its text has nothing to redact. A copy has no custom properties except `code`. */
 export function redactedError(error: Error, redact: Redact | undefined): Error {
-  const redacted = (text: string): string => redactText(text, redact);
-  const texts = [errorMessage(error), errorStack(error), causeChain(error)];
+  if (redact === undefined) return error;
+  const redacted = redactorFor(error, redact);
+  const texts = [errorMessage(error), errorStack(error), causeChain(error), errorName(error)];
   if (texts.every((text) => redacted(text) === text)) return error;
-  const { message, causes, ...rest } = shownError(error, redacted);
-  return Object.assign(new Error(message, causes === undefined ? {} : { cause: new Error(causes) }), rest);
+  const { message, causes, ...rest } = shownError(error, redact);
+  const cause = causes === undefined ? {} : { cause: new Error(causes) };
+  // Telemetry reports the code of a PulseworkError as the type of the failure.
+  const copy = hasErrorClass(error, PulseworkError)
+    ? new PulseworkError(error.code, message, cause)
+    : new Error(message, cause);
+  return Object.assign(copy, rest);
+}
+
+export function redactedReason({ reason, error }: Failure, redact: Redact | undefined): string {
+  return redactorFor(error, redact)(reason);
+}
+
+export function redactedFailure(failure: Failure, redact: Redact | undefined): Failure {
+  if (redact === undefined) return failure;
+  const { error } = failure;
+  return { reason: redactedReason(failure, redact), ...(error && { error: redactedError(error, redact) }) };
 }

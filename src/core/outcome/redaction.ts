@@ -1,4 +1,4 @@
-// Redacts secrets from dead letter properties and log lines.
+// Applies a `redact` option to text. Redact before cutting, normalising or hashing: a pattern may not match the result.
 import { describeValue } from '../base/errors.js';
 import type { OptionChecker } from '../base/options.js';
 
@@ -28,7 +28,12 @@ export function checkRedact(value: unknown, check: OptionChecker): void {
   check.problem(`"redact" must be an array of regular expressions or a function, got ${describeValue(value)}`);
 }
 
+const globalPatterns: WeakMap<RegExp, RegExp> = new WeakMap();
+
 /** A pattern that finds every match: with `g`, and without `y`, which would end the search at the first gap. */
 function globalPattern(pattern: RegExp): RegExp {
-  return new RegExp(pattern.source, `${pattern.flags.replace(/[gy]/g, '')}g`);
+  let global = globalPatterns.get(pattern);
+  if (global === undefined)
+    globalPatterns.set(pattern, (global = new RegExp(pattern.source, `${pattern.flags.replace(/[gy]/g, '')}g`)));
+  return global;
 }

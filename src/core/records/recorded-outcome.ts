@@ -1,5 +1,7 @@
 // Converts outcomes to and from JSON-safe data. Outgoing messages are stored encoded, with their ids, so that a
 // duplicate delivery publishes identical messages.
+import { redactedFailure, redactedReason } from '../outcome/redacted-error.js';
+import type { Redact } from '../outcome/redaction.js';
 import { bytesCodec } from '../message/codec.js';
 import {
   causeOf,
@@ -82,15 +84,19 @@ export function isFinal(outcome: Outcome): outcome is FinalOutcome {
 }
 
 /** @param messages the outcome's encoded messages. */
-export function recordedOutcome(outcome: FinalOutcome, messages: readonly PreparedMessage[]): RecordedOutcome {
+export function recordedOutcome(
+  outcome: FinalOutcome,
+  messages: readonly PreparedMessage[],
+  redact?: Redact,
+): RecordedOutcome {
   switch (outcome.kind) {
     case 'success':
       return { version: 1, kind: 'success', messages: messages.map(recordedMessage) };
     case 'skip':
-      return { version: 1, kind: 'skip', reason: outcome.failure.reason };
+      return { version: 1, kind: 'skip', reason: redactedReason(outcome.failure, redact) };
     case 'poison': {
-      const { cause, failure } = outcome;
-      return { version: 1, kind: 'poison', reason: failure.reason, cause, ...recordedFailure(failure) };
+      const failure = redactedFailure(outcome.failure, redact);
+      return { version: 1, kind: 'poison', reason: failure.reason, cause: outcome.cause, ...recordedFailure(failure) };
     }
   }
 }

@@ -6,7 +6,9 @@ import type { DashboardOptions } from '../dashboard-options.js';
 import { HttpError } from '../route.js';
 
 const HOST = /^(?:\[([\da-f:.]+)\]|([\w.-]+))(?::\d+)?$/;
-const REMEDY = 'set "publicUrl" (or --public-url) to the address that the browser uses';
+const SET_PUBLIC_URL = 'set "publicUrl" (or --public-url) to the address that the browser uses';
+const PASS_HOST =
+  'open it at its "publicUrl", and make the proxy pass on the Host header of the browser (nginx: proxy_set_header Host $host)';
 
 export class Access {
   /** The path of `publicUrl` without its last slash. A proxy may forward or remove it. */
@@ -26,8 +28,10 @@ export class Access {
   /** Stops DNS rebinding, which needs a host name. Any port is accepted, so that port forwards work. */
   checkHost({ host = '' }: IncomingHttpHeaders): void {
     const [, ipv6, name = ipv6 ?? ''] = HOST.exec(host.toLowerCase()) ?? [];
-    if (isIP(name) === 0 && !this.#hostNames.includes(name))
-      throw new HttpError(403, `the dashboard does not serve the host ${JSON.stringify(host)}; ${REMEDY}`);
+    if (isIP(name) !== 0 || this.#hostNames.includes(name)) return;
+    const remedy =
+      this.#publicOrigin === undefined ? `${SET_PUBLIC_URL}, and make any proxy pass on the Host header` : PASS_HOST;
+    throw new HttpError(403, `the dashboard does not serve the host ${JSON.stringify(host)}; ${remedy}`);
   }
 
   /**
@@ -37,8 +41,12 @@ export class Access {
   checkCaller(headers: IncomingHttpHeaders): void {
     const { origin, host = '', 'sec-fetch-site': site, 'x-pulsework-token': token = '' } = headers;
     const isOwnOrigin = origin === undefined || origin === this.#publicOrigin || origin === `http://${host}`;
+    const remedy =
+      this.#publicOrigin === undefined
+        ? `behind a proxy, ${SET_PUBLIC_URL}`
+        : 'open the dashboard with the scheme, host and port of its "publicUrl"';
     if (!isOwnOrigin || site === 'cross-site' || site === 'same-site')
-      throw new HttpError(403, `the request came from another origin; behind a proxy, ${REMEDY}`);
+      throw new HttpError(403, `the request came from another origin; ${remedy}`);
     if (this.#tokenHash !== undefined && !timingSafeEqual(hash(String(token)), this.#tokenHash))
       throw new HttpError(401, 'the token is missing or wrong');
   }

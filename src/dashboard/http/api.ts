@@ -1,9 +1,10 @@
 // Runs the views' routes. Read-only mode, the change log and downloads are implemented here for all of them.
 import type { IncomingMessage } from 'node:http';
 import { ConfigurationError, toError } from '../../core/base/errors.js';
-import type { RenderedValue } from '../../operations/render-value.js';
+import { renderValueInTurns, type RenderedValue } from '../../operations/render-value.js';
+import type { LogFields } from '../../ports/logger.js';
 import type { DashboardContext } from '../context.js';
-import { presentText, renderValue } from '../present.js';
+import { presentText } from '../present.js';
 import { HttpError, type Route } from '../route.js';
 import { parameters, readBody } from './parameters.js';
 import { Previews } from './previews.js';
@@ -40,8 +41,8 @@ export class Api {
       ...parameters(params),
       signal,
       log: () => undefined,
-      present: (name, value, redact, maxLength) => {
-        if (name === download) whole = renderValue(value, redact);
+      present: async (name, value, redact, maxLength) => {
+        if (name === download) whole = await renderValueInTurns(value, redact);
         const link = `${route.path}?${new URLSearchParams({ ...params, download: name }).toString()}`;
         return this.#previews.of(link, value, redact, maxLength);
       },
@@ -57,7 +58,7 @@ export class Api {
 
   async #change(route: Route, request: IncomingMessage, signal: AbortSignal): Promise<Reply> {
     const { logger, readOnly } = this.#context;
-    const line: Record<string, unknown> = { action: route.action, client: request.socket.remoteAddress };
+    const line: Record<string, unknown> = { action: route.action, ...clientOf(request) };
     try {
       if (readOnly) throw new HttpError(403, 'the dashboard is read-only');
       const result = await route.handle({
@@ -78,6 +79,15 @@ export class Api {
       throw error;
     }
   }
+}
+
+/** Behind a proxy, only `forwardedFor` tells callers apart. Any caller can set it. */
+export function clientOf({ socket, headers }: IncomingMessage): LogFields {
+  const forwarded = headers['x-forwarded-for'];
+  return {
+    client: socket.remoteAddress,
+    ...(forwarded && { forwardedFor: presentText(String(forwarded), undefined, 200) }),
+  };
 }
 
 export function errorReply(error: unknown): Reply {

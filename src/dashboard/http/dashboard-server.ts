@@ -3,13 +3,16 @@ import { once } from 'node:events';
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { extname } from 'node:path';
-import { PulseworkError } from '../../core/base/errors.js';
+import { PulseworkError, toError } from '../../core/base/errors.js';
 import { seconds } from '../../core/base/options.js';
 import type { Logger } from '../../ports/logger.js';
+import { LimitedLogger } from '../../system/limited-logger.js';
+import { systemClock } from '../../system/system-clock.js';
 import { DEFAULT_HOST, DEFAULT_PORT, type DashboardOptions } from '../dashboard-options.js';
+import { presentText } from '../present.js';
 import { HttpError } from '../route.js';
 import type { Access } from './access.js';
-import { errorReply, type Api, type Reply } from './api.js';
+import { clientOf, errorReply, type Api, type Reply } from './api.js';
 import { loadAssets } from './assets.js';
 
 const SECURITY_HEADERS = {
@@ -38,6 +41,8 @@ const CONTENT_TYPES: Readonly<Record<string, string>> = {
   '.svg': 'image/svg+xml',
 };
 
+/** In 10 s. A summary line counts the rest. */
+const MAX_LOGGED_REJECTIONS = 20;
 /** Leaves file descriptors for the worker. A browser opens up to six connections. */
 const MAX_CONNECTIONS = 256;
 /** The keep-alive timeout exceeds the 60 s that proxies commonly keep an idle connection. */
@@ -47,12 +52,12 @@ export class DashboardServer {
   readonly #server: Server = createServer(TIMEOUTS, (request, response) => void this.#serve(request, response));
   readonly #api: Api;
   readonly #access: Access;
-  readonly #logger: Logger;
+  readonly #logger: LimitedLogger;
 
   constructor(api: Api, access: Access, logger: Logger) {
     this.#api = api;
     this.#access = access;
-    this.#logger = logger;
+    this.#logger = new LimitedLogger({ logger, clock: systemClock, maxRepeats: MAX_LOGGED_REJECTIONS });
     this.#server.maxConnections = MAX_CONNECTIONS;
   }
 
@@ -83,6 +88,7 @@ export class DashboardServer {
   close(): void {
     this.#server.close();
     this.#server.closeAllConnections();
+    this.#logger.close();
   }
 
   async #serve(request: IncomingMessage, response: ServerResponse): Promise<void> {
@@ -96,15 +102,36 @@ export class DashboardServer {
   }
 
   async #reply(request: IncomingMessage, signal: AbortSignal): Promise<Reply> {
-    this.#access.checkHost(request.headers);
+    this.#check(request, () => this.#access.checkHost(request.headers));
     const { prefix } = this.#access;
     const [fullPath = '', query] = (request.url ?? '').split(/\?(.*)/);
     // The page uses relative URLs, so its own must end in a slash.
     if (fullPath === prefix) return { status: 307, headers: { location: `${prefix}/` }, body: '' };
     const path = fullPath.slice(fullPath.startsWith(`${prefix}/`) ? prefix.length + 1 : 1);
     if (!path.startsWith('api/')) return asset(request, path || 'index.html');
-    this.#access.checkCaller(request.headers);
+    this.#check(request, () => this.#access.checkCaller(request.headers));
     return this.#api.reply(request, path.slice('api/'.length), new URLSearchParams(query), signal);
+  }
+
+  /** Logs a rejection, except of a read without a token, which every visit to the sign-in page makes. */
+  #check(request: IncomingMessage, check: () => void): void {
+    try {
+      check();
+    } catch (error) {
+      const { method, url = '', headers } = request;
+      // The query may hold a search for a secret.
+      const fields = {
+        method,
+        path: presentText(url.split('?')[0] ?? ''),
+        reason: presentText(toError(error).message),
+      };
+      if (method !== 'GET' || headers['x-pulsework-token'])
+        this.#logger.warn(`dashboard ${method === 'GET' ? 'read' : 'change'} rejected`, {
+          ...fields,
+          ...clientOf(request),
+        });
+      throw error;
+    }
   }
 }
 

@@ -52,11 +52,11 @@ function readRoutes(context: DashboardContext): Route[] {
       return {
         ...detail,
         payload: {
-          ...request.present('payload', opened.content()),
+          ...(await request.present('payload', opened.content())),
           redacted: detail.isRedacted,
           ...(detail.isJson && { format: 'json' }),
         },
-        stack: detail.stack === undefined ? undefined : request.present('stack', detail.stack),
+        stack: detail.stack === undefined ? undefined : await request.present('stack', detail.stack),
         traceUrl: detail.traceId && context.traceUrl?.replaceAll('{traceId}', detail.traceId),
       };
     }),

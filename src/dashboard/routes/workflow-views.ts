@@ -4,6 +4,7 @@ import type { JournalError } from '../../core/records/workflow-journal.js';
 import { canRetry } from '../../operations/workflows/actions.js';
 import { stateText, timingText } from '../../operations/workflows/descriptions.js';
 import type { Span, SpanAttempt } from '../../operations/workflows/spans.js';
+import { userFramesFirst } from '../../operations/stack-trace.js';
 import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
 import { revivedValue } from '../../workflow/define/plain-value.js';
 import type { ScheduleDescription } from '../../workflow/schedules/schedules.js';
@@ -16,6 +17,7 @@ const MAX_LINE_LENGTH = 200;
 
 export interface WorkflowRow extends Pick<WorkflowRecord, 'name' | 'id' | 'status' | 'createdMs' | 'endedMs'> {
   readonly detail: string | undefined;
+  readonly canRetry: boolean;
 }
 
 export interface WorkflowList {
@@ -34,7 +36,6 @@ export interface WorkflowView extends WorkflowRow, Values, Pick<WorkflowRecord, 
   readonly parent: WorkflowKey | undefined;
   /** `isSearchable` is false if the attribute was redacted or truncated, so that a search for it would find nothing. */
   readonly attributes: readonly { readonly name: string; readonly value: string; readonly isSearchable: boolean }[];
-  readonly canRetry: boolean;
   /** Suggestions for a signal's name, the awaited ones first. */
   readonly signals: readonly string[];
 }
@@ -66,29 +67,36 @@ export interface ScheduleView extends ScheduleRow {
 export function workflowRow(record: WorkflowRecord, redact: Redact | undefined): WorkflowRow {
   const { name, id, status, createdMs, endedMs } = record;
   const detail = stateText(record);
-  return { name, id, status, createdMs, endedMs, detail: detail && presentText(detail, redact) };
+  return {
+    name,
+    id,
+    status,
+    createdMs,
+    endedMs,
+    canRetry: canRetry(status),
+    detail: detail && presentText(detail, redact),
+  };
 }
 
-export function workflowView(
+export async function workflowView(
   record: WorkflowRecord,
   declaredSignals: readonly string[] | undefined,
   request: RouteRequest,
   redact: Redact | undefined,
-): WorkflowView {
-  const { version, run, retries, parent, status, waits } = record;
+): Promise<WorkflowView> {
+  const { version, run, retries, parent, waits } = record;
   const awaited = waits
     .filter(({ command, limiter }) => command === 'signal' && limiter === undefined)
     .map(({ name }) => name)
     .filter((name) => declaredSignals?.includes(name) ?? presentText(name, redact) === name);
   return {
     ...workflowRow(record, redact),
-    ...valuesOf(record, request, redact),
+    ...(await valuesOf(record, request, redact)),
     version,
     run,
     retries,
     parent,
     attributes: attributesOf(record, redact),
-    canRetry: canRetry(status),
     signals: [...new Set([...awaited, ...(declaredSignals ?? [])])],
   };
 }
@@ -100,17 +108,17 @@ export function spanRow(span: Span, redact: Redact | undefined): SpanRow {
   return { kind, name, at, childId, state, startMs, endMs, dueMs, attempts, attemptCount: span.attempts.length };
 }
 
-export function spanView(span: Span, request: RouteRequest, redact: Redact | undefined): SpanView {
+export async function spanView(span: Span, request: RouteRequest, redact: Redact | undefined): Promise<SpanView> {
   const skipped = Math.max(0, span.attempts.length - MAX_ATTEMPTS);
   return {
-    ...valuesOf({ ...span, result: span.value }, request, redact),
+    ...(await valuesOf({ ...span, result: span.value }, request, redact)),
     attempts: span.attempts.slice(skipped).map(({ error, ...attempt }, index) => ({
       ...attempt,
       number: skipped + index + 1,
       error: error && presentText(error.message, redact),
     })),
     heartbeatMs: span.heartbeat?.atMs,
-    progress: presentStored('progress', span.heartbeat?.progress, request, redact),
+    progress: await presentStored('progress', span.heartbeat?.progress, request, redact),
   };
 }
 
@@ -128,23 +136,30 @@ function attributesOf({ attributes }: WorkflowRecord, redact: Redact | undefined
   });
 }
 
-function valuesOf(
+async function valuesOf(
   { input, result, error }: Pick<WorkflowRecord, 'input' | 'result' | 'error'>,
   request: RouteRequest,
   redact: Redact | undefined,
-): Values {
+): Promise<Values> {
   return {
-    input: presentStored('input', input, request, redact),
-    result: presentStored('result', result, request, redact),
-    error: error && request.present('error', errorText(error), redact),
+    input: await presentStored('input', input, request, redact),
+    result: await presentStored('result', result, request, redact),
+    error: error && (await request.present('error', errorText(error), redact)),
   };
 }
 
-function presentStored(name: string, value: unknown, request: RouteRequest, redact?: Redact): Values['input'] {
+async function presentStored(
+  name: string,
+  value: unknown,
+  request: RouteRequest,
+  redact?: Redact,
+): Promise<Values['input']> {
   return value === undefined ? undefined : request.present(name, revivedValue(value), redact);
 }
 
 function errorText({ name, message, stack = '', cause }: JournalError): string {
-  const text = stack.includes(message) && stack !== '' ? stack : `${name}: ${message}\n${stack}`.trimEnd();
+  const text = userFramesFirst(
+    stack.includes(message) && stack !== '' ? stack : `${name}: ${message}\n${stack}`.trimEnd(),
+  );
   return cause === undefined ? text : `${text}\nCaused by: ${errorText(cause)}`;
 }

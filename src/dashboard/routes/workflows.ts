@@ -1,7 +1,8 @@
 // The routes for workflows and schedules. Reads need only the store.
 import { PulseworkError, type ErrorCode } from '../../core/base/errors.js';
 import type { WorkflowStatus } from '../../core/records/workflow-journal.js';
-import { parseValue, recordOf, retryOrResume, unfinished, type Handle } from '../../operations/workflows/actions.js';
+import { recordOf, type Handle } from '../../operations/workflows/actions.js';
+import { selectWorkflows } from '../../operations/workflows/bulk-actions.js';
 import { workflowSpans, type Span } from '../../operations/workflows/spans.js';
 import { WorkflowOperations, type WorkflowSearch } from '../../operations/workflows/workflow-operations.js';
 import type { WorkflowRecord } from '../../ports/workflow-store.js';
@@ -9,6 +10,7 @@ import type { DashboardContext } from '../context.js';
 import { presentText } from '../present.js';
 import { HttpError, change, read, type Route, type RouteRequest } from '../route.js';
 import { SharedReads } from '../shared-reads.js';
+import { workflowChangeRoutes } from './workflow-changes.js';
 import {
   scheduleRow,
   spanRow,
@@ -40,7 +42,7 @@ export function workflowRoutes(context: DashboardContext): Route[] {
   const serve = async ({ action, handle }: Route, request: RouteRequest): Promise<unknown> => {
     const name = request.optionalText('name') ?? '';
     try {
-      if (action !== undefined) request.log({ workflow: name, id: request.text('id') });
+      if (action !== undefined) request.log({ workflow: name || undefined, id: request.optionalText('id') });
       checkStoreIsOpen(operations, context);
       return (await handle(request)) ?? {};
     } catch (error) {
@@ -54,7 +56,7 @@ export function workflowRoutes(context: DashboardContext): Route[] {
   };
   return [
     ...readRoutes(operations, reads, context),
-    ...changeRoutes(operations),
+    ...workflowChangeRoutes(operations),
     ...scheduleRoutes(operations, reads),
   ].map((route) => ({ ...route, handle: (request) => serve(route, request) }));
 }
@@ -88,6 +90,15 @@ function readRoutes(operations: WorkflowOperations, reads: SharedReads, { clock 
         return { ...page, rows: records.map((record) => workflowRow(record, operations.redact(record.name))) };
       });
     }),
+    read('workflows/selection', (request) => {
+      const action = request.text('action');
+      if (action !== 'retry' && action !== 'cancel') throw new HttpError(400, '"action" must be "retry" or "cancel"');
+      return selectWorkflows(operations, action, searchOf(request));
+    }),
+    read('workflows/export', async (request) => {
+      const history = await handleOf(operations, request).history();
+      return request.present('history', history, operations.redact(history.record.name));
+    }),
     read('workflows/show', async (request) => {
       const record = await recordOf(handleOf(operations, request));
       return workflowView(record, operations.signals(record.name), request, operations.redact(record.name));
@@ -106,29 +117,6 @@ function readRoutes(operations: WorkflowOperations, reads: SharedReads, { clock 
   ];
 }
 
-function changeRoutes(operations: WorkflowOperations): Route[] {
-  const running = (request: RouteRequest): Promise<Handle> => unfinished(handleOf(operations, request));
-  return [
-    change('workflows/signal', 'signal workflow', async (request) => {
-      const signal = request.text('signal');
-      request.log({ signal });
-      await (await running(request)).signal(signal, payloadOf(request));
-    }),
-    change('workflows/cancel', 'cancel workflow', async (request) => (await running(request)).cancel()),
-    change('workflows/terminate', 'terminate workflow', async (request) => (await running(request)).terminate()),
-    change('workflows/retry', 'retry workflow', async (request) => {
-      const from = request.optionalNumber('from');
-      request.log({ from });
-      const handle = handleOf(operations, request);
-      // If two operators click Resume, the second click must not retry the workflow that has since ended.
-      const { status } = await recordOf(handle);
-      if (status !== (request.optionalText('status') ?? status))
-        throw new HttpError(409, `the workflow is now ${status}; review it and try again`);
-      return { action: await retryOrResume(handle, from) };
-    }),
-  ];
-}
-
 function scheduleRoutes(operations: WorkflowOperations, reads: SharedReads): Route[] {
   return [
     read('schedules', () =>
@@ -141,13 +129,14 @@ function scheduleRoutes(operations: WorkflowOperations, reads: SharedReads): Rou
       const schedule = await operations.client(name).schedules.describe(name, id);
       if (schedule === undefined) throw new HttpError(404, `workflow "${name}" has no schedule "${id}"`);
       const redact = operations.redact(name);
-      const input = schedule.input === undefined ? undefined : request.present('input', schedule.input, redact);
+      const input = schedule.input === undefined ? undefined : await request.present('input', schedule.input, redact);
       return { ...scheduleRow(schedule, redact), input };
     }),
-    ...(['pause', 'resume', 'trigger'] as const).map((verb) =>
+    ...(['pause', 'resume', 'trigger', 'delete'] as const).map((verb) =>
       change(`schedules/${verb}`, `${verb} schedule`, async (request) => {
         const name = request.text('name');
-        return { workflowId: await operations.client(name).schedules[verb](name, request.text('id')) };
+        const result = await operations.client(name).schedules[verb](name, request.text('id'));
+        return verb === 'trigger' ? { workflowId: result } : {};
       }),
     ),
   ];
@@ -171,14 +160,4 @@ function searchOf({ params, text, optionalText, optionalNumber }: RouteRequest):
     after: createdMs === undefined ? undefined : { createdMs, name: text('afterName'), id: text('afterId') },
     limit: PAGE_SIZE,
   };
-}
-
-function payloadOf(request: RouteRequest): unknown {
-  const json = request.optionalText('payload')?.trim() ?? '';
-  try {
-    return json === '' ? undefined : parseValue(json);
-  } catch {
-    // The parser's message quotes the payload, which must stay out of the log.
-    throw new HttpError(400, 'the payload is not valid JSON; put strings and field names in double quotes');
-  }
 }

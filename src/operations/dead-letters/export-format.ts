@@ -1,9 +1,11 @@
 // Writes and reads the lines of a dead letter export.
+import { isDeepStrictEqual } from 'node:util';
 import type { EncodedMessage } from '../../core/message/message.js';
 import { areProperties, copyProperties } from '../../core/message/properties.js';
 import { isSchemaInfo } from '../../core/message/schema-info.js';
 import { fullTopicName, withoutPartition } from '../../core/message/topic-name.js';
 import { WITHHELD_REASON } from '../../core/outcome/dead-letter.js';
+import { isJson } from '../json-input.js';
 import { toJson } from '../json-text.js';
 import type { StoredLetter } from './stored-letter.js';
 import type { DeadLetter } from './types.js';
@@ -16,6 +18,8 @@ export interface ExportedLetter extends Pick<DeadLetter, 'id' | 'topic' | 'subsc
   /** The subscription of the dead letter topic from which the letter was exported. */
   readonly retainedBy: string | undefined;
   readonly message: EncodedMessage;
+  /** The decoded payload, which the export has for its readers. */
+  readonly payload: unknown;
 }
 
 export function exportLine({ message, queue }: StoredLetter, letter: DeadLetter): string {
@@ -46,7 +50,19 @@ export function readExportLine(text: string): ExportedLetter {
     retainedBy: fields.optional('retainedBy', 'a string', isString),
     failedAtMs: fields.required('failedAtMs', 'epoch milliseconds', isTime),
     message: messageOf(fields),
+    payload: 'payload' in line ? line.payload : undefined,
   };
+}
+
+/** An import publishes the bytes, so it would silently undo an edit. Call this only for plain JSON. @throws TypeError */
+export function checkUnedited({ message, payload }: ExportedLetter): void {
+  const text = Buffer.from(message.payload ?? []).toString();
+  if (payload === undefined || message.schema !== undefined || !isJson(text)) return;
+  const exported: unknown = JSON.parse(toJson({ payload: JSON.parse(text) as unknown }));
+  if (isDeepStrictEqual(exported, { payload })) return;
+  throw new TypeError(
+    '"payload" differs from "bytes"; remove "payload" from the line, and make the change with "redrive --payload"',
+  );
 }
 
 function messageOf(fields: Fields): EncodedMessage {

@@ -1,4 +1,5 @@
 // Counts dead letters by topic, handler, cause and fingerprint.
+import { cutText } from '../../core/outcome/failure-report.js';
 import type { StoredLetter } from './stored-letter.js';
 import type { DeadLetterGroup, DeadLetterGroups } from './types.js';
 
@@ -19,7 +20,7 @@ export class Grouping {
       group.firstFailedAtMs = Math.min(group.firstFailedAtMs, failedAtMs);
       group.lastFailedAtMs = Math.max(group.lastFailedAtMs, failedAtMs);
     } else if (this.#groups.size < MAX_GROUPS) {
-      const { reason, id: exampleId } = letter;
+      const [reason, exampleId] = [letter.reason && cutText(letter.reason), letter.id];
       const times = { firstFailedAtMs: failedAtMs, lastFailedAtMs: failedAtMs };
       this.#groups.set(key, { topic, handler, cause, fingerprint, count: 1, ...times, reason, exampleId });
     } else this.#ungrouped += 1;

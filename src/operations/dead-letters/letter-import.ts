@@ -2,6 +2,7 @@
 import { toError } from '../../core/base/errors.js';
 import { OptionChecker } from '../../core/base/options.js';
 import { CopyPublisher } from '../../core/client/message-copies.js';
+import { jsonCodec } from '../../core/message/codec.js';
 import { parseMessageId } from '../../core/message/message-id.js';
 import { IMPORTED_FROM } from '../../core/outcome/dead-letter.js';
 import type { BrowsingTransport } from '../../ports/backlog-browsing.js';
@@ -9,7 +10,7 @@ import type { StartPlan } from '../../runtime/plan/start-checks.js';
 import { readJsonRecords, type JsonRecord } from '../json-input.js';
 import { InputError } from '../text-lines.js';
 import { BacklogCursor, type CursorServices } from './backlog-cursor.js';
-import { readExportLine, type ExportedLetter } from './export-format.js';
+import { checkUnedited, readExportLine, type ExportedLetter } from './export-format.js';
 import { prepareMove } from './moved-letters.js';
 import { TopicDirectory, importQueues, type Queue } from './queues.js';
 import { StoredLetter } from './stored-letter.js';
@@ -108,13 +109,15 @@ export class LetterImport {
   async #read(text: string, line: number): Promise<[ExportedLetter, Queue]> {
     try {
       const letter = readExportLine(text);
-      return [letter, await this.#queueOf(letter)];
+      const { queue, reader } = await this.#asStored(letter);
+      if (reader?.codec === jsonCodec) checkUnedited(letter);
+      return [letter, queue];
     } catch (error) {
       throw new InputError(line, toError(error).message);
     }
   }
 
-  async #queueOf({ id, topic, subscription, retainedBy, failedAtMs, message }: ExportedLetter): Promise<Queue> {
+  async #asStored({ id, topic, subscription, retainedBy, failedAtMs, message }: ExportedLetter): Promise<StoredLetter> {
     const subscriptions = { named: this.#options.subscription ?? retainedBy, fallback: subscription };
     const key = JSON.stringify([topic, subscriptions]);
     const queues = this.#queues.get(key) ?? (await importQueues(this.#start, this.#directory, topic, subscriptions));
@@ -127,7 +130,7 @@ export class LetterImport {
       connection: 0,
     };
     const stored = queues.map((queue) => new StoredLetter(received, queue)).find(({ isVisible }) => isVisible);
-    if (stored !== undefined && (stored.queue.isRecognized || stored.originTopic !== undefined)) return stored.queue;
+    if (stored !== undefined && (stored.queue.isRecognized || stored.originTopic !== undefined)) return stored;
     throw new TypeError(`${topic} is not a dead letter topic; pass the config of its application`);
   }
 

@@ -1,11 +1,105 @@
-// The checks and choices behind an operator's workflow commands.
+// The actions that an operator takes on a workflow. The CLI and the dashboard both offer all of them.
 import { hasEnded, type WorkflowStatus } from '../../core/records/workflow-journal.js';
-import type { WorkflowRecord } from '../../ports/workflow-store.js';
+import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
 import { revivedValue } from '../../workflow/define/plain-value.js';
 import { notFound, wrongState } from '../../workflow/define/workflow-errors.js';
+import type { WorkflowClient } from '../../workflow/workflow-client.js';
 import type { HandleOf } from '../../workflow/workflow-handle.js';
+import { jsonProblem } from '../json-input.js';
 
 export type Handle = HandleOf<string>;
+
+export type WorkflowAction =
+  | {
+      readonly kind: 'start';
+      readonly input: unknown;
+      readonly attributes?: Readonly<Record<string, string>> | undefined;
+    }
+  | {
+      readonly kind: 'signal';
+      readonly signal: string;
+      readonly payload: unknown;
+      readonly eventId?: string | undefined;
+    }
+  /** Resumes a stuck workflow, unless `from` is set. */
+  | { readonly kind: 'retry'; readonly from?: string | number | undefined }
+  | { readonly kind: 'fork'; readonly id: string; readonly from?: string | number | undefined }
+  | { readonly kind: 'cancel' | 'terminate' | 'delete' };
+
+/** A workflow as the operator saw it. The action is rejected if one of the optional fields has changed since. */
+export interface WorkflowTarget extends WorkflowKey {
+  readonly status?: string | undefined;
+  readonly createdMs?: number | undefined;
+}
+
+export interface ActionResult {
+  /** After a fork, the new workflow. */
+  readonly handle: Handle;
+  /** Such as `retried` or `cancellation requested`. */
+  readonly outcome: string;
+}
+
+/**
+ * @param confirm runs once the action is known to apply, and may throw to prevent it.
+ * @throws WorkflowError WORKFLOW_NOT_FOUND, WORKFLOW_VALUE_INVALID or ILLEGAL_STATE
+ */
+export async function performAction(
+  client: WorkflowClient,
+  target: WorkflowTarget,
+  action: WorkflowAction,
+  confirm?: (record: WorkflowRecord) => Promise<void>,
+): Promise<ActionResult> {
+  if (action.kind === 'start') return start(client, target, action);
+  const handle = client.handle(target.name, target.id);
+  const record = await recordOf(handle);
+  checkApplies(record, target, action);
+  await confirm?.(record);
+  const done = (outcome: string) => (): ActionResult => ({ handle, outcome });
+  switch (action.kind) {
+    case 'signal':
+      return handle.signal(action.signal, action.payload, { eventId: action.eventId }).then(done('signalled'));
+    case 'retry':
+      if (record.status === 'stuck' && action.from === undefined) return handle.resume().then(done('resumed'));
+      return handle.retry({ from: action.from }).then(done('retried'));
+    case 'fork':
+      return { handle: await handle.fork({ id: action.id, from: action.from }), outcome: 'forked' };
+    case 'cancel':
+      return handle.cancel().then(done('cancellation requested'));
+    case 'terminate':
+      return handle.terminate().then(done('termination requested'));
+    case 'delete':
+      return handle.delete().then(done('deleted'));
+  }
+}
+
+/** The client ignores a second start, which would hide a reused id. */
+async function start(
+  client: WorkflowClient,
+  { name, id }: WorkflowKey,
+  { input, attributes }: Extract<WorkflowAction, { kind: 'start' }>,
+): Promise<ActionResult> {
+  const { status } = (await client.describe(name, id)) ?? {};
+  if (status === undefined) return { handle: await client.start(name, { id, input, attributes }), outcome: 'started' };
+  throw wrongState(
+    { name, id },
+    `already exists and is ${status}; use another id${canRetry(status) ? ', or retry it' : ''}`,
+  );
+}
+
+function checkApplies(
+  { name, id, status, createdMs }: WorkflowRecord,
+  target: WorkflowTarget,
+  { kind }: WorkflowAction,
+): void {
+  const key = { name, id };
+  // The client buffers or ignores an event for an ended workflow.
+  if (hasEnded(status) && ['signal', 'cancel', 'terminate'].includes(kind))
+    throw wrongState(key, `has already ended (${status})`);
+  // If two operators resume a workflow, the second one must not retry it because it has ended since.
+  if (status !== (target.status ?? status)) throw wrongState(key, `is now ${status}; review it and try again`);
+  if (createdMs !== (target.createdMs ?? createdMs))
+    throw wrongState(key, 'was replaced by a new workflow with the same id; review it and try again');
+}
 
 /** @throws WorkflowError WORKFLOW_NOT_FOUND */
 export async function recordOf(handle: Handle): Promise<WorkflowRecord> {
@@ -14,25 +108,14 @@ export async function recordOf(handle: Handle): Promise<WorkflowRecord> {
   return record;
 }
 
-/** The client buffers or ignores an event for any other workflow, which would hide a mistyped id. */
-export async function unfinished(handle: Handle): Promise<Handle> {
-  const { name, id, status } = await recordOf(handle);
-  if (hasEnded(status)) throw wrongState({ name, id }, `has already ended (${status})`);
-  return handle;
-}
-
-/** Whether `retryOrResume` accepts the status. */
+/** Whether the `retry` action accepts the status. */
 export function canRetry(status: WorkflowStatus): boolean {
   return status === 'stuck' || (hasEnded(status) && status !== 'completed');
 }
 
-export async function retryOrResume(handle: Handle, from?: string | number): Promise<'resumed' | 'retried'> {
-  const resumes = (await recordOf(handle)).status === 'stuck' && from === undefined;
-  await (resumes ? handle.resume() : handle.retry({ from }));
-  return resumes ? 'resumed' : 'retried';
-}
-
-/** Accepts the stored form, so that a Date or bigint can be given too. @throws SyntaxError */
+/** Accepts the stored form, so that a Date or bigint can be given too. @throws SyntaxError with the position */
 export function parseValue(json: string): unknown {
+  const problem = jsonProblem(json);
+  if (problem !== undefined) throw new SyntaxError(problem);
   return revivedValue(JSON.parse(json));
 }

@@ -241,7 +241,7 @@ export class Effects<Tx extends object = object, P = unknown> {
   /** @throws PulseworkError STORE_*: nothing is committed. */
   async #commit(transaction: EffectTransaction<Tx>, outcome: Success | Skip, context: GuardContext): Promise<Outcome> {
     try {
-      await this.#call('committing', () => transaction.commit(recordedOutcome(outcome, [])), context);
+      await this.#call('committing', () => transaction.commit(recordedOutcome(outcome, [], context.redact)), context);
       return outcome;
     } catch (error) {
       if (!(error instanceof PulseworkError && error.code === 'STORE_COMMIT_UNKNOWN')) throw error;

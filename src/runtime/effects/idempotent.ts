@@ -1,5 +1,6 @@
 // Deduplicates handler runs by key. The key is claimed before the run. A final outcome (success, skip, poison) must be
 // recorded before settlement, and is replayed for duplicates. Any other outcome releases the key.
+import type { Redact } from '../../core/outcome/redaction.js';
 import { PulseworkError, describeValue, isPermanentError, toError, isError } from '../../core/base/errors.js';
 import { OptionChecker, seconds } from '../../core/base/options.js';
 import type { Delivery } from '../../core/handler/delivery.js';
@@ -64,6 +65,8 @@ export interface IdempotencyContext {
   readonly calls: Pick<PortCalls, 'run'>;
   readonly storeStalls?: Pick<OperationStalls, 'failed' | 'clear'> | undefined;
   readonly logger: Logger;
+  /** Applied to a failure before it is stored. */
+  readonly redact?: Redact | undefined;
   /** Names this process among others, e.g. host and process id. */
   readonly processName: string;
   /** A number in [0, 1). */
@@ -229,7 +232,7 @@ function outcomeForClaimedKey(answer: Exclude<ClaimAnswer, { readonly kind: 'cla
 async function recordOutcome(
   claim: ClaimedKey,
   outcome: FinalOutcome,
-  { prepare }: IdempotencyContext,
+  { prepare, redact }: IdempotencyContext,
 ): Promise<Outcome> {
   let messages: readonly PreparedMessage[] = [];
   try {
@@ -239,7 +242,7 @@ async function recordOutcome(
     await claim.release();
     return publishRefused(toError(error));
   }
-  const recorded = recordedOutcome(outcome, messages);
+  const recorded = recordedOutcome(outcome, messages, redact);
   const done = outcome.kind === 'success' ? success(...messages) : outcome;
   if (await claim.record(recorded)) return done;
   const answer = await claim.acquire();

@@ -1,5 +1,7 @@
 // Tracks the keys or partitions that are blocked, by `onDeadLetter: 'block-key'` or by a timed-out run that is still
 // executing and could write after a later message.
+import { redactedReason } from '../../core/outcome/redacted-error.js';
+import type { Redact } from '../../core/outcome/redaction.js';
 import { ConfigurationError, describeValue } from '../../core/base/errors.js';
 import type { MessageKey } from '../../core/message/message.js';
 import { formatMessageId } from '../../core/message/message-id.js';
@@ -32,12 +34,12 @@ export class BlockedKeys {
     return this.#delayed.blocked.length + this.#blockedOnlyByAbandonedRun().length;
   }
 
-  list(): readonly BlockedKey[] {
+  list(redact?: Redact): readonly BlockedKey[] {
     const failed = this.#blocked().flatMap((record) => {
       const { blockedBy } = record;
       return blockedBy === undefined
         ? []
-        : this.#describe(record, { cause: blockedBy.cause, reason: blockedBy.failure.reason });
+        : this.#describe(record, { cause: blockedBy.cause, reason: redactedReason(blockedBy.failure, redact) });
     });
     const details = { cause: 'redeliveries-exhausted', reason: STILL_RUNNING, stillRunning: true } as const;
     return [...failed, ...this.#blockedOnlyByAbandonedRun().flatMap(({ record }) => this.#describe(record, details))];

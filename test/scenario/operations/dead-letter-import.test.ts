@@ -120,6 +120,7 @@ it.each([
   [{ bytes: undefined }, 'not a dead letter'],
   [{ bytes: { base64: 'ey!J' } }, '"bytes" must be'],
   [{ properties: { count: 1 } }, '"properties" must be'],
+  [{ payload: { n: 1 } }, '"payload" differs from "bytes"'],
   [{ id: 'seven' }, 'message id'],
   [{ topic: 'orders' }, 'handler "charge" consumes it'],
   [

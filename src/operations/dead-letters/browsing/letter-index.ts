@@ -45,7 +45,7 @@ export class LetterIndex {
   #labelOf(group: DeadLetterGroup, letter: StoredLetter): Label {
     const known = this.#labels.get(group);
     if (known !== undefined) return known;
-    const { topic, handler, cause, fingerprint, reason } = group;
+    const { topic, handler, cause, fingerprint } = group;
     const label = {
       id: createHash('sha256')
         .update(JSON.stringify([topic, handler, cause, fingerprint]))
@@ -54,7 +54,7 @@ export class LetterIndex {
       handler: handler?.slice(0, MAX_HANDLER_LENGTH),
       cause: letter.summary(cause),
       fingerprint: letter.summary(letter.redactedFingerprint),
-      reason: reason && letter.summary(reason),
+      reason: letter.reason && letter.summary(letter.reason),
     };
     this.#labels.set(group, label);
     return label;

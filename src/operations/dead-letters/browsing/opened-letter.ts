@@ -8,9 +8,10 @@ import type { Transport } from '../../../ports/transport.js';
 import { parseLossless } from '../../../schemas/lossless-json-codec.js';
 import { installedAutoCodec } from '../../installed-codec.js';
 import { jsonEncoder } from '../../json-encoder.js';
-import { isJson } from '../../json-input.js';
+import { isJson, jsonProblem } from '../../json-input.js';
 import { indentJson, toEditableJson } from '../../json-text.js';
-import { renderValue } from '../../render-value.js';
+import { renderValue, renderValueInTurns } from '../../render-value.js';
+import { userFramesFirst } from '../../stack-trace.js';
 import { Payloads } from '../payloads.js';
 import type { StoredLetter } from '../stored-letter.js';
 import type { DeadLetter } from '../types.js';
@@ -36,7 +37,7 @@ export class OpenedLetter {
   readonly #decoded: Decoded;
   readonly #bytes: Buffer;
   readonly #source: Source;
-  readonly #redacted: string;
+  #redacted = '';
 
   private constructor(stored: StoredLetter, payloads: Payloads, decoded: Decoded) {
     this.#payloads = payloads;
@@ -44,12 +45,13 @@ export class OpenedLetter {
     this.#decoded = decoded;
     this.#bytes = Buffer.from(stored.message.payload ?? []);
     this.#source = this.#findSource();
-    this.#redacted = this.#redact();
   }
 
   static async open(stored: StoredLetter, transport: Transport): Promise<OpenedLetter> {
     const payloads = new Payloads(transport, await installedAutoCodec());
-    return new OpenedLetter(stored, payloads, await payloads.decode(stored));
+    const opened = new OpenedLetter(stored, payloads, await payloads.decode(stored));
+    opened.#redacted = await opened.#redact();
+    return opened;
   }
 
   async detail(): Promise<LetterDetail> {
@@ -62,7 +64,7 @@ export class OpenedLetter {
       fingerprint: shown(this.stored.redactedFingerprint),
       key: optional(facts.key),
       reason: optional(facts.reason),
-      stack: optional(facts.stack),
+      stack: optional(facts.stack && userFramesFirst(facts.stack)),
       causeChain: optional(properties['pulsework-cause-chain']),
       schemaType: this.#decoded.schema?.type,
       properties: Object.entries(properties)
@@ -88,6 +90,12 @@ export class OpenedLetter {
   async encode(text: string): Promise<Uint8Array> {
     const locked = await this.#lockedBecause();
     if (locked !== undefined) throw new ConfigurationError([`the payload cannot be edited because ${locked}`]);
+    const expectsJson =
+      this.#source.format === 'json' ||
+      this.#decoded.schema?.type === 'json' ||
+      this.stored.reader?.codec.writesPlainJson === true;
+    const problem = expectsJson ? jsonProblem(text) : undefined;
+    if (problem !== undefined) throw new ConfigurationError([`the new payload is invalid JSON: ${problem}`]);
     let payload: Uint8Array;
     try {
       payload = this.#source.isRendered ? await this.#encodeRendered(text) : Buffer.from(text);
@@ -118,12 +126,12 @@ export class OpenedLetter {
     };
   }
 
-  #redact(): string {
+  async #redact(): Promise<string> {
     const { text, format, isRendered } = this.#source;
     const { redaction } = this.stored;
     if (redaction === undefined) return text;
     if (format === 'base64') return renderValue(this.#bytes, redaction).redacted ? '[redacted]' : text;
-    const rendered = renderValue(isRendered ? this.#decoded.payload : parsedOrText(text), redaction);
+    const rendered = await renderValueInTurns(isRendered ? this.#decoded.payload : parsedOrText(text), redaction);
     // Parsing drops a repeated field, so the text is checked too.
     return rendered.redacted ? rendered.text : redactText(text, redaction);
   }

@@ -1,0 +1,133 @@
+// Retries or cancels the selected workflows, or all matches of a search. The dialog lists every workflow that it changes.
+import type { VNode } from 'preact';
+import { useRef, useState } from 'preact/hooks';
+import type { WorkflowRow } from '../../src/dashboard/routes/workflow-views.js';
+import type { BulkAction, BulkResult, WorkflowSelection } from '../../src/operations/workflows/bulk-actions.js';
+import { Action, Dialog, toast } from '../frame/actions.js';
+import { get, post } from '../frame/api.js';
+import { formatCount, plural } from '../frame/format.js';
+import { Notice } from '../frame/layout.js';
+import type { Query } from '../frame/router.js';
+import { Table } from '../frame/table.js';
+import { StateBadge } from './labels.js';
+
+const WORKFLOWS_PER_REQUEST = 25;
+
+const TEXTS = {
+  retry: {
+    verb: 'Retry',
+    none: 'Only failed and stuck workflows are retried, unless you choose the status cancelled or terminated.',
+    effect:
+      'Failed and compensated steps run again, with new idempotency keys. Stuck workflows resume their compensations.',
+    done: 'Retry requested for',
+  },
+  cancel: {
+    verb: 'Cancel',
+    none: 'Only unfinished workflows can be cancelled.',
+    effect: 'Each workflow stops waiting, cancels its children and compensates its completed steps.',
+    done: 'Cancellation requested for',
+  },
+};
+
+interface Props {
+  /** If it is empty, the buttons apply to all matches of `filters`. */
+  readonly selected: readonly WorkflowRow[];
+  readonly filters: Query;
+  readonly onDone: () => void;
+}
+
+type Pending = WorkflowSelection & { readonly action: BulkAction };
+
+export function BulkActions({ selected, filters, onDone }: Props): VNode {
+  const [pending, setPending] = useState<Pending>();
+  const select = async (action: BulkAction): Promise<void> => {
+    const workflows = selected.filter((row) => (action === 'retry' ? row.canRetry : row.endedMs === undefined));
+    if (selected.length > 0) setPending({ action, workflows, hasMore: false });
+    else setPending({ action, ...(await get<WorkflowSelection>('workflows/selection', { ...filters, action })) });
+  };
+  const noun = selected.length > 0 ? `${formatCount(selected.length)} selected` : 'all matches';
+  return (
+    <>
+      <Action label={`Retry ${noun}`} run={() => select('retry')} />
+      <Action label={`Cancel ${noun}`} kind="danger" run={() => select('cancel')} />
+      {pending && <Confirmation pending={pending} onDone={onDone} onClose={() => setPending(undefined)} />}
+    </>
+  );
+}
+
+function Confirmation({
+  pending,
+  onDone,
+  onClose,
+}: {
+  pending: Pending;
+  onDone: () => void;
+  onClose: () => void;
+}): VNode {
+  const { action, workflows, hasMore } = pending;
+  const { verb, none, effect, done } = TEXTS[action];
+  const [sent, setSent] = useState(0);
+  const skipped = useRef<BulkResult['skipped']>([]);
+  const isClosed = useRef(false);
+  const confirm = async (): Promise<void> => {
+    let from = sent;
+    while (from < workflows.length && !isClosed.current) {
+      const part = workflows
+        .slice(from, from + WORKFLOWS_PER_REQUEST)
+        .map(({ name, id, status, createdMs }) => ({ name, id, status, createdMs }));
+      const result = await post<BulkResult>(`workflows/${action}-all`, { workflows: part });
+      skipped.current = [...skipped.current, ...result.skipped];
+      setSent((from += part.length));
+    }
+    const [first] = skipped.current;
+    const rest = first === undefined ? '' : ` Skipped ${formatCount(skipped.current.length)}: ${first.reason}`;
+    toast(`${done} ${plural(from - skipped.current.length, 'workflow')}.${rest}`, first === undefined ? 'good' : 'bad');
+    onDone();
+  };
+  const close = (): void => {
+    isClosed.current = true;
+    onClose();
+  };
+  const label = `${verb} ${plural(workflows.length, 'workflow')}`;
+  return (
+    <Dialog
+      title={workflows.length === 0 ? `No workflows to ${action}` : `${label}?`}
+      confirmLabel={label}
+      kind={action === 'retry' ? 'primary' : 'danger'}
+      disabled={workflows.length === 0}
+      onConfirm={confirm}
+      onClose={close}
+    >
+      <p>{workflows.length === 0 ? none : effect}</p>
+      {hasMore && (
+        <Notice tone="warn">More workflows match than are listed here. Repeat the action for the others.</Notice>
+      )}
+      {workflows.length > 0 && <AffectedWorkflows workflows={workflows} />}
+      {sent > 0 && <progress aria-label="Workflows done" value={sent} max={workflows.length} />}
+    </Dialog>
+  );
+}
+
+function AffectedWorkflows({ workflows }: Pick<WorkflowSelection, 'workflows'>): VNode {
+  return (
+    <div class="workflow-selection">
+      <Table
+        label="Affected workflows"
+        rows={workflows}
+        rowKey={({ name, id }) => `${name}/${id}`}
+        columns={[
+          {
+            header: 'Workflow',
+            cell: ({ name, id, detail }) => (
+              <>
+                {id} <span class="muted">· {name}</span>
+                <div class="muted">{detail}</div>
+              </>
+            ),
+          },
+          { header: 'Status', cell: ({ status }) => <StateBadge state={status} /> },
+        ]}
+      />
+    </div>
+  );
+}

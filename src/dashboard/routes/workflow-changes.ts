@@ -1,0 +1,88 @@
+// The routes that change workflows, one at a time or in bulk.
+import { toError } from '../../core/base/errors.js';
+import {
+  parseValue,
+  performAction,
+  type WorkflowAction,
+  type WorkflowTarget,
+} from '../../operations/workflows/actions.js';
+import { BULK_ACTIONS, performOnAll } from '../../operations/workflows/bulk-actions.js';
+import type { WorkflowOperations } from '../../operations/workflows/workflow-operations.js';
+import { isStringMap } from '../../workflow/events/event-message.js';
+import { parameters } from '../http/parameters.js';
+import { HttpError, change, type Route, type RouteRequest } from '../route.js';
+
+/** Keeps a request short and its log line readable. The browser sends a larger selection in parts. */
+const MAX_TARGETS = 100;
+
+/** The type requires a route for every action. */
+const ACTIONS: Readonly<Record<WorkflowAction['kind'], (request: RouteRequest) => WorkflowAction>> = {
+  start: (request) => ({ kind: 'start', input: valueOf(request, 'input'), attributes: attributesOf(request) }),
+  signal: (request) => {
+    const [signal, eventId] = [request.text('signal'), request.optionalText('eventId') || undefined];
+    request.log({ signal });
+    return { kind: 'signal', signal, eventId, payload: valueOf(request, 'payload') };
+  },
+  retry: (request) => ({ kind: 'retry', from: fromOf(request) }),
+  fork: (request) => {
+    const id = request.text('forkId');
+    request.log({ forkId: id });
+    return { kind: 'fork', id, from: fromOf(request) };
+  },
+  cancel: () => ({ kind: 'cancel' }),
+  terminate: () => ({ kind: 'terminate' }),
+  delete: () => ({ kind: 'delete' }),
+};
+
+export function workflowChangeRoutes(operations: WorkflowOperations): Route[] {
+  const single = Object.entries(ACTIONS).map(([kind, actionOf]) =>
+    change(`workflows/${kind}`, `${kind} workflow`, async (request) => {
+      const target = targetOf(request);
+      return { action: (await performAction(operations.client(target.name), target, actionOf(request))).outcome };
+    }),
+  );
+  const bulk = BULK_ACTIONS.map((action) =>
+    change(`workflows/${action}-all`, `${action} workflows`, async (request) => {
+      const targets = targetsOf(request);
+      const keys = (list: readonly WorkflowTarget[]): string[] => list.map(({ name, id }) => `${name}/${id}`);
+      request.log({ workflows: keys(targets) });
+      const result = await performOnAll(operations, action, targets, (done) => request.log({ done }));
+      request.log({ skipped: keys(result.skipped) });
+      return result;
+    }),
+  );
+  return [...single, ...bulk];
+}
+
+function targetOf({ text, optionalText, optionalNumber }: ReturnType<typeof parameters>): WorkflowTarget {
+  return { name: text('name'), id: text('id'), status: optionalText('status'), createdMs: optionalNumber('createdMs') };
+}
+
+function targetsOf({ params: { workflows } }: RouteRequest): WorkflowTarget[] {
+  if (!Array.isArray(workflows) || workflows.length > MAX_TARGETS)
+    throw new HttpError(400, `"workflows" must be an array of at most ${MAX_TARGETS} workflows`);
+  return workflows.map((each: RouteRequest['params'] | null) => targetOf(parameters(each ?? {})));
+}
+
+function fromOf(request: RouteRequest): string | number | undefined {
+  const given = request.params['from'];
+  const isName = typeof given === 'string' && !/^\d*$/.test(given);
+  const from = isName ? given : request.optionalNumber('from');
+  request.log({ from });
+  return from;
+}
+
+function attributesOf(request: RouteRequest): Readonly<Record<string, string>> | undefined {
+  const attributes = valueOf(request, 'attributes');
+  if (attributes === undefined || isStringMap(attributes)) return attributes;
+  throw new HttpError(400, 'the attributes must be an object with string values');
+}
+
+function valueOf(request: RouteRequest, name: string): unknown {
+  const json = request.optionalText(name) ?? '';
+  try {
+    return json.trim() === '' ? undefined : parseValue(json);
+  } catch (error) {
+    throw new HttpError(400, `the ${name} field is not valid JSON: ${toError(error).message}`);
+  }
+}

@@ -1,0 +1,92 @@
+// Retries or cancels many workflows in two steps, so that only the workflows that the operator saw are changed.
+import { PulseworkError } from '../../core/base/errors.js';
+import { redactText } from '../../core/outcome/redaction.js';
+import { WORKFLOW_STATUSES, hasEnded, type WorkflowStatus } from '../../core/records/workflow-journal.js';
+import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
+import { keyText } from '../../workflow/events/workflow-ids.js';
+import { canRetry, performAction, type WorkflowTarget } from './actions.js';
+import type { WorkflowOperations, WorkflowSearch } from './workflow-operations.js';
+
+export const BULK_ACTIONS = ['retry', 'cancel'] as const;
+export type BulkAction = (typeof BULK_ACTIONS)[number];
+
+export const MAX_SELECTED = 1_000;
+/** Records include their inputs, so few are read at a time. */
+const PAGE_SIZE = 100;
+const MAX_DETAIL_LENGTH = 200;
+
+export interface SelectedWorkflow extends Pick<WorkflowRecord, 'name' | 'id' | 'status' | 'createdMs'> {
+  /** The redacted start of its error. */
+  readonly detail: string | undefined;
+}
+
+export interface WorkflowSelection {
+  readonly workflows: readonly SelectedWorkflow[];
+  /** Whether more than `MAX_SELECTED` workflows match. */
+  readonly hasMore: boolean;
+}
+
+export interface BulkResult {
+  readonly completed: number;
+  /** The workflows to which the action no longer applies. */
+  readonly skipped: readonly (WorkflowKey & { readonly reason: string })[];
+}
+
+/** Finds the matches to which the action applies. */
+export async function selectWorkflows(
+  operations: WorkflowOperations,
+  action: BulkAction,
+  filter: Omit<WorkflowSearch, 'after' | 'limit'>,
+): Promise<WorkflowSelection> {
+  const found = new Map<string, SelectedWorkflow & Pick<WorkflowRecord, 'parent'>>();
+  for (const status of statusesFor(action, filter.status))
+    for (let after: WorkflowRecord | undefined, hasMore = true; hasMore && found.size <= MAX_SELECTED;) {
+      const page = await operations.search({ ...filter, status, after, limit: PAGE_SIZE });
+      for (const { name, id, createdMs, error, parent } of page.records) {
+        const detail = error && redactText(error.message, operations.redact(name)).slice(0, MAX_DETAIL_LENGTH);
+        found.set(keyText({ name, id }), { name, id, status, createdMs, detail, parent });
+      }
+      [after, hasMore] = [page.records.at(-1), page.hasMore];
+    }
+  const selected = new Map([...found].slice(0, MAX_SELECTED));
+  // The retry of a parent runs its ended children again.
+  const isRetriedByParent = ({ status, parent }: Pick<WorkflowRecord, 'status' | 'parent'>): boolean =>
+    hasEnded(status) && parent !== undefined && hasEnded(selected.get(keyText(parent))?.status ?? 'running');
+  const workflows = [...selected.values()]
+    .filter((each) => !isRetriedByParent(each))
+    .map(({ parent, ...each }) => each);
+  return { workflows, hasMore: found.size > MAX_SELECTED };
+}
+
+/** Somebody chose to end a cancelled or terminated workflow, so it is retried only if its status is asked for. */
+function statusesFor(action: BulkAction, wanted: WorkflowStatus | undefined): readonly WorkflowStatus[] {
+  const applies = action === 'retry' ? canRetry : (status: WorkflowStatus): boolean => !hasEnded(status);
+  const candidates = action === 'retry' ? (['stuck', 'failed'] as const) : WORKFLOW_STATUSES;
+  return (wanted === undefined ? candidates : [wanted]).filter(applies);
+}
+
+/**
+ * @param onProgress receives the number of workflows that are done, and may throw to stop.
+ * @throws the errors of the store or the broker.
+ */
+export async function performOnAll(
+  operations: WorkflowOperations,
+  action: BulkAction,
+  targets: readonly WorkflowTarget[],
+  onProgress?: (done: number) => void,
+): Promise<BulkResult> {
+  const skipped: BulkResult['skipped'][number][] = [];
+  for (const [index, { name, id, status, createdMs }] of targets.entries()) {
+    // A cancellation applies whether the workflow is running, blocked or stuck by now.
+    const target = { name, id, createdMs, status: action === 'retry' ? status : undefined };
+    try {
+      await performAction(operations.client(name), target, { kind: action });
+    } catch (error) {
+      if (!(error instanceof PulseworkError && ['ILLEGAL_STATE', 'WORKFLOW_NOT_FOUND'].includes(error.code)))
+        throw error;
+      skipped.push({ name, id, reason: error.message });
+    }
+    onProgress?.(index + 1);
+  }
+  return { completed: targets.length - skipped.length, skipped };
+}

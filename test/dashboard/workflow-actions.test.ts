@@ -1,0 +1,112 @@
+// The CLI and the dashboard offer the same workflow actions, for one workflow and in bulk.
+import { days } from 'pulsework';
+import { wire } from 'pulsework/wire';
+import { defineWorkflow } from 'pulsework/workflow';
+import { expect, test } from 'vitest';
+import { z } from 'zod';
+import { addWorkflowsCommand } from '../../src/cli/commands/workflows.js';
+import type { BulkResult, WorkflowSelection } from '../../src/operations/workflows/bulk-actions.js';
+import { callApi } from '../support/dashboard-api.js';
+import { runCli } from '../support/fixtures/run-cli.js';
+import { startDevBroker } from '../support/servers/dev-broker.js';
+import { openShop, type Shop } from '../support/workflow/dashboard-shop.js';
+import { storeWith } from '../support/workflow/store-with.js';
+import { storedRecord } from '../support/workflow/stored-workflows.js';
+
+async function failOrders({ workflows, reaches }: Shop, regions: Record<string, string>): Promise<void> {
+  for (const [id, region] of Object.entries(regions))
+    await workflows.start('order', { id, input: 'tea', attributes: { region } });
+  for (const id of Object.keys(regions)) await reaches('order', id, 'failed');
+}
+
+async function select({ board }: Shop, query: string): Promise<WorkflowSelection> {
+  return (await callApi<WorkflowSelection>(board, `workflows/selection?${query}`)).body;
+}
+
+test('the dashboard starts, forks, exports and deletes a workflow, and deletes a schedule', async (context) => {
+  const { board, workflows, reaches } = await openShop(context, { redact: [/secret/] });
+  const post = async (path: string, body = {}) =>
+    (await callApi(board, path, { name: 'parcel', id: 'a', ...body })).body;
+  await workflows.schedules.set('parcel', 'a', { everyMs: days(10_000), input: 'tea' });
+
+  expect(await post('workflows/start', { input: '"secret"', attributes: '{"region":"eu"}' })).toEqual({
+    action: 'started',
+  });
+  await reaches('parcel', 'a', 'completed');
+  expect(await post('workflows/start', { input: '"tea"' })).toEqual({
+    error: expect.stringContaining('already exists'),
+  });
+  await post('workflows/fork', { forkId: 'b', from: '' });
+  const exported = await callApi<string>(board, 'workflows/export?name=parcel&id=a&download=history');
+  await post('workflows/delete');
+  await post('schedules/delete');
+
+  expect(JSON.parse(exported.body)).toMatchObject({ record: { input: '[redacted]', attributes: { region: 'eu' } } });
+  expect(await workflows.handle('parcel', 'b').result()).toBe('secret');
+  expect([await workflows.describe('parcel', 'a'), await workflows.schedules.list()]).toEqual([undefined, []]);
+});
+
+test('a bulk retry changes only the listed workflows, skips one that has changed, and logs both', async (context) => {
+  const shop = await openShop(context);
+  await failOrders(shop, { a: 'eu', b: 'eu', c: 'us' });
+  const { workflows } = await select(shop, 'action=retry&attribute.region=eu');
+  await failOrders(shop, { late: 'eu' });
+  shop.faults.shipping = false;
+  await shop.workflows.handle('order', 'b').retry();
+
+  const { body } = await callApi<BulkResult>(shop.board, 'workflows/retry-all', { workflows });
+
+  expect(body).toMatchObject({ completed: 1, skipped: [{ id: 'b', reason: expect.stringContaining('is now') }] });
+  await shop.reaches('order', 'a', 'completed');
+  expect((await shop.workflows.list({ status: 'failed' })).map(({ id }) => id)).toEqual(['c', 'late']);
+  expect(shop.logs.join()).toMatch(/"workflows":\["order\/b","order\/a"\].*"skipped":\["order\/b"\]/);
+});
+
+test('a bulk retry selects at most 1,000 workflows, and neither cancelled ones nor children of selected ones', async (context) => {
+  const shop = await openShop(context);
+  const restore = (record: ReturnType<typeof storedRecord>) => shop.store.restore!({ record, journal: [] });
+  const parent = storedRecord('order', 0, { status: 'failed' });
+  await restore(parent);
+  await restore(storedRecord('order', 1, { status: 'cancelled' }));
+  await restore(
+    storedRecord('parcel', 2, { status: 'failed', parent: { name: 'order', id: parent.id, run: 1, at: 0 } }),
+  );
+
+  expect((await select(shop, 'action=retry')).workflows).toMatchObject([{ name: 'order', id: parent.id }]);
+  expect((await select(shop, 'action=retry&status=cancelled')).workflows).toHaveLength(1);
+  for (let n = 0; n < 1_001; n++) await restore(storedRecord('approval', n, { status: 'failed' }));
+  const { workflows, hasMore } = await select(shop, 'action=retry&name=approval');
+  expect([new Set(workflows.map(({ id }) => id)).size, hasMore]).toEqual([1_000, true]);
+});
+
+test('the CLI retries and cancels in bulk after listing the workflows', async (context) => {
+  const broker = await startDevBroker();
+  context.onTestFinished(() => broker.close());
+  const shop = await openShop(context, { transport: wire({ serviceUrl: broker.serviceUrl }) });
+  await failOrders(shop, { a: 'eu', b: 'us' });
+  await shop.workflows.start('approval', { id: 'waiting', input: 'go' });
+  shop.faults.shipping = false;
+  const definitions = ['order', 'approval'].map((name) =>
+    defineWorkflow({ name, version: 1, input: z.string(), run: async () => 0 }),
+  );
+  const store = storeWith(shop.store, { name: 'shared', close: async () => undefined });
+  const setup = {
+    env: { PULSAR_URL: broker.serviceUrl },
+    config: { workflows: { store, definitions } },
+    commands: [addWorkflowsCommand],
+  };
+  const run = (line: string) => runCli(['workflows', ...line.split(' ')], setup);
+
+  expect(await run('retry-all order')).toMatchObject({
+    code: 2,
+    stderr: expect.stringContaining('Retry 2 workflows?'),
+  });
+  expect((await run('retry-all order --attribute region=eu --yes')).stdout).toMatch(
+    /\na +failed +.*no courier tea\nRetried 1 workflow/,
+  );
+  await run('cancel-all approval --yes');
+
+  await shop.reaches('order', 'a', 'completed');
+  await shop.reaches('approval', 'waiting', 'cancelled');
+  await shop.reaches('order', 'b', 'failed');
+});
