@@ -1,5 +1,6 @@
 // Opens a workflow client from the config, for the duration of one command.
 import { seconds } from '../core/base/options.js';
+import { WorkflowOperations } from '../operations/workflows/workflow-operations.js';
 import type { Logger } from '../ports/logger.js';
 import type { Transport } from '../ports/transport.js';
 import { Runtime } from '../runtime/runtime.js';
@@ -10,15 +11,24 @@ import { CliError, EXIT } from './exit-codes.js';
 
 /** A client that wakes the workers through the broker. */
 export async function workflowClient(cli: Cli): Promise<WorkflowClient> {
-  return connect(cli, () => cli.transport());
+  return (await connect(cli, () => cli.transport())).client;
+}
+
+/** Like `workflowClient`, for commands that search across workflow types. */
+export async function workflowOperations(cli: Cli): Promise<WorkflowOperations> {
+  const { runtime } = await connect(cli, () => cli.transport());
+  return new WorkflowOperations(runtime, (await cli.workflows()).redact);
 }
 
 /** A client for commands that send no events. It works while the broker is down. */
-export function workflowReader(cli: Cli): Promise<WorkflowClient> {
-  return connect(cli, embedded);
+export async function workflowReader(cli: Cli): Promise<WorkflowClient> {
+  return (await connect(cli, embedded)).client;
 }
 
-async function connect(cli: Cli, createTransport: () => Transport | Promise<Transport>): Promise<WorkflowClient> {
+async function connect(
+  cli: Cli,
+  createTransport: () => Transport | Promise<Transport>,
+): Promise<{ runtime: Runtime; client: WorkflowClient }> {
   const { store, definitions } = await cli.workflows();
   if (store.name === 'memory')
     throw new CliError(
@@ -31,5 +41,5 @@ async function connect(cli: Cli, createTransport: () => Transport | Promise<Tran
   const transport = await createTransport();
   const runtime = await Runtime.start({ transport, handlers: [], logger, namespace, topics });
   cli.defer(() => runtime.drain({ deadlineMs: seconds(5) }));
-  return WorkflowClient.connect({ runtime, store, contracts: definitions });
+  return { runtime, client: await WorkflowClient.connect({ runtime, store, contracts: definitions }) };
 }

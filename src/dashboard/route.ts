@@ -18,7 +18,7 @@ export interface RouteRequest {
    * Redacts and truncates a value. Its download link repeats this read and returns the value of the same `name` whole,
    * so the name must be stable and unique in the response.
    */
-  readonly present: (name: string, value: unknown, redact?: Redact, maxLength?: number) => PresentedValue;
+  readonly present: (name: string, value: unknown, redact?: Redact, maxLength?: number) => Promise<PresentedValue>;
 }
 
 export interface Route {

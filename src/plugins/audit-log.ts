@@ -5,7 +5,8 @@ import { toError } from '../core/base/errors.js';
 import { formatMessageId } from '../core/message/message-id.js';
 import { OptionChecker, seconds } from '../core/base/options.js';
 import type { OutcomeKind } from '../core/outcome/outcome.js';
-import { checkRedact, redactText, type Redact } from '../core/outcome/redaction.js';
+import { redactedReason } from '../core/outcome/redacted-error.js';
+import { checkRedact, type Redact } from '../core/outcome/redaction.js';
 import type { RedeliveryStrategy, Settlement } from '../core/outcome/settlement.js';
 import type { Plugin } from '../ports/plugin.js';
 import type { RuntimeControl } from '../ports/runtime-view.js';
@@ -221,7 +222,7 @@ class QueuedAuditLog implements AuditLog {
       strategy: report.strategy,
       delayMs: report.delayMs,
       cause: report.cause,
-      reason: report.failure === undefined ? undefined : redactText(report.failure.reason, this.#redact),
+      reason: report.failure === undefined ? undefined : redactedReason(report.failure, this.#redact),
       durationMs: report.durationMs,
     };
   }

@@ -270,6 +270,7 @@ function createInvoker(
     busySlots: warnsOfBusySlots ? new BusySlots({ handler: plan.name, limit, clock, logger }) : undefined,
     idempotency: (record) => ({
       ...services,
+      redact: plan.redact,
       prepare: (message, index) => followUps.prepare(record, message, index),
       provenanceOf: (message, index) => followUps.provenanceOf(record, message, index),
     }),

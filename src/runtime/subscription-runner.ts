@@ -52,7 +52,7 @@ export class SubscriptionRunner {
   }
 
   blockedKeys(): readonly BlockedKey[] {
-    return this.#pipeline.scheduler.blockedKeys.list();
+    return this.#pipeline.scheduler.blockedKeys.list(this.plan.redact);
   }
 
   release(key: MessageKey): boolean {

@@ -34,7 +34,7 @@ export class CallSpan {
   failed(error: Error): void {
     if (!this.#openSpans.has(this.#span)) return;
     this.#span.setAttribute(names.ERROR_TYPE, typeOfError(error));
-    const message = readableText(errorMessage(error), this.#redact);
+    const message = readableText(errorMessage(error), this.#redact, error);
     this.#span.setStatus({ code: SpanStatusCode.ERROR, message });
     this.#span.recordException(exceptionOf(error, this.#redact));
     this.done();

@@ -1,8 +1,8 @@
 // Derives error types and messages for telemetry. Tolerates user errors with throwing getters.
 import type { Exception } from '@opentelemetry/api';
 import { PulseworkError } from '../core/base/errors.js';
-import { cutStack, cutText, errorMessage, errorName, errorStack } from '../core/outcome/failure-report.js';
-import { redactText, type Redact } from '../core/outcome/redaction.js';
+import { cutText, errorName, redactorFor, shownError } from '../core/outcome/failure-report.js';
+import type { Redact } from '../core/outcome/redaction.js';
 import { cutToBytes } from '../core/base/text.js';
 import type { SettlementReport } from '../ports/telemetry.js';
 
@@ -30,15 +30,13 @@ export function typeOfError(error: Error): string {
   return cutToBytes(errorName(error), MAX_TYPE_BYTES);
 }
 
-export function readableText(text: string, redact: Redact | undefined): string {
-  return cutText(redactText(text, redact));
+/** @param error the error that the text describes, if any. */
+export function readableText(text: string, redact: Redact | undefined, error?: Error): string {
+  return cutText(redactorFor(error, redact)(text));
 }
 
 /** A plain object in place of the error. */
 export function exceptionOf(error: Error, redact: Redact | undefined): Exception {
-  return {
-    name: typeOfError(error),
-    message: readableText(errorMessage(error), redact),
-    stack: cutStack(redactText(errorStack(error), redact)),
-  };
+  const { message, stack } = shownError(error, redact);
+  return { name: typeOfError(error), message, stack };
 }

@@ -72,7 +72,7 @@ export class ProcessSpan {
 
   #failed({ failure, cause }: SettlementReport, errorType: string): void {
     const { redact } = this.#parts;
-    const reason = readableText(failure?.reason ?? cause ?? errorType, redact);
+    const reason = readableText(failure?.reason ?? cause ?? errorType, redact, failure?.error);
     this.#span.setAttribute(names.ERROR_TYPE, errorType);
     this.#span.setStatus({ code: SpanStatusCode.ERROR, message: reason });
     if (failure?.error !== undefined) this.#span.recordException(exceptionOf(failure.error, redact));

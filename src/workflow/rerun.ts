@@ -1,4 +1,5 @@
 // Retries or forks a workflow: stores a new run whose journal begins with the results that it keeps.
+import { exceededIdLimit } from './events/event-limits.js';
 import { describeValue } from '../core/base/errors.js';
 import { OptionChecker } from '../core/base/options.js';
 import { hasEnded, originOf } from '../core/records/workflow-journal.js';
@@ -46,6 +47,8 @@ export async function fork(host: ClientHost, key: WorkflowKey, options: ForkOpti
   const check = checkOptions('fork', options, ['id']);
   check.required(options, { id: 'the id of the new workflow' });
   check.nonEmptyString('id', options.id);
+  const tooLong = typeof options.id === 'string' ? exceededIdLimit(options.id) : undefined;
+  if (tooLong !== undefined) check.problem(tooLong);
   if (options.id === key.id) check.problem('"id" must differ from the id of the original workflow');
   check.throwIfAny();
   const source = await readWorkflow(host, key);

@@ -1,4 +1,5 @@
 // The runtime extension behind `Workflows`. Connects the store, activations, relay and event handlers.
+import { RedactingLogger } from '../runtime/hooks/handler-log.js';
 import { PulseworkError, toError } from '../core/base/errors.js';
 import type { WorkflowKey, WorkflowVersion, WorkflowRecord, WorkflowStore } from '../ports/workflow-store.js';
 import type { ExtensionContext, RuntimeExtension } from '../runtime/extension.js';
@@ -73,8 +74,9 @@ export class WorkflowMachine implements ActivationParts, IntakeParts, RuntimeExt
   #releaseGlobals: (() => void) | undefined;
 
   constructor(options: ResolvedWorkflowsOptions, bound: BoundWorkflows, context: ExtensionContext) {
-    const { clock, logger, environment, callTimeoutMs, transport } = context.options;
-    const { leaseMs, scanIntervalMs } = options;
+    const { clock, environment, callTimeoutMs, transport } = context.options;
+    const { leaseMs, scanIntervalMs, redact } = options;
+    const logger = redact === undefined ? context.options.logger : new RedactingLogger(context.options.logger, redact);
     if (transport.isVolatile === true && options.store.name !== 'memory')
       logger.warn(
         'the workflow store is durable, but the broker is in memory: a restart loses published messages and remote step requests; use embedded({ store: sqliteStore({ dir }) })',
@@ -148,7 +150,10 @@ export class WorkflowMachine implements ActivationParts, IntakeParts, RuntimeExt
   #handlersOf(name: string): RuntimeExtension['handlers'] {
     const triggers = this.newest(name)?.options.triggers ?? [];
     if (triggers.some(({ kind }) => kind === 'signal')) this.#lags.set(name, new TriggerLag(this.clock));
-    return [eventHandler(name, () => this), ...triggerHandlers(name, triggers, () => this, this.#lags.get(name))];
+    return [
+      eventHandler(name, () => this, this.redact),
+      ...triggerHandlers(name, triggers, () => this, this.redact, this.#lags.get(name)),
+    ];
   }
 
   get storeName(): string {

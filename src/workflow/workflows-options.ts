@@ -47,7 +47,7 @@ export interface WorkflowsOptions {
    * @default 'off', or 'block' with `testWorkflow`
    */
   readonly determinismGuard?: DeterminismGuard | undefined;
-  /** Applied to step and workflow errors before they are stored. @default nothing is redacted */
+  /** Applied to the errors of workflows, steps and triggers before they are stored or logged. @default nothing is redacted */
   readonly redact?: Redact | undefined;
 }
 

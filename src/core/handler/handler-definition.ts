@@ -216,7 +216,7 @@ export interface HandlerOptions {
    * @default disabled
    */
   readonly deliveryPause?: DeliveryPauseOptions | undefined;
-  /** Applied to reason, message and stack on dead letters. @default nothing is redacted */
+  /** Applied to failures before they are logged, traced, stored or given to plugins. @default nothing is redacted */
   readonly redact?: Redact | undefined;
   /** Plugins for this handler only. They run inside the runtime's plugins. @default none */
   readonly plugins?: readonly HandlerPlugin[] | undefined;

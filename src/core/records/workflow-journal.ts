@@ -287,6 +287,6 @@ export function journalError(error: unknown, redact?: Redact): JournalError {
   const shown = (text: string): string => redactText(text, redact);
   if (!isError(error))
     return { name: 'Error', message: cutText(shown(`a value that is not an Error was thrown: ${String(error)}`)) };
-  const { name, message, code, stack } = shownError(error, shown);
+  const { name, message, code, stack } = shownError(error, redact);
   return { name, message, ...(code !== undefined && { code }), stack };
 }

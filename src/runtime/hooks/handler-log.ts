@@ -1,7 +1,7 @@
 // A handler's logger. Redacts and truncates text in the same way as dead letters, and suppresses repeated lines.
-import { cutText, shownError } from '../../core/outcome/failure-report.js';
+import { cutText, redactorFor, shownError } from '../../core/outcome/failure-report.js';
 import { isError } from '../../core/base/errors.js';
-import { redactText, type Redact } from '../../core/outcome/redaction.js';
+import type { Redact } from '../../core/outcome/redaction.js';
 import type { Clock } from '../../ports/clock.js';
 import type { LineLevel, LogFields, Logger } from '../../ports/logger.js';
 import { LimitedLogger } from '../../system/limited-logger.js';
@@ -23,7 +23,7 @@ export class HandlerLog extends LimitedLogger {
   }
 }
 
-class RedactingLogger implements Logger {
+export class RedactingLogger implements Logger {
   readonly #logger: Logger;
   readonly #redact: Redact | undefined;
 
@@ -59,11 +59,11 @@ class RedactingLogger implements Logger {
     const { reason, error } = fields;
     const hasReason = typeof reason === 'string';
     if (redact === undefined && !hasReason) return fields;
-    const shown = (text: string): string => redactText(text, redact);
+    const shown = redactorFor(error, redact);
     return {
       ...fields,
       ...(hasReason ? { reason: cutText(shown(reason)) } : {}),
-      ...(redact !== undefined && isError(error) ? { error: shownError(error, shown) } : {}),
+      ...(redact !== undefined && isError(error) ? { error: shownError(error, redact) } : {}),
     };
   }
 }

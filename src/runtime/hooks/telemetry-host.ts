@@ -1,4 +1,5 @@
 // Calls telemetry hooks and logs their errors. Without telemetry, every hook is a no-op.
+import { redactedError } from '../../core/outcome/redacted-error.js';
 import { containRejection, describeValue, toError } from '../../core/base/errors.js';
 import type { MessageId } from '../../core/message/message-id.js';
 import { areProperties, copyProperties, type MessageProperties } from '../../core/message/properties.js';
@@ -94,7 +95,7 @@ export class TelemetryHost {
     const batch = this.contain('startBatch', () => this.#hooks.startBatch?.(start));
     if (batch === undefined) return run();
     for (const [i, record] of records.entries()) record.observe(this.contain('startBatch', () => batch.runs[i]));
-    return this.#observed(batch, run);
+    return this.#observed(batch, run, plan);
   }
 
   settled(observer: RunObserver | undefined, report: SettlementReport): void {
@@ -160,12 +161,12 @@ export class TelemetryHost {
     };
   }
 
-  async #observed(batch: BatchObserver, run: () => Promise<unknown>): Promise<unknown> {
+  async #observed(batch: BatchObserver, run: () => Promise<unknown>, { redact }: HandlerPlan): Promise<unknown> {
     let error: Error | undefined;
     try {
       return await this.within(batch, run);
     } catch (thrown) {
-      error = toError(thrown);
+      error = redactedError(toError(thrown), redact);
       throw thrown;
     } finally {
       this.contain('ended', () => batch.ended(error));

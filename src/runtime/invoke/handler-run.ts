@@ -143,6 +143,7 @@ export class RunDelivery implements Delivery {
   readonly correlationId: string | undefined;
   readonly #record: DeliveryRecord;
   readonly #run: HandlerRun;
+  readonly #redact: HandlerPlan['redact'];
 
   constructor(record: DeliveryRecord, plan: HandlerPlan, payload: unknown, run: HandlerRun) {
     const { id, key, orderingKey, properties, publishTimeMs, eventTimeMs, redeliveryCount } = record.message;
@@ -162,6 +163,12 @@ export class RunDelivery implements Delivery {
     this.correlationId = properties['pulsework-correlation-id'];
     this.#record = record;
     this.#run = run;
+    this.#redact = plan.redact;
+  }
+
+  /** The `redact` option of the handler, unless `delivery` is a copy. */
+  static redactOf(delivery: object): HandlerPlan['redact'] {
+    return #redact in delivery ? delivery.#redact : undefined;
   }
 
   /** Returns the internal state behind a delivery. */

@@ -2,7 +2,7 @@
 import { withoutPartition } from '../../core/message/topic-name.js';
 import { subscribesTo } from '../../core/message/topic-pattern.js';
 import { cutText, type Failure } from '../../core/outcome/failure-report.js';
-import { redactText } from '../../core/outcome/redaction.js';
+import { redactedReason } from '../../core/outcome/redacted-error.js';
 import { readStepRequest } from '../../core/records/step-request.js';
 import type { Audience } from '../base/payload-encoder.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
@@ -15,7 +15,7 @@ export const replyingHandlers: WeakSet<HandlerPlan> = new WeakSet();
 /** Returns undefined if no workflow sent the message, or if the handler's `publishes` shows that it never replies. */
 export function abandonedStepReply(
   { message: { properties }, originTopic }: DeliveryRecord,
-  { reason }: Failure,
+  failure: Failure,
   plan: HandlerPlan,
   { publishers, nowMs }: { readonly publishers: { readonly audience: Audience | undefined }; readonly nowMs: number },
 ): PendingPublish | undefined {
@@ -30,7 +30,7 @@ export function abandonedStepReply(
   const isOnlyLocalHandler =
     publishers.audience?.extensionConsumes?.(request.replyTopic) === true &&
     !(plan.peers ?? []).some((peer) => peer.name !== plan.name && subscribesTo(peer.spec, source) && mayReply(peer));
-  const text = `handler "${plan.name}" abandoned the request: ${cutText(redactText(reason, plan.redact))}`;
+  const text = `handler "${plan.name}" abandoned the request: ${cutText(redactedReason(failure, plan.redact))}`;
   const message = request.failureReply(text, { mayBeObserver, isDelayed: mayBeObserver && !isOnlyLocalHandler, nowMs });
   return { kind: 'message', topic: request.replyTopic, message, receipt: undefined };
 }

@@ -1,4 +1,5 @@
 // Reports each settlement to the log, telemetry and plugins. Observer errors do not affect the message.
+import { redactedError, redactedFailure } from '../../core/outcome/redacted-error.js';
 import { PulseworkError } from '../../core/base/errors.js';
 import { formatMessageId, type MessageId } from '../../core/message/message-id.js';
 import type { Outcome } from '../../core/outcome/outcome.js';
@@ -53,8 +54,10 @@ export class SettlementReporter {
     if (!logged && !observed) return;
     const report = this.#report(record, pending);
     if (logged) this.#log(level, report, pending);
-    plugins.settled(report);
-    telemetry.settled(observer, report);
+    if (!observed) return;
+    const redacted = this.#redacted(report);
+    plugins.settled(redacted);
+    telemetry.settled(observer, redacted);
   }
 
   /** Logs a failed broker call. @param delayMs the retry delay, or undefined if there is no retry. */
@@ -85,7 +88,13 @@ export class SettlementReporter {
   traceFailure(record: DeliveryRecord, pending: PendingSettlement, call: string, error: Error): void {
     const { observer } = pending;
     if (observer === undefined) return;
-    this.#options.telemetry.settlementFailed(observer, call, error, this.#report(record, pending));
+    const { telemetry, plan } = this.#options;
+    telemetry.settlementFailed(
+      observer,
+      call,
+      redactedError(error, plan.redact),
+      this.#redacted(this.#report(record, pending)),
+    );
   }
 
   interrupted(record: DeliveryRecord): void {
@@ -134,6 +143,13 @@ export class SettlementReporter {
       failure: failureOf(outcome),
       durationMs: clock.now() - startedMs,
     };
+  }
+
+  /** Plugins and telemetry do not know the handler's `redact`. The logger applies it itself. */
+  #redacted(report: SettlementReport): SettlementReport {
+    const { redact } = this.#options.plan;
+    if (redact === undefined || report.failure === undefined) return report;
+    return { ...report, failure: redactedFailure(report.failure, redact) };
   }
 
   #log(level: Level, report: SettlementReport, { observer }: PendingSettlement): void {

@@ -1,4 +1,6 @@
 // The recent outcomes, latency and failures of one handler in this worker.
+import { causeOf } from '../../core/outcome/failure-report.js';
+import { redactedReason } from '../../core/outcome/redacted-error.js';
 import { minutes, seconds } from '../../core/base/options.js';
 import { formatMessageId, type MessageId } from '../../core/message/message-id.js';
 import type { MessageKey } from '../../core/message/message.js';
@@ -90,7 +92,9 @@ export class HandlerActivity implements RunListener {
         if (replyTo === undefined && this.#outputs.size < MAX_OUTPUTS) this.#outputs.add(topic.name);
     } else if (outcome.kind !== 'skip' && outcome.kind !== 'defer') {
       const { id, key } = record.message;
-      const { reason } = outcome.failure;
+      // Only the error can tell which part of the reason is a thrown value that was cut.
+      const hasCause = outcome.failure.error !== undefined && causeOf(outcome.failure.error) !== undefined;
+      const reason = redactedReason(outcome.failure, hasCause ? this.#runner.plan.redact : undefined);
       this.#failures.push({ atMs: this.#clock.now(), id, key, attempt: record.attempt, outcome: counted, reason });
       if (this.#failures.length > MAX_FAILURES) this.#failures.shift();
       if (counted === 'failed') this.#finalReason = reason;

@@ -1,4 +1,6 @@
 // The controller of one schedule. A workflow's id contains its tick, so repeating a start has no effect.
+import type { Redact } from '../../core/outcome/redaction.js';
+import { journalError } from '../../core/records/workflow-journal.js';
 import { minutes } from '../../core/base/options.js';
 import { hasEnded } from '../../core/records/workflow-journal.js';
 import type { LogFields } from '../../ports/logger.js';
@@ -25,7 +27,7 @@ const LISTED_STATUSES = ['running', 'blocked', 'stuck', 'running'] as const;
 /** Further workflows are found once these have ended. */
 const MAX_LISTED = 100;
 
-type Parts = IntakeParts & { readonly leaseMs: number };
+type Parts = IntakeParts & { readonly leaseMs: number; readonly redact?: Redact | undefined };
 
 export function scheduler(key: WorkflowKey, parts: Parts): Controller<ScheduleState, ScheduleCommand> {
   const own = new Scheduler(key, parts);
@@ -84,7 +86,12 @@ class Scheduler {
           error,
         });
     }
-    return { ...state, starting: [], lastStartMs: this.#parts.clock.now(), error: error?.message };
+    return {
+      ...state,
+      starting: [],
+      lastStartMs: this.#parts.clock.now(),
+      error: error && journalError(error, this.#parts.redact).message,
+    };
   }
 
   #catchUp(state: ScheduleState, nowMs: number): ScheduleState {

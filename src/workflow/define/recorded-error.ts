@@ -54,6 +54,9 @@ function fieldsOf(error: Error, redact: Redact | undefined): (readonly [string, 
     if (STANDARD_FIELDS.includes(name)) return [];
     const json = orUndefined(() => JSON.stringify(plainValue(Reflect.get(error, name), name), shown));
     if (json === undefined) return [];
+    // A pattern may need the name of a field to match, as /"pin":\d+/ does.
+    const labelled = `${JSON.stringify(name)}:${json}`;
+    if (redactText(labelled, redact) !== labelled) return [];
     const bytes = Buffer.byteLength(name + json);
     if (bytes > bytesLeft) return [];
     bytesLeft -= bytes;

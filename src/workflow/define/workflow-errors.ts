@@ -4,6 +4,9 @@ import { hasErrorClass } from '../../core/base/error-class.js';
 import { PulseworkError, type ErrorCode } from '../../core/base/errors.js';
 import type { WorkflowKey } from '../../ports/workflow-store.js';
 
+/** The error about an oversized id must not quote all of it. */
+const MAX_DESCRIBED_ID = 4_096;
+
 /** An error from a workflow. Use `code` to distinguish the cases. */
 export class WorkflowError extends PulseworkError {
   override readonly name = 'WorkflowError';
@@ -29,7 +32,7 @@ export class WorkflowError extends PulseworkError {
 
 /** `"fulfil-order" "A-1"`, for messages. */
 export function describeKey({ name, id }: WorkflowKey): string {
-  return `${JSON.stringify(name)} ${JSON.stringify(id)}`;
+  return `${JSON.stringify(name)} ${JSON.stringify(id.length > MAX_DESCRIBED_ID ? `${id.slice(0, 100)}...` : id)}`;
 }
 
 export function workflowCancelled(): WorkflowError {

@@ -1,5 +1,7 @@
 // Helpers for handlers that run remote steps. The reply is an outgoing message of the outcome, so the broker confirms
 // it before the request is acknowledged.
+import { redactText } from '../../core/outcome/redaction.js';
+import { RunDelivery } from '../../runtime/invoke/handler-run.js';
 import type { Delivery } from '../../core/handler/delivery.js';
 import { ConfigurationError, describeValue, isError } from '../../core/base/errors.js';
 import type { OutgoingMessage, Topic } from '../../core/message/topic.js';
@@ -92,7 +94,10 @@ export function stepFailure(
   const { retry: again = true } = options;
   const address = addressOf(delivery);
   if (address === undefined) return outcomeOf(reason, again);
-  const error: JournalError = isError(reason) ? recordedError(reason) : { name: 'Error', message: reason };
+  const redact = RunDelivery.redactOf(delivery);
+  const error: JournalError = isError(reason)
+    ? recordedError(reason, redact)
+    : { name: 'Error', message: redactText(reason, redact) };
   return { ...success(answer(address, { error, retry: again })), askedAgain: again !== false };
 }
 

@@ -352,7 +352,9 @@ export class Execution {
 
   setAttributes(changes: Readonly<Record<string, string | undefined>>): void {
     const { capabilities } = this.#host;
-    if (capabilities === undefined || capabilities.updatesAttributes === true) this.attributes.set(changes);
+    const tooLarge = this.#format.has('limitsAttributes') ? this.attributes.exceededLimit(changes) : undefined;
+    if (tooLarge !== undefined) this.block(`flow.setAttributes(): ${tooLarge}`);
+    else if (capabilities === undefined || capabilities.updatesAttributes === true) this.attributes.set(changes);
     else this.block('flow.setAttributes() needs a workflow store with the "updatesAttributes" capability');
   }
 

@@ -23,6 +23,7 @@ const RUN_RULES = {
   /** An update fails if the method throws or continues as new before the handler has finished. */
   exitFailsUpdates: 3,
   runCountsRetries: 3,
+  limitsAttributes: 3,
 } as const;
 
 /** Rules that hold from a marker of this format on. A format 1 journal is upgraded when it needs one of them. */

@@ -152,6 +152,6 @@ function uncountedRetry(command: Command, error: Error, { nowMs }: StepEnvironme
 
 /** Fails a step permanently. A compensation becomes stuck instead, because skipping it would leave partial work. */
 export function permanentFailure({ at, kind, redact }: Command, error: unknown, atMs: number): JournalEntry {
-  const shown = recordedError(isError(error) ? error : new Error(describeValue(error)), redact);
+  const shown = recordedError(isError(error) ? error : new Error(describeValue(error), { cause: error }), redact);
   return { kind: kind === 'compensate' ? 'stuck' : 'failed', at, atMs, error: shown };
 }

@@ -1,4 +1,5 @@
 // The options of a schedule, and their validation.
+import { exceededAttributesLimit } from '../events/event-limits.js';
 import { describeValue, toError } from '../../core/base/errors.js';
 import { OptionChecker, seconds } from '../../core/base/options.js';
 import { isStringMap } from '../events/event-message.js';
@@ -42,6 +43,8 @@ export function checkScheduleOptions(id: string, options: ScheduleOptions, nowMs
   check.oneOf('catchUp', options.catchUp, CATCH_UP_POLICIES);
   if (attributes !== undefined && !isStringMap(attributes))
     check.problem('"attributes" must be an object with string values');
+  const tooLarge = isStringMap(attributes) ? exceededAttributesLimit(attributes) : undefined;
+  if (tooLarge !== undefined) check.problem(tooLarge);
   if (timeZone !== undefined && !isTimeZone(timeZone))
     check.problem(`"timeZone" must be an IANA time zone such as "Europe/Berlin", got ${describeValue(timeZone)}`);
   if (typeof cron === 'string') checkCron(cron, nowMs, check);

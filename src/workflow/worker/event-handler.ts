@@ -1,4 +1,5 @@
 // Consumes a workflow's event topic. Stores each event in the inbox and wakes the workflow; never runs steps.
+import type { Redact } from '../../core/outcome/redaction.js';
 import { toError } from '../../core/base/errors.js';
 import { hours, seconds } from '../../core/base/options.js';
 import type { Delivery } from '../../core/handler/delivery.js';
@@ -18,7 +19,7 @@ const NEWER_FORMAT_RETRY_MS = seconds(30);
 /** Longer than a deploy. Later events of the same workflow wait behind the deferred one. */
 const NEWER_FORMAT_KEEP_MS = hours(24);
 
-export function eventHandler(name: string, parts: () => IntakeParts): HandlerDefinition {
+export function eventHandler(name: string, parts: () => IntakeParts, redact: Redact | undefined): HandlerDefinition {
   return defineHandler({
     name: eventTopicName(name),
     source: eventTopic(name),
@@ -26,6 +27,7 @@ export function eventHandler(name: string, parts: () => IntakeParts): HandlerDef
     // Preserve the order of events for each workflow id.
     type: 'key-shared',
     ordering: 'key',
+    redact,
     handle: (delivery) =>
       isNewerFormat(delivery.payload) ? awaitUpgrade(name, delivery, parts()) : handle(name, delivery, parts()),
   });

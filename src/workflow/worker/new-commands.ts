@@ -54,7 +54,7 @@ export async function newEntries(execution: Execution, rows: OutgoingRows, parts
       outgoing.push(await outgoingMessage(execution, command, rows, parts));
       if (command.kind === 'publish') settled.push({ kind: 'completed', at, atMs: nowMs });
     } catch (error) {
-      settled.push({ kind: 'failed', at, atMs: nowMs, error: journalError(toError(error)) });
+      settled.push({ kind: 'failed', at, atMs: nowMs, error: journalError(toError(error), command.redact) });
     }
   }
   for (const command of execution.abandoned.splice(0)) outgoing.push(...childCancel(execution, command, rows));
@@ -123,7 +123,7 @@ export async function childStart(
     ];
     return { entry: { kind: 'attempt', at, attempt, atMs, sent: true }, outgoing };
   } catch (error) {
-    return { entry: { kind: 'failed', at, atMs, error: journalError(toError(error)) }, outgoing: [] };
+    return { entry: { kind: 'failed', at, atMs, error: journalError(toError(error), command.redact) }, outgoing: [] };
   }
 }
 

@@ -1,4 +1,5 @@
 // Consumes the topics in a workflow's `triggers`. A message is acknowledged once its events are stored.
+import type { Redact } from '../../core/outcome/redaction.js';
 import { describeValue, toError } from '../../core/base/errors.js';
 import type { Delivery } from '../../core/handler/delivery.js';
 import { defineHandler, type HandlerDefinition } from '../../core/handler/handler-definition.js';
@@ -14,6 +15,7 @@ export function triggerHandlers(
   name: string,
   triggers: readonly WorkflowTrigger[],
   parts: () => IntakeParts,
+  redact: Redact | undefined,
   lag?: TriggerLag,
 ): HandlerDefinition[] {
   return triggers.flatMap((trigger, i) => {
@@ -28,6 +30,7 @@ export function triggerHandlers(
       initialPosition,
       type: 'key-shared',
       ordering: 'key',
+      redact,
       async handle(message) {
         const outcome = await handle(name, group, message, parts());
         signalLag?.handled(message, outcome);
