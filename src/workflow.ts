@@ -3,7 +3,15 @@ export { Workflow, defineWorkflow } from './workflow/define/define-workflow.js';
 export { Query, Signal, Update } from './workflow/define/decorated-methods.js';
 export { workflowContract } from './workflow/define/definition.js';
 export type { FlowOf } from './workflow/define/flow-of.js';
-export type { QueryOptions } from './workflow/define/contract-types.js';
+export type {
+  DeclaredQueries,
+  DeclaredSignals,
+  DeclaredUpdates,
+  QueryOptions,
+  QuerySchemas,
+  SignalPayload,
+  UpdateSchemas,
+} from './workflow/define/contract-types.js';
 export type {
   AwaitedChildOptions,
   ChildOptions,
@@ -11,24 +19,18 @@ export type {
   Scope,
   ScopeOptions,
   Compensation,
-  DeclaredQueries,
-  DeclaredSignals,
-  DeclaredUpdates,
   FailureOptions,
   Flow,
-  QuerySchemas,
   RaceResult,
   RemoteCompensation,
   RemoteStep,
   RunningStep,
   SignalOptions,
-  SignalPayload,
   StepContext,
   StepOptions,
   StepOutcome,
   StepPolicy,
   UpdateHandlerOptions,
-  UpdateSchemas,
   WorkflowClass,
   WorkflowContext,
   WorkflowContract,

@@ -24,7 +24,7 @@ export function planApplication(config: PulseworkConfig): ApplicationPlan {
   const { handlers = [], workflows, namespace = DEFAULT_NAMESPACE, redelivery } = defineConfig(config);
   const fullName = (name: string): string => deployedTopic(config, name);
   const check = new OptionChecker();
-  const flows = new WorkflowHandlers(workflows);
+  const flows = new WorkflowHandlers(workflows, config.workflowCodec);
   const all = [...handlers, ...flows.all];
   const context = {
     fullName,

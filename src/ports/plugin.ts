@@ -13,6 +13,11 @@ export interface Plugin {
   readonly after?: readonly string[] | undefined;
   /** Wraps each run of a handler. Call `next` at most once; not calling it replaces the handler. */
   aroundHandler?(delivery: Delivery, next: () => Outcome | Promise<Outcome>): Outcome | Promise<Outcome>;
+  /**
+   * Wraps each attempt of a workflow's local step or compensation. Call `next` at most once and return its result; not
+   * calling it replaces the step. An error fails the attempt.
+   */
+  aroundStep?(step: StepCall, next: () => Promise<unknown>): unknown;
   /** Wraps each publish from an outcome or from `runtime.publisher`. */
   aroundPublish?(message: PublishRequest, next: (message: PublishRequest) => Promise<void>): Promise<void>;
   /** Called after everything is open and before the first delivery. Throwing fails startup. */
@@ -27,6 +32,21 @@ export interface Plugin {
    *   always passes it; tests that call the hook directly may omit it.
    */
   onClose?(signal?: AbortSignal): void | Promise<void>;
+}
+
+/** One attempt of a workflow step. */
+export interface StepCall {
+  readonly workflow: { readonly name: string; readonly id: string };
+  /** The name of the step. A compensation has the name of the step that it undoes. */
+  readonly name: string;
+  readonly isCompensation: boolean;
+  readonly attempt: number;
+  readonly idempotencyKey: string;
+  readonly signal: AbortSignal;
+  /** The workflow's search attributes. */
+  readonly attributes: Readonly<Record<string, string>>;
+  /** A copy of the input of the current run, before its schema is applied. */
+  readonly workflowInput: unknown;
 }
 
 export interface PublishRequest {

@@ -3,6 +3,7 @@ import type { GlobalGuard } from '../ports/global-guard.js';
 import type { RuntimeStall, StallReporter } from '../ports/stall-slot.js';
 import type { ResolvedRuntimeOptions, RuntimeOptions } from './plan/runtime-options.js';
 import type { Publishers } from './publish/publishers.js';
+import type { PluginHost } from './hooks/plugin-host.js';
 import type { TelemetryHost } from './hooks/telemetry-host.js';
 import { resolverOf, type HandlerResolver } from './plan/handler-classes.js';
 
@@ -24,6 +25,7 @@ export interface RuntimeExtension {
 export interface ExtensionContext {
   readonly options: ResolvedRuntimeOptions;
   readonly publishers: Publishers;
+  readonly plugins: PluginHost;
   readonly telemetry: TelemetryHost;
   readonly stalls: StallReporter<RuntimeStall>;
   readonly globalGuard: GlobalGuard;

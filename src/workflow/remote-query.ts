@@ -50,7 +50,8 @@ export async function queryWorker(host: ClientHost, call: QueryCall): Promise<un
   );
   host.wake(announced, false);
   const text = await resultOf(host, requestKey, { timeoutMs }).catch((cause: unknown) => {
-    if (cause instanceof PulseworkError && cause.code === 'ALREADY_CLOSED') throw cause;
+    if (cause instanceof PulseworkError && cause.code !== 'CALL_TIMED_OUT' && cause.code !== 'WORKFLOW_NOT_FOUND')
+      throw cause;
     const message = `query ${JSON.stringify(call.name)} of workflow ${describeKey(key)} had no answer within ${timeoutMs} ms; check that a worker with version ${version} is running`;
     throw new PulseworkError('CALL_TIMED_OUT', message, { cause });
   });

@@ -4,7 +4,7 @@ import { OptionChecker, seconds } from '../core/base/options.js';
 import { hasEnded, type UpdateAnswer } from '../core/records/workflow-journal.js';
 import type { WorkflowKey, WorkflowSnapshot } from '../ports/workflow-store.js';
 import type { ClientHost } from './client-host.js';
-import type { UpdateSchemas } from './define/definition.js';
+import type { UpdateSchemas } from './define/contract-types.js';
 import { plainValue } from './define/plain-value.js';
 import { checkedStored, checkedValue } from './define/planned-workflow.js';
 import { recordedCause } from './define/recorded-error.js';

@@ -131,6 +131,7 @@ export async function resultOf(host: ClientHost, key: WorkflowKey, options: Resu
       const record = await host
         .storeOnce('reading a workflow', (store) => store.get(key))
         .catch((error: unknown) => void (cause = error));
+      if (cause instanceof PulseworkError && cause.code === 'STORE_FORMAT_UNKNOWN') throw cause;
       if (record !== undefined && hasEnded(record.status)) return await ended(host, record, record.status);
       if (record !== undefined) hasExisted = true;
       else if (hasExisted && cause === undefined) throw purged(key);

@@ -19,6 +19,7 @@ import { controllerFor, controllerVersions } from './controllers/controllers.js'
 import { triggerHandlers } from './worker/trigger-handlers.js';
 import { TriggerLag } from './worker/trigger-lag.js';
 import { ProgressFeed } from './worker/progress-feed.js';
+import { encodedStore } from './encoded-store.js';
 import { EndWatchers } from './end-watchers.js';
 import { WAKE_ONLY } from './events/marker-event.js';
 import { randomSeed } from './events/workflow-ids.js';
@@ -44,6 +45,7 @@ export class WorkflowMachine implements ActivationParts, IntakeParts, RuntimeExt
   readonly logger: ActivationParts['logger'];
   readonly promiseScope: ActivationParts['promiseScope'];
   readonly redact: ActivationParts['redact'];
+  readonly aroundStep: ActivationParts['aroundStep'];
   readonly random: () => number;
   readonly idRandom: () => number;
   readonly owner: string;
@@ -61,6 +63,7 @@ export class WorkflowMachine implements ActivationParts, IntakeParts, RuntimeExt
   readonly directEvents: DirectEvents;
   readonly #markers: MarkerPublisher;
   readonly #options: ResolvedWorkflowsOptions;
+  readonly #store: WorkflowStore;
   readonly #bound: BoundWorkflows;
   readonly #calls: PortCalls;
   readonly #storeStalls: OperationStalls;
@@ -103,6 +106,8 @@ export class WorkflowMachine implements ActivationParts, IntakeParts, RuntimeExt
     this.directEvents = new DirectEvents(this, context.publishers);
     this.#markers = new MarkerPublisher(context, this.owner);
     this.#options = options;
+    this.#store = encodedStore(options.store, context.options.workflowCodec);
+    this.aroundStep = context.plugins.wrapSteps();
     const guard = options.globalGuard ?? context.globalGuard;
     this.promiseScope = guard.promiseScope;
     this.redact = options.redact;
@@ -151,7 +156,7 @@ export class WorkflowMachine implements ActivationParts, IntakeParts, RuntimeExt
     const triggers = this.newest(name)?.options.triggers ?? [];
     if (triggers.some(({ kind }) => kind === 'signal')) this.#lags.set(name, new TriggerLag(this.clock));
     return [
-      eventHandler(name, () => this, this.redact),
+      eventHandler(name, () => this, this.redact, this.outgoing.audience?.workflowCodec),
       ...triggerHandlers(name, triggers, () => this, this.redact, this.#lags.get(name)),
     ];
   }
@@ -231,7 +236,7 @@ export class WorkflowMachine implements ActivationParts, IntakeParts, RuntimeExt
   }
 
   storeOnce<T>(what: string, call: (store: WorkflowStore) => Promise<T>): Promise<T> {
-    return this.#calls.run(what, () => call(this.#options.store), `the workflow store ${this.#options.store.name}`);
+    return this.#calls.run(what, () => call(this.#store), `the workflow store ${this.#options.store.name}`);
   }
 
   turn(): Promise<void> {

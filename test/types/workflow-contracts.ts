@@ -46,6 +46,12 @@ const order = defineWorkflow({
     await flow.signal(`vote-${input.round}`);
     // @ts-expect-error -- the name is misspelled
     await flow.signal('pakced');
+    flow.onSignal('packed', ({ by }) => by.length);
+    // @ts-expect-error -- the name is misspelled
+    flow.onSignal('pakced', () => 1);
+    await flow.handle(contract, '2').signal('packed', { by: 'ann' });
+    // @ts-expect-error -- the payload is wrong
+    await flow.handle(contract, '2').signal('packed', { by: 1 });
     flow.query('price', (item) => item.length);
     // @ts-expect-error -- the answer is not a number
     flow.query('price', (item) => item);

@@ -222,7 +222,7 @@ export interface HandlerOptions {
   readonly plugins?: readonly HandlerPlugin[] | undefined;
 }
 
-/** Any `Plugin` without `aroundPublish`. To use hooks that are not listed here, declare the object as a `Plugin`. */
+/** Any `Plugin` without `aroundPublish` or `aroundStep`. To use hooks that are not listed here, declare the object as a `Plugin`. */
 export interface HandlerPlugin {
   readonly name: string;
   readonly after?: readonly string[] | undefined;

@@ -1,10 +1,10 @@
 // The receiving side of the remote step protocol, for services that may run no workflows themselves.
 import { minutes } from '../base/options.js';
-import { jsonCodec } from '../message/codec.js';
 import type { EncodedMessage } from '../message/message.js';
 import type { MessageProperties } from '../message/properties.js';
 import { fullTopicName } from '../message/topic-name.js';
 import { STEP_PROPERTY, stepAddress, type StepAddress, type StepDone } from './step-address.js';
+import { eventPayload, type WorkflowCodec } from './workflow-codec.js';
 
 /** How long another subscription has to reply. It ends before the workflow repeats an unanswered request. */
 const GRACE_MS = minutes(30);
@@ -15,6 +15,7 @@ interface FailureReplyOptions {
   /** Whether to leave that subscription time to reply first. */
   readonly isDelayed: boolean;
   readonly nowMs: number;
+  readonly codec?: WorkflowCodec | undefined;
 }
 
 export interface StepRequest {
@@ -39,7 +40,7 @@ export function readStepRequest(properties: MessageProperties): StepRequest | un
 function failureReply(
   { id, run, at, attempt, idempotencyKey }: StepAddress,
   message: string,
-  { mayBeObserver, isDelayed, nowMs }: FailureReplyOptions,
+  { mayBeObserver, isDelayed, nowMs, codec }: FailureReplyOptions,
 ): EncodedMessage {
   const done: StepDone = { run, at, attempt, error: { name: 'Error', message }, retry: false };
   const event = mayBeObserver
@@ -47,7 +48,7 @@ function failureReply(
     : { eventId: `abandoned/${run}/${at}/${attempt}`, payload: done };
   // With the workflow's key, a delay in the worker would hold up the real reply.
   const delivery = isDelayed ? { key: event.eventId, deliverAtMs: nowMs + GRACE_MS } : { key: id };
-  return { payload: jsonCodec.encode({ v: 1, id, kind: 'step-done', ...event }), properties: {}, ...delivery };
+  return { payload: eventPayload({ v: 1, id, kind: 'step-done', ...event }, codec), properties: {}, ...delivery };
 }
 
 function validAddress(text: string | undefined): StepAddress | undefined {

@@ -7,6 +7,7 @@ import type { StartPlan } from './start-checks.js';
 export function audienceOf({ plans, fullName, options }: StartPlan): Audience {
   const audience: Audience = {
     logger: options.logger,
+    workflowCodec: options.workflowCodec,
     readersOf(name) {
       const topic = fullName(name);
       return plans

@@ -32,12 +32,14 @@ function ownPlugins(given: unknown, shared: readonly Plugin[]): ReturnType<typeo
   const outer = new Set(shared.map(({ name }) => name));
   for (const plugin of own as readonly (Plugin | undefined)[]) outer.delete(plugin?.name ?? '');
   const { ordered, problems } = orderPlugins([...own, ...[...outer].map((name): Plugin => ({ name }))]);
-  const unsupported = ordered
-    .filter((plugin) => plugin.aroundPublish !== undefined)
-    .map(
-      ({ name }) =>
-        `plugin ${JSON.stringify(name)} has aroundPublish, which applies to the whole runtime; pass it to Runtime.start`,
-    );
+  const unsupported = ordered.flatMap((plugin) =>
+    (['aroundPublish', 'aroundStep'] as const)
+      .filter((hook) => plugin[hook] !== undefined)
+      .map(
+        (hook) =>
+          `plugin ${JSON.stringify(plugin.name)} has ${hook}, which applies to the whole runtime; pass it to Runtime.start`,
+      ),
+  );
   return { ordered: ordered.filter((plugin) => own.includes(plugin)), problems: [...problems, ...unsupported] };
 }
 

@@ -5,6 +5,7 @@ import type { Plugin } from '../../ports/plugin.js';
 
 const HOOKS = [
   'aroundHandler',
+  'aroundStep',
   'aroundPublish',
   'onStart',
   'onSettled',

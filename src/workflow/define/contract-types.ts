@@ -1,6 +1,31 @@
 // Derives the types of signals, queries and updates from a contract, a definition or a class.
 import type { StandardSchemaV1 } from '@standard-schema/spec';
-import type { DeclaredUpdates, ResultOf, SchemaInput, SignalPayload } from './definition.js';
+
+/** The schemas of an update; see `flow.onUpdate`. */
+export interface UpdateSchemas {
+  readonly input: StandardSchemaV1;
+  /** @default unchecked */
+  readonly result?: StandardSchemaV1 | undefined;
+}
+
+export type DeclaredUpdates = Readonly<Record<string, UpdateSchemas>>;
+
+/** The schemas of a query; see `flow.query`. */
+export interface QuerySchemas {
+  /** @default unchecked */
+  readonly input?: StandardSchemaV1 | undefined;
+  /** @default unchecked */
+  readonly result?: StandardSchemaV1 | undefined;
+}
+
+export type DeclaredSignals = Readonly<Record<string, StandardSchemaV1>>;
+/** A bare schema is the schema of the result. */
+export type DeclaredQueries = Readonly<Record<string, QuerySchemas | StandardSchemaV1>>;
+
+export type SchemaInput<S> = S extends StandardSchemaV1 ? StandardSchemaV1.InferInput<S> : unknown;
+export type ResultOf<T> = T extends { readonly result: infer S } ? SignalPayload<S> : unknown;
+
+export type SignalPayload<S> = S extends StandardSchemaV1 ? StandardSchemaV1.InferOutput<S> : unknown;
 
 /** Marks a `FlowOf<W>`, so that callers can find `W` through the `run` method of a class. */
 export interface TypedBy<W> {

@@ -4,14 +4,8 @@ import { ConfigurationError } from '../../core/base/errors.js';
 import type { OptionChecker } from '../../core/base/options.js';
 import type { CheckedDecorator, MethodMustReturn } from '../../core/handler/method-checks.js';
 import { isSchema } from '../../core/message/topic.js';
-import type {
-  DecoratedMethod,
-  QuerySchemas,
-  SchemaInput,
-  SignalPayload,
-  WorkflowContext,
-  WorkflowOptions,
-} from './definition.js';
+import type { QuerySchemas, SchemaInput, SignalPayload } from './contract-types.js';
+import type { DecoratedMethod, WorkflowContext, WorkflowOptions } from './definition.js';
 
 export interface UpdateMethodOptions<I, R, Instance> {
   /** @default unchecked */
@@ -152,8 +146,7 @@ export function registerMethods(flow: WorkflowContext, instance: object, methods
     const method = (Reflect.get(instance, name) as (input: unknown, flow?: WorkflowContext) => unknown).bind(instance);
     const handle = (input: unknown): unknown => method(input, flow);
     if (kind === 'queries') flow.query(name, method);
-    else if (kind === 'signals')
-      (flow as WorkflowContext & { onSignal(name: string, handler: typeof handle): void }).onSignal(name, handle);
+    else if (kind === 'signals') flow.onSignal(name, handle);
     else
       flow.onUpdate(name, handle, { validate: validate && ((input) => validate(input as never, instance as never)) });
   }

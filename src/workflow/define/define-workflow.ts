@@ -2,14 +2,12 @@
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { OptionChecker } from '../../core/base/options.js';
 import type { MethodMustReturn, ParameterMustAccept } from '../../core/handler/method-checks.js';
+import type { DeclaredQueries, DeclaredSignals, DeclaredUpdates } from './contract-types.js';
 import { decoratedMethods, withMethods } from './decorated-methods.js';
 import {
   WORKFLOW_CLASS,
   isContract,
   optionsOf,
-  type DeclaredQueries,
-  type DeclaredSignals,
-  type DeclaredUpdates,
   type WorkflowClass,
   type WorkflowClassRecord,
   type WorkflowDefinition,

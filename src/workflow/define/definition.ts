@@ -4,30 +4,21 @@ import type { MessageOptions } from '../../core/message/message.js';
 import type { Defer, DependencyDown, Outcome, Poison, Retry, RetryAfter } from '../../core/outcome/outcome.js';
 import type { RedeliveryPolicyOptions } from '../../core/outcome/redelivery-policy.js';
 import type { Topic } from '../../core/message/topic.js';
+import type {
+  DeclaredQueries,
+  DeclaredSignals,
+  DeclaredUpdates,
+  OrUnknown,
+  QuerySchemas,
+  ResultOf,
+  SchemaInput,
+  SignalInput,
+  SignalName,
+  SignalPayload,
+} from './contract-types.js';
 import type { WorkflowLimits } from './limit-options.js';
 import type { WorkflowTrigger } from './triggers.js';
 import type { WorkflowError } from './workflow-errors.js';
-
-/** The schemas of an update; see `flow.onUpdate`. */
-export interface UpdateSchemas {
-  readonly input: StandardSchemaV1;
-  /** @default unchecked */
-  readonly result?: StandardSchemaV1 | undefined;
-}
-
-export type DeclaredUpdates = Readonly<Record<string, UpdateSchemas>>;
-
-/** The schemas of a query; see `flow.query`. */
-export interface QuerySchemas {
-  /** @default unchecked */
-  readonly input?: StandardSchemaV1 | undefined;
-  /** @default unchecked */
-  readonly result?: StandardSchemaV1 | undefined;
-}
-
-export type DeclaredSignals = Readonly<Record<string, StandardSchemaV1>>;
-/** A bare schema is the schema of the result. */
-export type DeclaredQueries = Readonly<Record<string, QuerySchemas | StandardSchemaV1>>;
 
 export interface WorkflowOptions<
   I extends StandardSchemaV1 = StandardSchemaV1,
@@ -134,9 +125,6 @@ export type WorkflowResult<W> =
     : W extends abstract new (...args: never[]) => { run(flow: Flow, input: never): Promise<infer Out> }
       ? Out
       : ResultOf<W>;
-
-export type SchemaInput<S> = S extends StandardSchemaV1 ? StandardSchemaV1.InferInput<S> : unknown;
-export type ResultOf<T> = T extends { readonly result: infer S } ? SignalPayload<S> : unknown;
 
 /** The workflow name becomes part of a topic name, so only topic characters are allowed. */
 const NAME = /^[A-Za-z0-9][A-Za-z0-9_.-]*$/;
@@ -297,7 +285,10 @@ export interface ExternalWorkflow<W = string> {
    */
   result(): Promise<WorkflowResult<W>>;
   /** Sends a signal exactly once. Resolves once it is recorded. */
-  signal(name: string, payload?: unknown): Promise<void>;
+  signal<N extends string, Given = unknown>(
+    name: SignalName<W, N>,
+    payload?: OrUnknown<SignalInput<W, N>, Given>,
+  ): Promise<void>;
   /** Requests cancellation. Resolves once the request is recorded. */
   cancel(): Promise<void>;
 }
@@ -305,8 +296,6 @@ export interface ExternalWorkflow<W = string> {
 export interface FailureOptions {
   readonly cause?: unknown;
 }
-
-export type SignalPayload<S> = S extends StandardSchemaV1 ? StandardSchemaV1.InferOutput<S> : unknown;
 
 /** The name and value of the entry that won a race. */
 export type RaceResult<Entries extends Readonly<Record<string, PromiseLike<unknown>>>> = {

@@ -6,11 +6,12 @@ import type {
   QueryName,
   QueryOf,
   SignalName,
+  SignalPayload,
   SignalReceived,
   TypedBy,
   UpdatesOf,
 } from './contract-types.js';
-import type { SignalOptions, SignalPayload, WorkflowContext } from './definition.js';
+import type { SignalOptions, WorkflowContext } from './definition.js';
 
 type Received<W, N, S> = S extends StandardSchemaV1 ? SignalPayload<S> : SignalReceived<W, N>;
 
@@ -30,6 +31,7 @@ export interface FlowOf<W> extends WorkflowContext<UpdatesOf<W>>, TypedBy<W> {
     name: SignalName<W, N>,
     options?: SignalOptions<S>,
   ): Promise<Received<W, N, S>>;
+  onSignal<N extends string>(name: SignalName<W, N>, handler: (payload: SignalReceived<W, N>) => unknown): void;
   query<N extends string>(
     name: QueryName<W, N>,
     answer: (input: QueryOf<W, N>['received']) => QueryOf<W, N>['answer'] | Promise<QueryOf<W, N>['answer']>,

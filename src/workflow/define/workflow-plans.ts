@@ -156,9 +156,10 @@ function checkQueries(queries: unknown, check: OptionChecker): void {
   for (const [name, schemas] of Object.entries(queries)) {
     const place = `queries.${name}`;
     if (schemas === undefined || isSchema(schemas)) continue;
-    if (!check.object(place, schemas, '{ input, result } or a Standard Schema')) continue;
-    check.unknownOptions(schemas, ['input', 'result'], `${place}.`);
-    checkSchemas(place, schemas, check);
+    if (typeof schemas === 'object' && schemas !== null) {
+      check.unknownOptions(schemas, ['input', 'result'], `${place}.`);
+      checkSchemas(place, schemas, check);
+    } else check.problem(`"${place}" must be ${STANDARD_SCHEMA} or { input, result }, got ${describeValue(schemas)}`);
   }
 }
 

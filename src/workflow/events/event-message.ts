@@ -2,6 +2,13 @@
 // workflow id as key.
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { describeValue } from '../../core/base/errors.js';
+import { jsonCodec, type Codec } from '../../core/message/codec.js';
+import {
+  EVENT_TOPIC_PREFIX,
+  eventPayload,
+  readEventPayload,
+  type WorkflowCodec,
+} from '../../core/records/workflow-codec.js';
 import { topic, type Topic } from '../../core/message/topic.js';
 import type { WorkflowEvent, WorkflowParent } from '../../ports/workflow-store.js';
 import { isWorkflowName } from '../define/definition.js';
@@ -50,11 +57,21 @@ export type EventMessage = {
 
 /** @param name the workflow name */
 export function eventTopicName(name: string): string {
-  return `pulsework-workflow-${name}`;
+  return EVENT_TOPIC_PREFIX + name;
 }
 
 export function eventTopic(name: string): Topic<EventMessage, EventMessage> {
   return topic(eventTopicName(name), { payload: eventSchema });
+}
+
+/** The event topic as its consumer reads it. Publishers use `eventTopic`, and the runtime encodes their events. */
+export function decodedEventTopic(name: string, workflowCodec: WorkflowCodec | undefined): Topic<never, EventMessage> {
+  const codec: Codec = {
+    ...jsonCodec,
+    encode: (event) => eventPayload(event as EventMessage, workflowCodec),
+    decode: (bytes) => readEventPayload(bytes, workflowCodec),
+  };
+  return topic(eventTopicName(name), { payload: eventSchema, codec });
 }
 
 const KINDS: readonly unknown[] = [
@@ -88,9 +105,9 @@ export function isNewerFormat(value: unknown): boolean {
 }
 
 /** Returns undefined unless the payload is a valid event. */
-export function parsedEvent(payload: Uint8Array | null): EventMessage | undefined {
+export function parsedEvent(payload: Uint8Array | null, codec: WorkflowCodec | undefined): EventMessage | undefined {
   try {
-    const value: unknown = JSON.parse(new TextDecoder().decode(payload ?? undefined));
+    const value = payload && readEventPayload(payload, codec);
     return problemsOf(value).length === 0 ? (value as EventMessage) : undefined;
   } catch {
     return undefined;

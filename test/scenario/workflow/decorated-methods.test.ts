@@ -8,6 +8,7 @@ import { z } from 'zod';
 const SOURCE = `
   class Counting {
     total = 0;
+    @Signal(z.number()) reset(total) { this.total = total; }
     @Query({ input: z.number() }) times(factor) { return this.total * factor; }
     @Update() add(amount) { throw new Error('overridden'); }
   }
@@ -39,6 +40,9 @@ it.each([true, false])('own and inherited methods work and replay (experimentalD
   test.kill();
   await test.restart();
   expect([await test.query('counter', 'a', 'times', 3), await test.query('counter', 'b', 'times', 3)]).toEqual([12, 0]);
+  await test.signal('counter', 'b', 'reset', 11);
+  await expect(test.signal('counter', 'b', 'rest', 1)).rejects.toThrow('declared signals: reset');
+  expect(await test.result('counter', 'b')).toBe(11);
   await test.update('counter', 'a', 'add', 6);
   expect(await test.result('counter', 'a')).toBe(10);
   expect(test.steps).toEqual(['add', 'add']);

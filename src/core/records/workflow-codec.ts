@@ -1,0 +1,77 @@
+// The codec that transforms workflow data, and the JSON forms of encoded values and events.
+import { PulseworkError, toError } from '../base/errors.js';
+import { jsonCodec } from '../message/codec.js';
+
+/** Transforms workflow data before it reaches the store or a workflow topic, usually to encrypt it. */
+export interface WorkflowCodec {
+  encode(plain: Uint8Array): Uint8Array;
+  /** Must read everything that earlier settings encoded. @throws if it cannot; the data then waits for another worker */
+  decode(encoded: Uint8Array): Uint8Array;
+}
+
+export interface EncodedValue {
+  readonly $pulsework: 'encoded';
+  /** Base64. */
+  readonly value: string;
+}
+
+/** Releases without a codec see a newer format, and leave the event on the topic. */
+export interface EncodedEvent {
+  readonly v: 2;
+  readonly id: string;
+  readonly kind: string;
+  readonly encoded: EncodedValue;
+}
+
+export const EVENT_TOPIC_PREFIX = 'pulsework-workflow-';
+
+export function isEncoded(value: unknown): value is EncodedValue {
+  return (value as Partial<EncodedValue> | null | undefined)?.$pulsework === 'encoded';
+}
+
+export function encodeValue(value: unknown, codec: WorkflowCodec): EncodedValue {
+  return { $pulsework: 'encoded', value: Buffer.from(codec.encode(jsonCodec.encode(value))).toString('base64') };
+}
+
+/** Returns a plain value unchanged. @throws PulseworkError STORE_FORMAT_UNKNOWN */
+export function decodeValue(value: unknown, codec: WorkflowCodec | undefined): unknown {
+  if (!isEncoded(value)) return value;
+  if (codec === undefined)
+    throw new PulseworkError('STORE_FORMAT_UNKNOWN', 'workflow data is encoded; set the "workflowCodec" option');
+  try {
+    return jsonCodec.decode(codec.decode(Buffer.from(value.value, 'base64')));
+  } catch (cause) {
+    const message = `"workflowCodec" cannot decode workflow data: ${toError(cause).message}`;
+    throw new PulseworkError('STORE_FORMAT_UNKNOWN', message, { cause });
+  }
+}
+
+interface PlainEvent {
+  readonly v: 1;
+  readonly id: string;
+  readonly kind: string;
+}
+
+/** @param topic the name that was passed to `topic()` */
+export function isWorkflowEvent(topic: string, payload: unknown): payload is PlainEvent {
+  const { v, id, kind } = (payload ?? {}) as Readonly<Record<string, unknown>>;
+  return topic.includes(EVENT_TOPIC_PREFIX) && v === 1 && typeof id === 'string' && typeof kind === 'string';
+}
+
+/** The payload of a message on a workflow's event topic. */
+export function eventPayload(event: PlainEvent, codec: WorkflowCodec | undefined): Uint8Array {
+  if (codec === undefined) return jsonCodec.encode(event);
+  const encoded: EncodedEvent = { v: 2, id: event.id, kind: event.kind, encoded: encodeValue(event, codec) };
+  return jsonCodec.encode(encoded);
+}
+
+/** Reverses `eventPayload`. An event that cannot be decoded stays encoded, and gains a `problem`. */
+export function readEventPayload(payload: Uint8Array, codec: WorkflowCodec | undefined): unknown {
+  const event = jsonCodec.decode(payload) as Partial<EncodedEvent> | null;
+  if (event?.v !== 2 || !isEncoded(event.encoded)) return event;
+  try {
+    return decodeValue(event.encoded, codec);
+  } catch (error) {
+    return { ...event, problem: toError(error).message };
+  }
+}

@@ -1,0 +1,167 @@
+// Applies the workflow codec between the engine and a store. Everything that a store filters or sorts by stays plain.
+// Without a codec, reads still reject encoded data, so that a worker leaves it to the others instead of misreading it.
+import { PulseworkError, toError } from '../core/base/errors.js';
+import { decodeValue, encodeValue, isEncoded, type WorkflowCodec } from '../core/records/workflow-codec.js';
+import type { JournalEntry, JournalError, WorkflowWait } from '../core/records/workflow-journal.js';
+import type {
+  RestoredWorkflow,
+  WorkflowEvent,
+  WorkflowRecord,
+  WorkflowSnapshot,
+  WorkflowStore,
+  WorkflowWrite,
+} from '../ports/workflow-store.js';
+import { encodeRow } from './events/encoded-rows.js';
+import { SCHEDULE_PREFIX } from './schedules/schedule-state.js';
+
+/** The fields with user data that records, new workflows and changes share. */
+interface Summary {
+  readonly input?: unknown;
+  readonly result?: unknown;
+  readonly error?: JournalError | undefined;
+  readonly waits?: readonly WorkflowWait[];
+}
+
+/** Wraps the calls. Read `changes`, `capabilities` and the time from the store itself. */
+export function encodedStore(store: WorkflowStore, codec: WorkflowCodec | undefined): WorkflowStore {
+  const decoder = new Decoder(codec);
+  const encoder = codec && new Encoder(codec);
+  const restore = store.restore?.bind(store);
+  const remove = store.delete?.bind(store);
+  return {
+    name: store.name,
+    open: () => store.open(),
+    close: () => store.close(),
+    renew: (...args) => store.renew(...args),
+    due: (question) => store.due(question),
+    takeOutgoing: (request) => store.takeOutgoing(request),
+    sent: (messageIds) => store.sent(messageIds),
+    count: (names) => store.count(names),
+    purge: (times) => store.purge(times),
+    start: (key, workflow, nowMs) =>
+      store.start(key, encoder?.summary(workflow) ?? unambiguous(workflow, workflow.input), nowMs),
+    append: (key, event, times) => store.append(key, encoder?.event(event) ?? unambiguous(event, event.payload), times),
+    write: (key, write) => store.write(key, encoder?.write(write) ?? write),
+    acquire: (key, lease) => store.acquire(key, lease).then(decoder.snapshot),
+    read: (key) => store.read(key).then(decoder.snapshot),
+    inbox: (key, afterSeq) => store.inbox(key, afterSeq).then(decoder.events),
+    get: (key) => store.get(key).then((record) => record && decoder.record(record)),
+    list: async (filter) => (await store.list(filter)).map(decoder.listed),
+    ...(remove !== undefined && { delete: remove }),
+    ...(restore !== undefined && {
+      restore: (workflow) => restore(encoder?.snapshot(workflow) ?? workflow),
+    }),
+  };
+}
+
+/** Another service can send any JSON. If this were stored, no worker could read the workflow again. */
+function unambiguous<T>(holder: T, value: unknown): T {
+  if (!isEncoded(value)) return holder;
+  throw new PulseworkError('CONFIGURATION_INVALID', 'a workflow value must not have the field "$pulsework": "encoded"');
+}
+
+function mapProgress(waits: readonly WorkflowWait[], map: (progress: unknown) => unknown): readonly WorkflowWait[] {
+  return waits.map((wait) => {
+    const { heartbeat } = wait;
+    return heartbeat?.progress === undefined
+      ? wait
+      : { ...wait, heartbeat: { ...heartbeat, progress: map(heartbeat.progress) } };
+  });
+}
+
+class Encoder {
+  readonly #codec: WorkflowCodec;
+
+  constructor(codec: WorkflowCodec) {
+    this.#codec = codec;
+  }
+
+  readonly #value = (value: unknown): unknown => encodeValue(value, this.#codec);
+
+  summary<T extends object>(summary: T): T {
+    const { input, result, error, waits } = summary as Summary;
+    const message = 'the error is encoded; set the "workflowCodec" option to read it';
+    return {
+      ...summary,
+      ...(input !== undefined && { input: this.#value(input) }),
+      ...(result !== undefined && { result: this.#value(result) }),
+      ...(error !== undefined && { error: { name: 'Error', message, fields: this.#value(error) } }),
+      ...(waits !== undefined && { waits: mapProgress(waits, this.#value) }),
+    };
+  }
+
+  readonly event = <T extends WorkflowEvent>(event: T): T =>
+    event.payload === undefined ? event : { ...event, payload: this.#value(event.payload) };
+
+  readonly #entry = (entry: JournalEntry): JournalEntry => {
+    const { value, error, late, note, ...plain } = entry as Readonly<Record<string, unknown>>;
+    if ([value, error, late, note].every((data) => data === undefined)) return entry;
+    return { ...plain, encoded: this.#value({ value, error, late, note }) } as unknown as JournalEntry;
+  };
+
+  write(write: WorkflowWrite): WorkflowWrite {
+    const outgoing = write.outgoing.map((row) => encodeRow(row, this.#codec));
+    return { ...write, entries: write.entries.map(this.#entry), outgoing, change: this.summary(write.change) };
+  }
+
+  snapshot(workflow: RestoredWorkflow): RestoredWorkflow {
+    const { record, journal, inbox } = workflow;
+    return {
+      ...workflow,
+      record: this.summary(record),
+      journal: journal.map(this.#entry),
+      inbox: inbox?.map(this.event),
+    };
+  }
+}
+
+/** Copies only what is encoded, so plain data costs one check per value. */
+class Decoder {
+  readonly #codec: WorkflowCodec | undefined;
+
+  constructor(codec: WorkflowCodec | undefined) {
+    this.#codec = codec;
+  }
+
+  readonly #value = (value: unknown): unknown => decodeValue(value, this.#codec);
+
+  record(record: WorkflowRecord): WorkflowRecord {
+    const { input, result, error, waits } = record;
+    const hasProgress = waits.some(({ heartbeat }) => isEncoded(heartbeat?.progress));
+    if (!isEncoded(input) && !isEncoded(result) && !isEncoded(error?.fields) && !hasProgress) return record;
+    return {
+      ...record,
+      ...(isEncoded(input) && { input: this.#value(input) }),
+      ...(isEncoded(result) && { result: this.#value(result) }),
+      ...(isEncoded(error?.fields) && { error: this.#value(error.fields) as JournalError }),
+      waits: mapProgress(waits, this.#value),
+    };
+  }
+
+  /** One unreadable workflow must not hide the others, so it is listed in its encoded form. */
+  readonly listed = (record: WorkflowRecord): WorkflowRecord => {
+    try {
+      return this.record(record);
+    } catch (error) {
+      if (record.name.startsWith(SCHEDULE_PREFIX)) throw error;
+      return { ...record, error: record.error && { name: 'Error', message: toError(error).message } };
+    }
+  };
+
+  readonly events = <T extends WorkflowEvent>(events: readonly T[]): readonly T[] =>
+    events.map((event) => (isEncoded(event.payload) ? { ...event, payload: this.#value(event.payload) } : event));
+
+  readonly snapshot = <T extends WorkflowSnapshot>(snapshot: T | undefined): T | undefined =>
+    snapshot && {
+      ...snapshot,
+      record: this.record(snapshot.record),
+      journal: snapshot.journal.map(this.#entry),
+      inbox: this.events(snapshot.inbox),
+    };
+
+  readonly #entry = (entry: JournalEntry): JournalEntry => {
+    if (!('encoded' in entry)) return entry;
+    const { encoded, ...plain } = entry;
+    return { ...plain, ...(this.#value(encoded) as object) };
+  };
+}

@@ -1,0 +1,162 @@
+// Turning the workflow codec on, rotating its keys, and workers that cannot decode.
+import { aesGcmCodec, consoleLogger, defineHandler, minutes, type Plugin } from 'pulsework';
+import { replayHistory, testWorkflow, type TestWorkflowOptions } from 'pulsework/testing';
+import { defineWorkflow, stepResult, workflowEvents } from 'pulsework/workflow';
+import { expect, it } from 'vitest';
+import { z } from 'zod';
+import { testCodec } from '../../support/workflow/test-codec.js';
+
+const collect = defineWorkflow({
+  name: 'collect',
+  version: 1,
+  input: z.string(),
+  signals: { add: z.unknown() },
+  async run(flow, first) {
+    const parts: unknown[] = [first];
+    while (parts.length < 4) {
+      const part = await flow.signal('add');
+      parts.push(await flow.step('copy', () => part));
+    }
+    return parts;
+  },
+});
+
+function logging() {
+  const lines: string[] = [];
+  return { lines, logger: consoleLogger({ level: 'warn', write: (line) => void lines.push(line) }) };
+}
+
+it('a plain history continues under a codec, and then under a new key', async () => {
+  await using test = await testWorkflow(collect);
+  await test.start(collect, { id: 'a', input: 'plain' });
+  await test.signal(collect, 'a', 'add', 1n);
+  await test.restart(collect, { workflowCodec: testCodec('k1') });
+  await test.signal(collect, 'a', 'add', new Date(5));
+  await test.restart(collect, { workflowCodec: testCodec('k2', 'k1') });
+  await test.signal(collect, 'a', 'add', { $pulsework: 'encoded', value: 'user data' });
+  const expected = ['plain', 1n, new Date(5), { $pulsework: 'encoded', value: 'user data' }];
+  expect(await test.result(collect, 'a')).toEqual(expected);
+  await replayHistory(collect, await test.history(collect, 'a'));
+  expect(test.steps).toHaveLength(3);
+});
+
+it.each([
+  { workflowCodec: undefined, cause: 'workflow data is encoded; set the' },
+  { workflowCodec: testCodec('k2'), cause: 'add that key to' },
+])('a worker that cannot decode a workflow loses none of its events ($cause)', async ({ workflowCodec, cause }) => {
+  await using test = await testWorkflow(collect, { workflowCodec: testCodec('k1') });
+  await test.start(collect, { id: 'a', input: 'first' });
+  const restore = test.isolateStore();
+  await test.signal(collect, 'a', 'add', 'on the topic');
+  test.kill();
+  restore();
+
+  const { lines, logger } = logging();
+  await test.restart(collect, { workflowCodec, logger });
+  expect(lines.filter((line) => line.includes('workflow event deferred')).join()).toContain(cause);
+  await test.start(collect, { id: 'b', input: 'readable' });
+  await expect(test.workflows.handle(collect, 'a').result()).rejects.toThrow(cause);
+  await expect(test.history(collect, 'a')).rejects.toMatchObject({ code: 'STORE_FORMAT_UNKNOWN' });
+  expect((await test.workflows.list()).map(({ id }) => id)).toEqual(['a', 'b']);
+
+  await test.restart(collect, { workflowCodec: testCodec('k1', 'k2') });
+  for (const part of [2, 3]) await test.signal(collect, 'a', 'add', part);
+  expect(await test.result(collect, 'a')).toEqual(['first', 'on the topic', 2, 3]);
+  expect(await test.deadLetters(collect)).toEqual([]);
+});
+
+it('a worker without the codec runs no step of an encoded workflow', async () => {
+  await using test = await testWorkflow(collect, { workflowCodec: testCodec() });
+  await test.start(collect, { id: 'a', input: 'first' });
+  const { lines, logger } = logging();
+  await test.restart(collect, { logger });
+  for (const part of [1, 2, 3]) await test.signal(collect, 'a', 'add', part);
+  expect(test.steps).toEqual([]);
+  expect(lines.join()).toContain('workflow data is encoded');
+  await test.restart(collect, { workflowCodec: testCodec() });
+  expect(await test.result(collect, 'a')).toEqual(['first', 1, 2, 3]);
+});
+
+it('an outgoing message waits for a worker that can decode it', async () => {
+  const announce = defineWorkflow({
+    name: 'announce',
+    version: 1,
+    input: z.string(),
+    run: (flow, text) => flow.publish('news', text),
+  });
+  const refusing: Plugin = {
+    name: 'refusing',
+    aroundPublish: (request, next) =>
+      request.topic.endsWith('news') ? Promise.reject(new Error('no')) : next(request),
+  };
+  await using test = await testWorkflow(announce, { workflowCodec: testCodec(), plugins: [refusing] });
+  await test.start(announce, { id: 'a', input: 'hello' });
+  const replaceWorker = async (options: TestWorkflowOptions): Promise<void> => {
+    test.kill();
+    await test.advanceBy(minutes(1));
+    await test.restart(announce, options);
+  };
+  const { lines, logger } = logging();
+  await replaceWorker({ logger });
+  expect(lines.join()).toContain('workflow data is encoded');
+  expect(await test.published('news')).toEqual([]);
+  await replaceWorker({ workflowCodec: testCodec() });
+  expect(await test.published('news')).toEqual(['hello']);
+});
+
+it('publish plugins, remote steps and children work under a codec', async () => {
+  const inner = defineWorkflow({
+    name: 'inner',
+    version: 1,
+    input: z.number(),
+    run: (flow, input) => flow.step('double', { topic: 'doubles', input }),
+  });
+  const outer = defineWorkflow({
+    name: 'outer',
+    version: 1,
+    input: z.number(),
+    run: (flow, n) => flow.child(inner, n),
+  });
+  const doubles = defineHandler({
+    name: 'doubles',
+    source: 'doubles',
+    subscription: 'doubles',
+    payload: z.number(),
+    handle: (delivery) => stepResult(delivery, 2 * delivery.payload),
+  });
+  const plugins: Plugin[] = [{ name: 'passing', aroundPublish: (request, next) => next(request) }];
+  await using test = await testWorkflow([outer, inner], { workflowCodec: testCodec(), plugins, handlers: [doubles] });
+  await test.start(outer, { id: 'a', input: 21 });
+  expect(await test.result(outer, 'a')).toBe(42);
+});
+
+it('an event that imitates encoded data is dead-lettered and does not block its workflow', async () => {
+  await using test = await testWorkflow(collect);
+  await test.start(collect, { id: 'a', input: 'first' });
+  const event = { v: 1, id: 'a', kind: 'signal', name: 'add', eventId: 'e', payload: { $pulsework: 'encoded' } };
+  await test.runtime.publisher(workflowEvents(collect)).publish(event as never);
+  await test.advanceBy(minutes(1));
+  for (const part of [1, 2, 3]) await test.signal(collect, 'a', 'add', part);
+  expect(await test.result(collect, 'a')).toEqual(['first', 1, 2, 3]);
+  expect(await test.deadLetters(collect)).toEqual([expect.stringContaining('"$pulsework": "encoded"')]);
+});
+
+it('aesGcmCodec uses a new nonce each time, and detects any changed or missing byte', () => {
+  const codec = testCodec();
+  const plain = Buffer.from('secret');
+  const encoded = codec.encode(plain);
+  expect(codec.decode(encoded)).toEqual(plain);
+  expect(codec.encode(plain)).not.toEqual(encoded);
+  for (const at of encoded.keys()) {
+    expect(() => codec.decode(encoded.map((byte, i) => (i === at ? byte ^ 1 : byte)))).toThrow(/key|not encrypted/);
+    expect(() => codec.decode(encoded.subarray(0, at))).toThrow(/key|not encrypted/);
+  }
+  const fromBase64 = aesGcmCodec({ keys: { k1: `${Buffer.alloc(32, 'k1').toString('base64')}\n` }, encryptWith: 'k1' });
+  expect(fromBase64.decode(encoded)).toEqual(plain);
+});
+
+it('aesGcmCodec rejects bad keys without showing them', () => {
+  const create = (): unknown => aesGcmCodec({ keys: { a: 'hunter2', b: undefined }, encryptWith: 'hunter2' });
+  expect(create).toThrow(/"keys.a" must be 32 bytes.*"keys.b" is not set.*"encryptWith" must be the id/s);
+  expect(create).not.toThrow('hunter2');
+});
