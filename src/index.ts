@@ -34,6 +34,9 @@ export type { BatchHandlerFunction, BatchLimits, BatchOptions, BatchOutcome } fr
 export type { DeliveryPauseOptions } from './core/handler/delivery-pause.js';
 export type { FairnessMessage, FairnessOptions } from './core/handler/fairness.js';
 export { HANDLER_CLASS, defineHandler } from './core/handler/handler-definition.js';
+export type { WorkflowCodec } from './core/records/workflow-codec.js';
+export { aesGcmCodec } from './system/aes-gcm-codec.js';
+export type { AesGcmCodecOptions } from './system/aes-gcm-codec.js';
 export type { CheckedDecorator } from './core/handler/method-checks.js';
 export type {
   BatchHandlerDefinitionOptions,
@@ -90,7 +93,7 @@ export type { Clock, Timer } from './ports/clock.js';
 export type { ClaimAnswer, IdempotencyStore, LeaseTimes, RecordTimes } from './ports/idempotency-store.js';
 export type { RecordedError, RecordedMessage, RecordedOutcome } from './core/records/recorded-outcome.js';
 export type { LogFields, Logger } from './ports/logger.js';
-export type { Plugin, PublishRequest } from './ports/plugin.js';
+export type { Plugin, PublishRequest, StepCall } from './ports/plugin.js';
 export type {
   BlockedKey,
   DeliveryPauseHealth,

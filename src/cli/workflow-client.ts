@@ -35,11 +35,11 @@ async function connect(
       'the workflow store is in memory, so this command cannot reach it; use sqliteWorkflowStore() or postgresWorkflowStore()',
       EXIT.usage,
     );
-  const { namespace, topics } = await cli.config();
+  const { namespace, topics, workflowCodec } = await cli.config();
   const warn = (message: string): void => cli.out.note(`warning: ${message}`);
   const logger: Logger = { debug: () => undefined, info: () => undefined, warn, error: warn };
   const transport = await createTransport();
-  const runtime = await Runtime.start({ transport, handlers: [], logger, namespace, topics });
+  const runtime = await Runtime.start({ transport, handlers: [], logger, namespace, topics, workflowCodec });
   cli.defer(() => runtime.drain({ deadlineMs: seconds(5) }));
   return { runtime, client: await WorkflowClient.connect({ runtime, store, contracts: definitions }) };
 }

@@ -24,7 +24,7 @@ export class WorkflowHandlers {
   #host: ClientHost | undefined;
 
   /** @throws ConfigurationError */
-  constructor(workflows: PulseworkConfig['workflows']) {
+  constructor(workflows: PulseworkConfig['workflows'], codec?: PulseworkConfig['workflowCodec']) {
     const check = new OptionChecker();
     this.declared = workflows === undefined ? [] : readDefinitions(workflows.definitions, true, check);
     check.throwIfAny();
@@ -39,7 +39,7 @@ export class WorkflowHandlers {
     this.triggers = newest.flatMap(([name, { triggers = [] }]) =>
       triggerHandlers(name, triggers, host, workflows?.redact),
     );
-    this.all = [...newest.map(([name]) => eventHandler(name, host, workflows?.redact)), ...this.triggers];
+    this.all = [...newest.map(([name]) => eventHandler(name, host, workflows?.redact, codec)), ...this.triggers];
   }
 
   has(handler: string): boolean {

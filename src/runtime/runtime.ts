@@ -360,7 +360,12 @@ export class Runtime {
     this.#lifecycle.require(EXTENDING, 'running');
     const { options, fullName } = this.#plan;
     const context = { options, publishers: this.#publishers, telemetry: this.#telemetry, fullName };
-    const extension = create({ ...context, stalls: this.#stalls, globalGuard: systemGlobalGuard });
+    const extension = create({
+      ...context,
+      plugins: this.#plugins,
+      stalls: this.#stalls,
+      globalGuard: systemGlobalGuard,
+    });
     const starting = Promise.allSettled(this.#startingExtensions.values())
       .then(() => this.#startExtension(extension))
       .finally(() => this.#startingExtensions.delete(extension));

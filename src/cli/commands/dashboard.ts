@@ -57,11 +57,11 @@ async function serve(cli: Cli, modules: readonly string[], flags: Flags): Promis
   const announce = (link: string): void => cli.out.line(`Dashboard at ${link}`);
   const plugins = [new DashboardPlugin({ port, host, readOnly, publicUrl, traceUrl, token }, { config, announce })];
   const stopped = once(cli.signal, 'abort');
-  const { namespace, topics } = config;
+  const { namespace, topics, workflowCodec } = config;
   // A redrive runs handlers in this process.
   if (readOnly !== true) await cli.runHooks();
   const transport = await cli.transport();
-  const runtime = await Runtime.start({ transport, handlers: [], plugins, logger, namespace, topics });
+  const runtime = await Runtime.start({ transport, handlers: [], plugins, logger, namespace, topics, workflowCodec });
   cli.defer(() => runtime.drain());
   await Promise.race([connectWorkflows(cli, runtime, config), stopped]);
   await stopped;

@@ -46,7 +46,7 @@ export class DeadLetters {
   constructor({ transport, ...config }: DeadLettersOptions) {
     this.#config = config;
     const application = runtimeOptionsOf(config, transport);
-    const handlers = [...application.handlers, ...new WorkflowHandlers(config.workflows).all];
+    const handlers = [...application.handlers, ...new WorkflowHandlers(config.workflows, config.workflowCodec).all];
     this.#start = planStart({ ...application, handlers });
     if (!('listTopics' in transport))
       throw new ConfigurationError([

@@ -34,7 +34,7 @@ export class LocalHandlers {
   constructor(config: PulseworkConfig, transport: Transport, scan: Scan, maxDeliveries: number | undefined) {
     this.#config = config;
     this.#options = runtimeOptionsOf(config, transport);
-    this.#workflows = new WorkflowHandlers(config.workflows);
+    this.#workflows = new WorkflowHandlers(config.workflows, config.workflowCodec);
     this.#scan = scan;
     this.#maxDeliveries = maxDeliveries;
   }

@@ -3,6 +3,7 @@ import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { PulseworkError, toError } from '../../core/base/errors.js';
 import { bytesCodec, encodePooled, textCodec, type EncodedPayload } from '../../core/message/codec.js';
 import type { OutgoingMessage, Topic } from '../../core/message/topic.js';
+import { eventPayload, isWorkflowEvent, type WorkflowCodec } from '../../core/records/workflow-codec.js';
 import type { Logger } from '../../ports/logger.js';
 import { changeText, jsonChanges, type JsonChange } from './json-changes.js';
 import { Undecodable, andThen, isPromiseLike, issuesText, decodePayload, type PayloadReader } from './payload.js';
@@ -10,6 +11,7 @@ import { Undecodable, andThen, isPromiseLike, issuesText, decodePayload, type Pa
 /** The runtime on whose behalf a message is encoded. */
 export interface Audience {
   readonly logger: Logger;
+  readonly workflowCodec?: WorkflowCodec | undefined;
   /** How each of its handlers reads the topic. @param topic the name that was passed to `topic()`. */
   readersOf(topic: string): readonly PayloadReader[];
   /** Whether an extension of the runtime subscribes to the topic. @param topic the full name. */
@@ -45,6 +47,8 @@ function encodeValid(
   if (result.issues !== undefined)
     throw publishRefused(topic.name, `payload does not match its schema: ${issuesText(result.issues)}`);
   const value = topic.encode === 'output' ? result.value : outgoing.payload;
+  if (audience?.workflowCodec !== undefined && isWorkflowEvent(topic.name, value))
+    return { payload: eventPayload(value, audience.workflowCodec) };
   const encoded = encode(outgoing, value);
   const changes = topic.codec.writesPlainJson === true ? jsonChanges(value) : undefined;
   // Ignore changes to fields that the validator strips.

@@ -7,13 +7,14 @@ import type { Delivery } from '../../core/handler/delivery.js';
 import type { Outcome } from '../../core/outcome/outcome.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Logger } from '../../ports/logger.js';
-import type { Plugin, PublishRequest } from '../../ports/plugin.js';
+import type { Plugin, PublishRequest, StepCall } from '../../ports/plugin.js';
 import type { RuntimeControl } from '../../ports/runtime-view.js';
 import type { SettlementReport } from '../../ports/telemetry.js';
 import { startFailed } from '../base/lifecycle.js';
 import type { Shutdown } from '../base/shutdown.js';
 
 type Run = (delivery: Delivery) => Outcome | Promise<Outcome>;
+type RunStep = (step: StepCall, run: () => unknown) => unknown;
 type Publish = (request: PublishRequest) => Promise<void>;
 
 /**
@@ -80,6 +81,26 @@ export class PluginHost {
         }
       };
     }, run);
+  }
+
+  /** Returns a function that runs a step inside every `aroundStep`, or undefined without such plugins. */
+  wrapSteps(): RunStep | undefined {
+    return this.#plugins.reduceRight<RunStep | undefined>((inner, plugin) => {
+      const around = plugin.aroundStep?.bind(plugin);
+      if (around === undefined) return inner;
+      return async (step, run) => {
+        const next = new NextCall(plugin, 'aroundStep', async () => (inner === undefined ? run() : inner(step, run)));
+        try {
+          return await around(step, () => {
+            const result = next.run();
+            containRejection(result);
+            return result;
+          });
+        } finally {
+          next.end();
+        }
+      };
+    }, undefined);
   }
 
   wrapPublish(publish: Publish): Publish {

@@ -11,6 +11,7 @@ import {
 import { OptionChecker, seconds } from '../../core/base/options.js';
 import { checkRedeliveryPolicy, type RedeliveryPolicyOptions } from '../../core/outcome/redelivery-policy.js';
 import { DEFAULT_NAMESPACE, namespaceProblem } from '../../core/message/topic-name.js';
+import type { WorkflowCodec } from '../../core/records/workflow-codec.js';
 import type { AttemptStore } from '../../ports/attempt-store.js';
 import { CLOCK_METHODS, type Clock } from '../../ports/clock.js';
 import type { Logger } from '../../ports/logger.js';
@@ -67,6 +68,12 @@ export interface RuntimeOptions {
    * @default false
    */
   readonly status?: boolean | { readonly version?: string | undefined } | undefined;
+  /**
+   * Encodes workflow histories and events, e.g. `aesGcmCodec({ keys, encryptWith })`. Set it on workers, clients and
+   * services that reply to remote steps.
+   * @default none
+   */
+  readonly workflowCodec?: WorkflowCodec | undefined;
   /** Milliseconds that `drain()` lets handlers finish; `Infinity` for no limit. @default 30 s */
   readonly drainDeadlineMs?: number | undefined;
   /** Timeout for a transport or store call, in milliseconds. @default 30 s */
@@ -140,6 +147,7 @@ export const RUNTIME_OPTIONS = {
     },
     { default: false },
   ),
+  workflowCodec: option.methods(['encode', 'decode'], 'e.g. aesGcmCodec()'),
   resolve: resolveOption,
   drainDeadlineMs: option.durationMs({ infinite: true, default: seconds(30) }),
   callTimeoutMs: option.durationMs({ minMs: 1, default: seconds(30) }),

@@ -31,6 +31,8 @@ export function abandonedStepReply(
     publishers.audience?.extensionConsumes?.(request.replyTopic) === true &&
     !(plan.peers ?? []).some((peer) => peer.name !== plan.name && subscribesTo(peer.spec, source) && mayReply(peer));
   const text = `handler "${plan.name}" abandoned the request: ${cutText(redactedReason(failure, plan.redact))}`;
-  const message = request.failureReply(text, { mayBeObserver, isDelayed: mayBeObserver && !isOnlyLocalHandler, nowMs });
+  const isDelayed = mayBeObserver && !isOnlyLocalHandler;
+  const codec = publishers.audience?.workflowCodec;
+  const message = request.failureReply(text, { mayBeObserver, isDelayed, nowMs, codec });
   return { kind: 'message', topic: request.replyTopic, message, receipt: undefined };
 }

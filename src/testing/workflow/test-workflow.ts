@@ -64,6 +64,10 @@ export interface TestWorkflowOptions {
   /** Handlers to run alongside the workflows. @default none */
   readonly handlers?: RuntimeOptions['handlers'] | undefined;
   /** As for `Runtime.start`. @default none */
+  readonly plugins?: RuntimeOptions['plugins'];
+  /** As for `Runtime.start`. @default none */
+  readonly workflowCodec?: RuntimeOptions['workflowCodec'];
+  /** As for `Runtime.start`. @default none */
   readonly telemetry?: Telemetry | undefined;
   /** As for `Workflows.start`. @default 'block' */
   readonly determinismGuard?: DeterminismGuard | undefined;
@@ -82,7 +86,7 @@ const MAX_CHECKED_WORKFLOWS = 1_000;
 /** A workflow that waits longer than this is assumed to be waiting for a signal. */
 const MAX_SKIPPED_MS = days(3_660);
 
-const KNOWN = ['resolve', 'steps', 'handlers', 'telemetry', 'determinismGuard', 'logger'];
+const KNOWN = ['resolve', 'steps', 'handlers', 'plugins', 'workflowCodec', 'telemetry', 'determinismGuard', 'logger'];
 
 /**
  * Starts a workflow test in virtual time.
@@ -363,7 +367,7 @@ export class WorkflowTest implements AsyncDisposable {
         return typeof value === 'function' ? (value as () => unknown).bind(target) : value;
       },
     });
-    const { resolve, steps, handlers = [], telemetry } = options;
+    const { resolve, steps, handlers = [], plugins, workflowCodec, telemetry } = options;
     const logger = this.#warning.of(options.logger ?? consoleLogger({ level: 'silent' }));
     // A simulated crash skips cleanup, but the test process continues and needs its globals restored.
     let releaseGlobals = (): void => undefined;
@@ -380,6 +384,8 @@ export class WorkflowTest implements AsyncDisposable {
       handlers,
       resolve: withHandlerFallback(resolve, handlers),
       logger,
+      plugins,
+      workflowCodec,
       telemetry,
       random: this.#random,
     };

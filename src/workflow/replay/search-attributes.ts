@@ -13,6 +13,11 @@ export class SearchAttributes {
     this.#stored = new Map(Object.entries(stored));
   }
 
+  /** As of the last note. */
+  get current(): Readonly<Record<string, string>> {
+    return Object.fromEntries(this.#stored);
+  }
+
   set(changes: Readonly<Record<string, string | undefined>>): void {
     for (const [name, value] of Object.entries(changes)) {
       this.#requested.set(name, value);

@@ -15,6 +15,7 @@ import type { ExecutionCache } from './execution-cache.js';
 import type { OutgoingRowsOptions } from './outgoing-rows.js';
 import type { PlannedWorkflow } from '../define/planned-workflow.js';
 import type { ProgressFeed } from './progress-feed.js';
+import type { AroundStep } from './step-plugins.js';
 import type { WorkflowTelemetry } from './workflow-telemetry.js';
 
 export interface ActivationParts extends ExecutionHost {
@@ -43,6 +44,8 @@ export interface ActivationParts extends ExecutionHost {
   newSeed(): string;
   /** Returns the test stub for a step, if any. */
   stubFor(workflow: WorkflowKey, command: Command): ((context: RunningStep) => unknown) | undefined;
+  /** Undefined if no plugin wraps steps. */
+  readonly aroundStep?: AroundStep | undefined;
   /** Called when a child workflow is started. */
   onChild(name: string): void;
   sendMarker(key: WorkflowKey, sentMs: number): void;

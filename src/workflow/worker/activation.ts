@@ -43,6 +43,7 @@ import { OutgoingRows } from './outgoing-rows.js';
 import { PendingWrite } from './pending-write.js';
 import { nextAttemptMs, remoteAttempt } from './remote-steps.js';
 import { StepHeartbeats } from './step-heartbeats.js';
+import { withPlugins } from './step-plugins.js';
 import { StepRun } from './step-run.js';
 import { TimeoutBarrier } from './timeout-barrier.js';
 import { forcedEnd, runEnd, type WorkflowEnd } from './workflow-end.js';
@@ -428,10 +429,10 @@ export class Activation {
       this.#resume();
     });
     this.#running.set(command, run);
-    const own = command.step?.run ?? (() => undefined);
+    const work = this.#parts.stubFor(record, command) ?? command.step?.run ?? (() => undefined);
     const key = idempotencyKeyOf(this.#execution, command.at);
     run.start(
-      this.#reporter.observed(command, this.#parts.stubFor(record, command) ?? own),
+      this.#reporter.observed(command, withPlugins(this.#parts.aroundStep, this.#execution, command, work)),
       key,
       this.#heartbeats,
       () => {

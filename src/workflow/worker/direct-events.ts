@@ -1,11 +1,13 @@
 // Stores events without sending them through the broker, which could drop them.
-import { jsonCodec } from '../../core/message/codec.js';
+import { toError } from '../../core/base/errors.js';
 import type { MessageProperties } from '../../core/message/properties.js';
+import { eventPayload, type WorkflowCodec } from '../../core/records/workflow-codec.js';
 import type { PublishRequest } from '../../ports/plugin.js';
 import type { PublishFailure } from '../../runtime/base/publish-failure.js';
 import type { Publishers } from '../../runtime/publish/publishers.js';
 import { publishError } from '../../runtime/publish/topic-publisher.js';
 import type { PendingPublish } from '../../runtime/state/pending-settlement.js';
+import { decodeRow, isEncodedRow } from '../events/encoded-rows.js';
 import { EVENT_SUBSCRIPTION, eventTopicName, parsedEvent, type EventMessage } from '../events/event-message.js';
 import { operationOf } from '../events/update-events.js';
 import type { ActivationParts } from './activation-parts.js';
@@ -26,9 +28,11 @@ function isValidatedByParent({ version, parentSeed }: Extract<EventMessage, { ki
 export class DirectEvents {
   readonly #parts: Parts;
   readonly #publishers: Publishers;
+  readonly #codec: WorkflowCodec | undefined;
 
   constructor(parts: Parts, publishers: Publishers) {
     this.#publishers = publishers;
+    this.#codec = publishers.audience?.workflowCodec;
     this.#parts = parts;
   }
 
@@ -60,10 +64,10 @@ export class DirectEvents {
   ): Promise<void> {
     const { outgoing, telemetry } = this.#parts;
     const topic = outgoing.fullName(eventTopicName(name));
-    const message = { payload: jsonCodec.encode(original), key: original.id, properties: {} };
+    const message = { payload: eventPayload(original, this.#codec), key: original.id, properties: {} };
     const pending: PendingPublish = { kind: 'message', topic, message, receipt: undefined };
     const failure = await this.#publishers.deliverOrPublish(pending, async (request) => {
-      const event = request.topic === topic ? parsedEvent(request.message.payload) : undefined;
+      const event = request.topic === topic ? parsedEvent(request.message.payload, this.#codec) : undefined;
       if (event === undefined) return false;
       // Keep the caller's trace when a plugin adds unrelated properties.
       const properties = { ...telemetry.contextOf({}), ...request.message.properties };
@@ -73,7 +77,13 @@ export class DirectEvents {
   }
 
   /** Stores an outgoing message if it is an event between workflows, and publishes it otherwise. */
-  relay(pending: PendingPublish): Promise<PublishFailure | undefined> {
+  relay(stored: PendingPublish): Promise<PublishFailure | undefined> {
+    let pending = stored;
+    try {
+      if (isEncodedRow(stored.message)) pending = { ...stored, message: decodeRow(stored.message, this.#codec) };
+    } catch (error) {
+      return Promise.resolve({ kind: 'user-code', topic: stored.topic, error: toError(error) });
+    }
     const original = this.#parentOrChildEvent(pending);
     if (original === undefined) return this.#publishers.publishAll([pending], undefined);
     return this.#publishers.deliverOrPublish(
@@ -87,7 +97,7 @@ export class DirectEvents {
 
   #parentOrChildEvent({ topic, message }: PublishRequest): AddressedEvent | undefined {
     const prefix = this.#parts.outgoing.fullName(eventTopicName(''));
-    const event = topic.startsWith(prefix) ? parsedEvent(message.payload) : undefined;
+    const event = topic.startsWith(prefix) ? parsedEvent(message.payload, this.#codec) : undefined;
     if (event === undefined) return undefined;
     const name = topic.slice(prefix.length);
     // A workflow that this worker does not register may belong to a service with another store.

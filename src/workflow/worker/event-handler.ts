@@ -1,12 +1,14 @@
 // Consumes a workflow's event topic. Stores each event in the inbox and wakes the workflow; never runs steps.
-import type { Redact } from '../../core/outcome/redaction.js';
+import { redactText, type Redact } from '../../core/outcome/redaction.js';
 import { toError } from '../../core/base/errors.js';
 import { hours, seconds } from '../../core/base/options.js';
 import type { Delivery } from '../../core/handler/delivery.js';
 import { defineHandler, type HandlerDefinition } from '../../core/handler/handler-definition.js';
 import { defer, dependencyDown, poison, retry, success, type Outcome } from '../../core/outcome/outcome.js';
+import type { WorkflowCodec } from '../../core/records/workflow-codec.js';
 import {
   EVENT_SUBSCRIPTION,
+  decodedEventTopic,
   eventTopic,
   eventTopicName,
   isNewerFormat,
@@ -19,24 +21,32 @@ const NEWER_FORMAT_RETRY_MS = seconds(30);
 /** Longer than a deploy. Later events of the same workflow wait behind the deferred one. */
 const NEWER_FORMAT_KEEP_MS = hours(24);
 
-export function eventHandler(name: string, parts: () => IntakeParts, redact: Redact | undefined): HandlerDefinition {
+export function eventHandler(
+  name: string,
+  parts: () => IntakeParts,
+  redact: Redact | undefined,
+  codec: WorkflowCodec | undefined,
+): HandlerDefinition {
   return defineHandler({
     name: eventTopicName(name),
-    source: eventTopic(name),
+    source: decodedEventTopic(name, codec),
     subscription: EVENT_SUBSCRIPTION,
     // Preserve the order of events for each workflow id.
     type: 'key-shared',
     ordering: 'key',
     redact,
     handle: (delivery) =>
-      isNewerFormat(delivery.payload) ? awaitUpgrade(name, delivery, parts()) : handle(name, delivery, parts()),
+      isNewerFormat(delivery.payload)
+        ? awaitUpgrade(name, delivery, parts())
+        : handle(name, delivery, parts(), { redact, hasCodec: codec !== undefined }),
   });
 }
 
 function awaitUpgrade(name: string, { payload, publishTimeMs }: Delivery<EventMessage>, parts: IntakeParts): Outcome {
-  const reason = `the event has format ${payload.v}, but this release reads format 1; upgrade Pulsework`;
+  const problem = 'problem' in payload ? String(payload.problem) : undefined;
+  const reason = problem ?? `the event has format ${payload.v}, but this release reads format 1; upgrade Pulsework`;
   if (parts.clock.now() - publishTimeMs >= NEWER_FORMAT_KEEP_MS) return poison(reason);
-  parts.logger.warn('workflow event deferred: it has a newer format; upgrade Pulsework', {
+  parts.logger.warn(`workflow event deferred: ${problem ?? 'it has a newer format; upgrade Pulsework'}`, {
     workflow: name,
     format: payload.v,
   });
@@ -47,6 +57,7 @@ async function handle(
   name: string,
   { payload, properties }: Delivery<EventMessage>,
   parts: IntakeParts,
+  { redact, hasCodec }: { readonly redact: Redact | undefined; readonly hasCodec: boolean },
 ): Promise<Outcome> {
   const { id, kind } = payload;
   try {
@@ -55,6 +66,15 @@ async function handle(
       // Like `signalWithStart`, a start that carries a signal is rejected if the workflow has ended.
       const reason =
         kind === 'start' || result.kind === 'invalid' ? deadLetterReason(name, payload, result) : undefined;
+      if (reason !== undefined && hasCodec && result.kind === 'invalid') {
+        // A schema's message can quote the value, and the properties of a dead letter are not encoded.
+        parts.logger.warn('workflow event rejected', {
+          workflow: name,
+          id,
+          reason: redactText(reason.message, redact),
+        });
+        return poison('the event is invalid; the log line "workflow event rejected" has the cause');
+      }
       if (reason !== undefined) return poison(reason);
       if (result.kind === 'reply') {
         if (wakesWorkflow(payload, result)) parts.wake({ name, id }, false);

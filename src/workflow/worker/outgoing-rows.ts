@@ -1,6 +1,6 @@
 // Builds outgoing rows for the relay. Rejects messages that the broker would never accept, while the error can still
 // reach the workflow.
-import { jsonCodec } from '../../core/message/codec.js';
+import { eventPayload } from '../../core/records/workflow-codec.js';
 import { PulseworkError, toError } from '../../core/base/errors.js';
 import { messageBytes } from '../../core/message/message-bytes.js';
 import type { EncodedMessage } from '../../core/message/message.js';
@@ -64,7 +64,7 @@ export class OutgoingRows {
   /** An event for the workflow `name`. @throws PulseworkError PUBLISH_REFUSED */
   event(name: string, event: EventMessage, messageId: string): OutgoingRow {
     const properties = { 'pulsework-message-id': messageId };
-    const message = { payload: jsonCodec.encode(event), key: event.id, properties };
+    const message = { payload: eventPayload(event, this.#options.audience?.workflowCodec), key: event.id, properties };
     return this.#row(this.replyTo(name), message, messageId);
   }
 

@@ -6,6 +6,7 @@ import { jsonSchemaCodec } from 'pulsework/schemas';
 import { memoryAttemptStore } from 'pulsework/testing';
 import { z } from 'zod';
 import { UNSET, type Levels, type Row, type Rule } from './covering-array.js';
+import { testCodec } from '../../support/workflow/test-codec.js';
 
 export class BankError extends Error {}
 export class BankDown extends Error {}
@@ -163,6 +164,7 @@ export const SAMPLES: Readonly<Record<string, readonly unknown[]>> = {
   'runtime.status': [true],
   'runtime.currentDelivery': [true],
   'runtime.random': BUILT,
+  'runtime.workflowCodec': set(() => testCodec()),
   'runtime.health': [false, { port: 0 }],
   'runtime.onStart': BUILT,
   'runtime.onStop': BUILT,
