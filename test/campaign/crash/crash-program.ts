@@ -1,7 +1,7 @@
 // Random programs for crash injection: messages of every kind of ending go to one handler, one call of the service goes
 // wrong, and afterwards every message is counted.
 import type { StandardSchemaV1 } from '@standard-schema/spec';
-import { EmbeddedBroker } from '../../../src/embedded.js';
+import { EmbeddedBroker, memoryMetadataStore } from '../../../src/embedded.js';
 import {
   Runtime as PulseworkRuntime,
   defer,
@@ -130,7 +130,11 @@ export interface CrashResult {
 const AFTERWARDS_MS = minutes(120);
 
 class DeduplicatingWorld extends CrashWorld {
-  override readonly broker = new EmbeddedBroker({ clock: this.clock, deduplication: true });
+  override readonly broker = new EmbeddedBroker({
+    clock: this.clock,
+    deduplication: true,
+    transactions: { store: memoryMetadataStore() },
+  });
 }
 
 export async function runCrashProgram(program: CrashProgram, cut: Cut): Promise<CrashResult> {
