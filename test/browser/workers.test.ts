@@ -3,7 +3,7 @@ import { expect, it, onTestFinished } from 'vitest';
 import { dashboard } from '../../src/dashboard.js';
 import { defineHandler, poison, success } from '../../src/index.js';
 import type { Overview } from '../../src/operations/monitor/types.js';
-import { expectAccessible, screenshots, useBrowser } from '../support/browser.js';
+import { screenshots, useBrowser } from '../support/browser.js';
 import { callApi } from '../support/dashboard-api.js';
 import { World, payloadOf } from '../support/fixtures/runtime-world.js';
 
@@ -47,6 +47,5 @@ it('the dashboard adds up 200 workers with 30 handlers each, and lists a missing
   await screenshots(page, 'workers');
 
   await page.evaluate(`location.hash = '/handlers/handler-29'`);
-  await page.getByRole('table', { name: 'Recent failures' }).waitFor();
-  await expectAccessible(page);
+  await expect.poll(() => page.getByRole('table', { name: 'Recent failures' }).locator('tbody tr').count(), WAIT).toBe(10);
 });

@@ -28,8 +28,7 @@ async function application(
   return { namespace, setup, worker };
 }
 
-test('an operator finds a failing handler, pauses four workers, resumes, and redrives by search', async (context) => {
-  const { pulsar, skip, onTestFinished } = context;
+test('an operator finds a failing handler, pauses four workers, resumes, and redrives by search', async ({ pulsar, skip, onTestFinished, annotate }) => {
   const finished: number[] = [];
   let runs = 0;
   let isBroken = false;
@@ -63,7 +62,7 @@ test('an operator finds a failing handler, pauses four workers, resumes, and red
   await publish(30, 60);
   const topProblem = page.getByRole('list', { name: 'Problems' }).getByRole('listitem').first();
   await topProblem.filter({ hasText: /charge: failing.*the gateway answered HTTP 502/ }).waitFor();
-  await context.annotate(`the failure was shown after ${Math.round(performance.now() - brokenAtMs)} ms`);
+  await annotate(`the failure was shown after ${Math.round(performance.now() - brokenAtMs)} ms`);
   expect(await page.getByRole('table', { name: 'Handlers' }).locator('tbody tr').first().innerText()).toMatch(
     /^charge/,
   );
