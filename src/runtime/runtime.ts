@@ -5,11 +5,10 @@ import { OptionChecker } from '../core/base/options.js';
 import { sourceText } from '../core/message/subscription-spec.js';
 import type { Topic } from '../core/message/topic.js';
 import type { TransactionalOptions } from '../core/handler/transactional-options.js';
-import { withoutPartition } from '../core/message/topic-name.js';
 import { subscribesTo } from '../core/message/topic-pattern.js';
 import { redactedError } from '../core/outcome/redacted-error.js';
 import type { OutboxHealth, RuntimeControl, StallHealth, SubscriptionHealth } from '../ports/runtime-view.js';
-import type { Stall, Subscription } from '../ports/transport.js';
+import type { Subscription } from '../ports/transport.js';
 import { systemGlobalGuard } from '../system/global-guard.js';
 import { StallRegistry } from '../system/stall-registry.js';
 import { SharedResolvers, type ExtensionContext, type ResolverShare, type RuntimeExtension } from './extension.js';
@@ -27,7 +26,6 @@ import type { RuntimeOptions } from './plan/runtime-options.js';
 import { RuntimeTransactions, type TransactionWork } from './publish/runtime-transactions.js';
 import { Shutdown } from './base/shutdown.js';
 import { planMore, planStart, type StartPlan } from './plan/start-checks.js';
-import { CONTROL_TOPIC, STATUS_TOPIC } from './status/status-messages.js';
 import { StatusReporter } from './status/status-reporter.js';
 import { WorkerActivity } from './status/worker-activity.js';
 import type { SubscriptionHandle } from './subscription-handle.js';
@@ -283,7 +281,7 @@ export class Runtime {
     try {
       const { transport, logger } = this.#plan.options;
       await this.#steps.beforeOpen?.();
-      transport.observe?.({ logger, stalled: (stall) => this.#transportStalled(stall) });
+      transport.observe?.({ logger, stalled: (stall) => this.#status?.stalled(stall) ?? this.#stalls.stalled(stall) });
       this.#openStatusChannel();
       await this.#bindClasses();
       await this.#openAttemptStore();
@@ -330,14 +328,6 @@ export class Runtime {
     const { runners, activity } = this[INTERNALS];
     const health = { stalls: () => this.stalls(), outboxHealth: () => this.outboxHealth() };
     this.#status = new StatusReporter(this.#plan, { runners, activity: activity(), ...health });
-  }
-
-  /** The status channel logs its own failures. They stop no message, so they must not fail the health check. */
-  #transportStalled(stall: Stall): () => void {
-    const { options, fullName } = this.#plan;
-    const topic = options.status !== false && stall.topic !== undefined && withoutPartition(stall.topic);
-    const isStatusChannel = topic !== false && [STATUS_TOPIC, CONTROL_TOPIC].some((name) => fullName(name) === topic);
-    return isStatusChannel ? () => undefined : this.#stalls.stalled(stall);
   }
 
   #observeNewRunners(): void {

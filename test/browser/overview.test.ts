@@ -203,6 +203,17 @@ it('the handler view shows markup as text, and offers no controls when read-only
   await screenshots(page, 'handler-markup');
 });
 
+it("times show the offset of the browser's time zone", async (context) => {
+  const { plugin, orders } = await start([defineHandler({ ...base, handle: () => poison('invalid') })]);
+  await orders.publish(1);
+  const page = await browser.open(context, plugin, '/handlers/charge', 'America/St_Johns');
+  const time = page.getByRole('table', { name: 'Recent failures' }).locator('time');
+
+  const [shown = '', iso = ''] = (await time.getAttribute('title'))?.split('\n') ?? [];
+  expect(shown).toMatch(/ UTC-0[23]:30$/);
+  expect(Date.parse(shown.replace(' ', 'T').replace(' UTC', ''))).toBe(Math.floor(Date.parse(iso) / 1_000) * 1_000);
+});
+
 it('the overview and the handler view show empty, loading and error states', async (context) => {
   const { plugin } = await start([]);
   const page = await browser.open(context, plugin, '/handlers/missing');

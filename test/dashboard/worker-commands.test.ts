@@ -1,13 +1,16 @@
 // The commands and routes for all workers, on the broker of `pulsework dev`.
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { Runtime, consoleLogger, defineHandler, poison, success, topic, type HandlerDefinition } from 'pulsework';
 import { provisionCommands } from 'pulsework/operations';
 import { wire } from 'pulsework/wire';
-import { expect, it } from 'vitest';
+import { expect, it, onTestFinished } from 'vitest';
 import type { Session } from '../../src/dashboard/routes/session.js';
 import type { Overview, WorkerList } from '../../src/operations/monitor/types.js';
 import { closedAfterTest } from '../support/closed-after-test.js';
 import { callApi } from '../support/dashboard-api.js';
-import { runCli } from '../support/fixtures/run-cli.js';
+import { runCli, startCli } from '../support/fixtures/run-cli.js';
 import { charge, startCommand } from './server-kit.js';
 import { switchableBroker } from './switchable-broker.js';
 
@@ -84,6 +87,18 @@ it('the commands for all workers reject a wrong handler, a missing key and a con
     expect.stringMatching(/^2 [^]*at most 500 characters/),
     expect.stringMatching(/^2 .*add "status: true"/),
   ]);
+});
+
+it('the worker of `pulsework dev` logs a short start line, and reports the version of package.json', async () => {
+  const { setup, run } = await application(charge);
+  const cwd = mkdtempSync(join(tmpdir(), 'pulsework-status-'));
+  onTestFinished(() => rmSync(cwd, { recursive: true }));
+  writeFileSync(join(cwd, 'package.json'), '{ "version": "2.3.4" }');
+  const worker = startCli(['run', '--pretty', '--no-health'], { ...setup, cwd });
+  closedAfterTest({ close: () => (worker.signal(), worker.done) });
+
+  await expect.poll(async () => (await run('status')).stdout, WAIT).toMatch(/running +2\.3\.4/);
+  expect(worker.output.stdout).toMatch(/handler started handler=charge subscription=billing topics=\["orders"]\n/);
 });
 
 it('`explain` and `provision` list the topics of the "status" option', async () => {

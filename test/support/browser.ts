@@ -25,6 +25,7 @@ export interface TestBrowser {
     context: Pick<TestContext, 'skip' | 'onTestFinished'>,
     dashboard: DashboardAddress,
     path?: string,
+    timezoneId?: string,
   ): Promise<Page>;
 }
 
@@ -33,12 +34,12 @@ export function useBrowser(): TestBrowser {
   let browser: Promise<Browser | undefined> | undefined;
   afterAll(async () => (await browser)?.close());
   return {
-    async open(context, { signInUrl }, path = '/') {
+    async open(context, { signInUrl }, path = '/', timezoneId = 'UTC') {
       const chromium = await (browser ??= launchChromium());
       if (chromium === undefined) return context.skip(NO_CHROMIUM);
       const url = new URL(signInUrl!);
       const token = new URLSearchParams(url.hash.slice(1)).get('token');
-      const profile = await chromium.newContext({ viewport: VIEWPORT, timezoneId: 'UTC', reducedMotion: 'reduce' });
+      const profile = await chromium.newContext({ viewport: VIEWPORT, timezoneId, reducedMotion: 'reduce' });
       profile.setDefaultTimeout(60_000);
       const problems = await watchProblems(profile, url.origin);
       context.onTestFinished(async () => {

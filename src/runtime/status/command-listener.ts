@@ -4,13 +4,15 @@ import { minutes, seconds } from '../../core/base/options.js';
 import { endsWithin } from '../../core/base/waits.js';
 import { formatMessageId } from '../../core/message/message-id.js';
 import type { ReceivedMessage } from '../../core/message/message.js';
+import type { Timer } from '../../ports/clock.js';
+import { STALL_GRACE_MS } from '../../system/stall-registry.js';
 import type { StartPlan } from '../plan/start-checks.js';
 import { unblock } from './handler-controls.js';
 import { identityOf, type ObservedRunner } from './observed-runner.js';
 import { PauseState } from './pause-state.js';
 import type { Command, Confirmation } from './report-types.js';
 import { CONTROL_TOPIC, decodeCommand, identityKey } from './status-messages.js';
-import { TopicFollower } from './topic-follower.js';
+import { TopicFollower, explained } from './topic-follower.js';
 
 const START_WAIT_MS = seconds(5);
 /** After a disconnect, a key may be blocked by another message than the operator saw. */
@@ -27,6 +29,8 @@ export class CommandListener {
   readonly #pauses: PauseState = new PauseState();
   readonly #confirmations: Map<string, Confirmation> = new Map();
   readonly #follower: TopicFollower;
+  /** The reader reconnects by itself, so only the transport's stalls show that it is cut off. */
+  readonly #stalls: Map<Timer, Error | undefined> = new Map();
   #hasWarned = false;
   #isClosed = false;
 
@@ -51,7 +55,8 @@ export class CommandListener {
   /** Why the worker does not receive commands. */
   get error(): string | undefined {
     const { isLive, error } = this.#follower;
-    return isLive ? undefined : (error?.message ?? `the broker did not answer within ${START_WAIT_MS / 1_000} s`);
+    if (isLive) return [...this.#stalls.values()].find((stalled) => stalled !== undefined)?.message;
+    return error?.message ?? `the broker did not answer within ${START_WAIT_MS / 1_000} s`;
   }
 
   get confirmations(): Confirmation[] {
@@ -63,8 +68,24 @@ export class CommandListener {
     for (const runner of this.#runners()) runner.setSharedPause(this.#pauses.of(identityOf(runner.plan)) !== undefined);
   }
 
+  /** Warns if a stall of the control topic lasts. @returns the function that ends the stall. */
+  stalled(error: Error): () => void {
+    if (this.#isClosed) return () => undefined;
+    const grace = this.#options.clock.setTimer(STALL_GRACE_MS, () => {
+      this.#stalls.set(grace, explained(error));
+      this.#warn();
+    });
+    this.#stalls.set(grace, undefined);
+    return () => {
+      grace.cancel();
+      if (this.#stalls.delete(grace)) this.#logRecovery();
+    };
+  }
+
   close(): Promise<void> {
     this.#isClosed = true;
+    for (const grace of this.#stalls.keys()) grace.cancel();
+    this.#stalls.clear();
     return this.#follower.close();
   }
 
@@ -100,10 +121,15 @@ export class CommandListener {
   }
 
   #reachedEnd(): void {
-    if (this.#hasWarned) this.#options.logger.info('the pause state is readable again', { topic: this.#topic });
-    this.#hasWarned = false;
+    this.#logRecovery();
     this.applyPauses();
     this.#onChange();
+  }
+
+  #logRecovery(): void {
+    if (!this.#hasWarned || this.error !== undefined) return;
+    this.#hasWarned = false;
+    this.#options.logger.info('the pause state is readable again', { topic: this.#topic });
   }
 
   #warn(): void {

@@ -70,7 +70,7 @@ const isHandlerReport = shape({
   recentFailures: listOf(
     shape({ ...MESSAGE, atMs: number, key: optional(text), attempt: number, outcome: text, reason: text }),
   ),
-  waitingRetries: excerpt({ dueInMs: number, failures: number }),
+  waitingRetries: excerpt({ dueInMs: Number.isFinite, failures: number }),
   blockedKeys: excerpt({ key: text, reason: text, waiting: number, stillRunning: flag }),
 });
 

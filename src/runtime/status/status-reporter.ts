@@ -4,15 +4,16 @@ import { seconds } from '../../core/base/options.js';
 import { VERSION } from '../../core/base/version.js';
 import { endsWithin } from '../../core/base/waits.js';
 import type { EncodedMessage } from '../../core/message/message.js';
+import { withoutPartition } from '../../core/message/topic-name.js';
 import type { OutboxHealth, StallHealth } from '../../ports/runtime-view.js';
-import type { Publisher } from '../../ports/transport.js';
+import type { Publisher, Stall } from '../../ports/transport.js';
 import type { StartPlan } from '../plan/start-checks.js';
 import { CommandListener } from './command-listener.js';
 import type { RowLimits } from './handler-activity.js';
 import type { ObservedRunner } from './observed-runner.js';
 import type { WorkerReport } from './report-types.js';
 import { redactedText } from './shown-text.js';
-import { MAX_MESSAGE_BYTES, STATUS_TOPIC, encodeReport } from './status-messages.js';
+import { CONTROL_TOPIC, MAX_MESSAGE_BYTES, STATUS_TOPIC, encodeReport } from './status-messages.js';
 import { explained } from './topic-follower.js';
 import type { WorkerActivity } from './worker-activity.js';
 
@@ -32,6 +33,7 @@ export class StatusReporter {
   readonly commands: CommandListener;
   readonly #options: StartPlan['options'];
   readonly #topic: string;
+  readonly #controlTopic: string;
   readonly #worker: ReportedWorker;
   readonly #id: string;
   readonly #startedMs: number;
@@ -48,6 +50,7 @@ export class StatusReporter {
     const suffix = Math.floor(environment.idRandom() * 0x7fffffff).toString(36);
     this.#options = plan.options;
     this.#topic = plan.fullName(STATUS_TOPIC);
+    this.#controlTopic = plan.fullName(CONTROL_TOPIC);
     this.#worker = worker;
     this.#id = `${environment.host}:${environment.processId}-${suffix}`;
     this.#startedMs = clock.now();
@@ -58,6 +61,16 @@ export class StatusReporter {
   enter(state: 'running' | 'draining'): void {
     this.#state = state;
     this.publish();
+  }
+
+  /**
+   * Takes over the stalls of the two topics. They stop no message, so they must not fail the health check.
+   * @returns the function that ends the stall, or undefined for another topic.
+   */
+  stalled({ topic = '', error }: Stall): (() => void) | undefined {
+    if (withoutPartition(topic) === this.#controlTopic) return this.commands.stalled(error);
+    // A report that cannot be published times out with a warning.
+    return withoutPartition(topic) === this.#topic ? () => undefined : undefined;
   }
 
   /** At most one report is in flight, so reports do not pile up during an outage. */

@@ -270,7 +270,7 @@ it('missing status topics cause one warning each with the remedy, and fail neith
   const error = new TransportError('TOPIC_NOT_FOUND', 'no such topic', { retriable: false });
   let observer: TransportObserver | undefined;
   const reject = (name: string): Promise<never> => {
-    observer?.stalled({ kind: 'publish', topic: name, error });
+    void Promise.resolve().then(() => observer?.stalled({ kind: 'publish', topic: name, error }));
     return Promise.reject(error);
   };
   const transport = transportWith(() => ({ reader: reject, publisher: reject, observe: (own) => (observer = own) }));
@@ -281,6 +281,23 @@ it('missing status topics cause one warning each with the remedy, and fail neith
   expect([handled, runtime.stalls()]).toEqual([[1], []]);
   expect(warnings()).toEqual([expect.stringContaining('pause state'), expect.stringContaining('status report')]);
   expect(world.log.find(({ level }) => level === 'warn')?.fields['error']).toContain('pulsework provision');
+});
+
+it('a worker whose control reader is cut off warns and reports it, but stays healthy', async () => {
+  const { world, start, summary, warnings, transportWith } = cluster();
+  let observer: TransportObserver | undefined;
+  const runtime = await start(defineHandler(base), {
+    transport: transportWith(() => ({ observe: (own) => (observer = own) })),
+  });
+  const stall = { kind: 'connection', topic: world.broker.fullName('pulsework-control') } as const;
+  const end = observer?.stalled({ ...stall, error: new Error('access was revoked') });
+  await world.clock.advanceBy(11_000);
+
+  expect([warnings(), runtime.stalls()]).toEqual([[expect.stringContaining('cannot read the pause state')], []]);
+  expect(summary().workers[0]?.problem).toBe('Receives no commands: access was revoked');
+  end?.();
+  await world.clock.advanceBy(5_000);
+  expect(summary().workers[0]?.problem).toBeUndefined();
 });
 
 it('invalid messages and newer formats on the status and control topics are ignored', async () => {
