@@ -7,7 +7,7 @@ import { Card } from '../frame/layout.js';
 import { href } from '../frame/router.js';
 import { SCOPES, StatusBadge, failureRate, hasProblem, runRate } from './figures.js';
 
-const FIRST_ROWS = 12;
+const FIRST_ROWS = 10;
 
 type Columns = Readonly<Record<string, (handler: HandlerSummary) => ComponentChildren>>;
 

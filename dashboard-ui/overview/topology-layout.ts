@@ -37,8 +37,8 @@ export interface Group extends Size {
 const SIZES = {
   topic: { width: 130, height: 42 },
   handler: { width: 180, height: 50 },
-  retry: { width: 130, height: 24 },
-  dead: { width: 130, height: 24 },
+  retry: { width: 150, height: 24 },
+  dead: { width: 150, height: 24 },
 } as const;
 
 /** A generous estimate, so that a name is shown whole. */

@@ -16,6 +16,7 @@ const board = dashboard({ port: Number(process.env['PORT'] ?? 0) });
 const runtime = await Runtime.start({
   transport: embedded({ options: { messageTtlMs: RETENTION_MS } }),
   handlers,
+  status: true,
   plugins: [board],
   logger: consoleLogger({ level: 'silent' }), // The planned faults would flood the terminal
 });

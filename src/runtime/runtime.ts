@@ -307,12 +307,7 @@ export class Runtime {
     if (beforeDeliveries === undefined) for (const runner of runners) runner.start();
     this.#relay?.start();
     this.#status?.enter('running');
-    this.#plan.options.logger.info('runtime started', {
-      transport: this.#plan.options.transport.name,
-      handlers: this.#plan.plans.map(({ name }) => name),
-    });
-    for (const plan of this.#plan.plans)
-      this.#plan.options.logger.info('handler started', startReport(explainHandler(plan, this[INTERNALS].facts)));
+    this.#logStart();
     if (beforeDeliveries === undefined) return;
     try {
       await beforeDeliveries(this);
@@ -321,6 +316,13 @@ export class Runtime {
       throw error;
     }
     if (this.state === 'running') for (const runner of runners) runner.start();
+  }
+
+  #logStart(): void {
+    const { options, plans } = this.#plan;
+    const { logger, transport } = options;
+    logger.info('runtime started', { transport: transport.name, handlers: plans.map(({ name }) => name) });
+    for (const plan of plans) logger.info('handler started', startReport(explainHandler(plan, this[INTERNALS].facts)));
   }
 
   #openStatusChannel(): void {

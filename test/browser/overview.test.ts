@@ -154,7 +154,7 @@ it('the overview fits 30 handlers on two screens with the failing one first and 
     ),
   ).toEqual([]);
   const rows = page.getByRole('table', { name: 'Handlers' }).locator('tbody tr');
-  expect([await rows.count(), await rows.first().innerText()]).toEqual([12, expect.stringMatching(/Failing/)]);
+  expect([await rows.count(), await rows.first().innerText()]).toEqual([10, expect.stringMatching(/Failing/)]);
   expect(await page.evaluate<number>('document.documentElement.scrollHeight')).toBeLessThan(2 * 860);
   const cutLabels = `[...document.querySelectorAll('.node > span, .node > strong')]
     .filter((label) => label.scrollWidth > label.clientWidth).map((label) => label.textContent)`;

@@ -47,5 +47,7 @@ it('the dashboard adds up 200 workers with 30 handlers each, and lists a missing
   await screenshots(page, 'workers');
 
   await page.evaluate(`location.hash = '/handlers/handler-29'`);
-  await expect.poll(() => page.getByRole('table', { name: 'Recent failures' }).locator('tbody tr').count(), WAIT).toBe(10);
+  await expect
+    .poll(() => page.getByRole('table', { name: 'Recent failures' }).locator('tbody tr').count(), WAIT)
+    .toBe(10);
 });

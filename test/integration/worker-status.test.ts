@@ -1,7 +1,15 @@
 // The `status` option on real Pulsar with default settings.
 import { randomUUID } from 'node:crypto';
 import { expect, onTestFinished } from 'vitest';
-import { Runtime, consoleLogger, defineHandler, success, topic, type HandlerDefinition, type Logger } from '../../src/index.js';
+import {
+  Runtime,
+  consoleLogger,
+  defineHandler,
+  success,
+  topic,
+  type HandlerDefinition,
+  type Logger,
+} from '../../src/index.js';
 import { wire } from '../../src/wire.js';
 import { startCommand } from '../dashboard/server-kit.js';
 import { screenshots, useBrowser } from '../support/browser.js';
@@ -12,10 +20,7 @@ const browser = useBrowser();
 const WAIT = { timeout: 120_000, interval: 100 };
 const silent = consoleLogger({ level: 'silent' });
 
-async function application(
-  { admin, serviceUrl, address }: SharedPulsar,
-  handlers: HandlerDefinition[],
-) {
+async function application({ admin, serviceUrl, address }: SharedPulsar, handlers: HandlerDefinition[]) {
   const namespace = `public/status-${randomUUID().slice(0, 8)}`;
   await admin.createNamespace(namespace);
   const config = { namespace, handlers, status: true, logger: silent };
@@ -28,7 +33,12 @@ async function application(
   return { namespace, setup, worker };
 }
 
-test('an operator finds a failing handler, pauses four workers, resumes, and redrives by search', async ({ pulsar, skip, onTestFinished, annotate }) => {
+test('an operator finds a failing handler, pauses four workers, resumes, and redrives by search', async ({
+  pulsar,
+  skip,
+  onTestFinished,
+  annotate,
+}) => {
   const finished: number[] = [];
   let runs = 0;
   let isBroken = false;
