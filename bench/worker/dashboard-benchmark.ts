@@ -7,6 +7,7 @@ import type { Benchmark, Variant } from '../harness/variant.js';
 import { prepareBroker } from '../wire/wire-broker.js';
 import { handler } from './handlers.js';
 import type { Consume } from './jobs.js';
+import { overviewBenchmark } from './overview-benchmark.js';
 import { Round } from './round.js';
 import { prepareBacklog, serviceUrlOf, topicOf, type Backlog } from './setup.js';
 
@@ -26,6 +27,7 @@ export const dashboardBenchmarks: readonly Benchmark[] = [
   benchmarkOf({ messages: 200_000, batched: true, keyed: false }),
   benchmarkOf({ messages: 80_000, batched: false, keyed: false }),
   statusBenchmarkOf({ messages: 200_000, batched: true, keyed: false }),
+  overviewBenchmark,
 ];
 
 function benchmarkOf(backlog: Backlog): Benchmark {
@@ -66,7 +68,8 @@ function statusBenchmarkOf(backlog: Backlog): Benchmark {
     },
   });
   const reporting = { ...variant('status reports', true), baseline: 'no status', lessBaseline: true };
-  return { ...benchmarkOf(backlog), name: 'worker/status', variants: [variant('no status', false), reporting] };
+  const variants = [variant('no status', false), reporting];
+  return { ...benchmarkOf(backlog), name: 'worker/status', processes: 3, rounds: 5, variants };
 }
 
 function poll(url: string, token: string): Promise<void> {
