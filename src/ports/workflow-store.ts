@@ -45,6 +45,8 @@ export interface NewWorkflow {
   readonly context?: Readonly<Record<string, string>> | undefined;
   /** Orders the starts that one process made in the same millisecond. Absent for the first. */
   readonly startRank?: number | undefined;
+  /** The id of the event that started the workflow. Set only if the workflow's id can be reused. */
+  readonly startId?: string | undefined;
 }
 
 /** An event sent to a workflow. */
@@ -87,6 +89,7 @@ export interface WorkflowRecord extends WorkflowKey {
   readonly context?: Readonly<Record<string, string>> | undefined;
   readonly createdMs: number;
   readonly startRank?: number | undefined;
+  readonly startId?: string | undefined;
   /** When the run began. */
   readonly runStartedMs: number;
   readonly endedMs?: number | undefined;
@@ -268,6 +271,11 @@ export interface RestoredWorkflow {
   readonly inbox?: readonly WorkflowEvent[] | undefined;
   /** The seed of the ended workflow to replace. @default the key must be unused */
   readonly replacesSeed?: string | undefined;
+  /**
+   * Remembers the newest 1,000 event ids of the replaced workflow. `inbox` may repeat them. Requires the `keepsEventIds`
+   * capability. @default they are forgotten
+   */
+  readonly keepsEventIds?: boolean | undefined;
 }
 
 /** The optional request fields that a store honours. */
@@ -275,6 +283,7 @@ export interface WorkflowStoreCapabilities {
   readonly updatesAttributes?: boolean | undefined;
   readonly listsNewestFirst?: boolean | undefined;
   readonly guardsLastWrite?: boolean | undefined;
+  readonly keepsEventIds?: boolean | undefined;
 }
 
 /**

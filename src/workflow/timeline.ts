@@ -34,7 +34,7 @@ interface Line {
 export function workflowTimeline({ record, journal }: WorkflowHistory): string {
   const began = {
     atMs: record.runStartedMs,
-    subject: record.run > 1 ? `run ${record.run} started` : 'started',
+    subject: startText(record),
     detail: startedByText(record),
   };
   const lines = [
@@ -107,8 +107,13 @@ function noteTexts(note: JournalNote, { id }: WorkflowRecord): readonly (readonl
   }
 }
 
-function startedByText({ run, attributes }: WorkflowRecord): string {
-  const { [SCHEDULE_ATTRIBUTE]: schedule, [TRIGGER_ATTRIBUTE]: topic } = run === 1 ? attributes : {};
+function startText({ run, runOffset }: WorkflowRecord): string {
+  if (run === 1) return 'started';
+  return run - 1 === runOffset ? 'started again' : `run ${run} started`;
+}
+
+function startedByText({ run, runOffset = 0, attributes }: WorkflowRecord): string {
+  const { [SCHEDULE_ATTRIBUTE]: schedule, [TRIGGER_ATTRIBUTE]: topic } = run - runOffset === 1 ? attributes : {};
   if (schedule !== undefined) return `by schedule ${JSON.stringify(schedule)}`;
   return topic === undefined ? '' : `by a message on ${topic}`;
 }

@@ -11,13 +11,15 @@ import {
   type JournalNote,
   type EarlierCommand,
   type ReusedResult,
+  type UnreadSignal,
   type UpdateRequest,
   type RunOrigin,
 } from '../../core/records/workflow-journal.js';
-import type { RestoredWorkflow, WorkflowEvent, WorkflowRecord, WorkflowSnapshot } from '../../ports/workflow-store.js';
+import type { RestoredWorkflow, WorkflowRecord, WorkflowSnapshot } from '../../ports/workflow-store.js';
 import { stepFailed } from '../define/recorded-error.js';
 import { WorkflowError, describeKey } from '../define/workflow-errors.js';
 import { decodeEvent, itemsOfKind } from '../events/inbox-item.js';
+import { signalWithStart } from '../events/start-requests.js';
 import { answersIn } from '../events/update-events.js';
 import { JournalFormat } from './journal-format.js';
 
@@ -51,7 +53,7 @@ export function flowRun({ run, retries = 0, runOffset = 0 }: WorkflowRecord, for
 }
 
 export function retriedWorkflow(source: Source, next: NextRun): RestoredWorkflow {
-  const { run, retries = 0, runOffset, createdMs, parent, parentSeed, context, seed } = source.record;
+  const { run, retries = 0, runOffset, createdMs, parent, parentSeed, context, seed, startId } = source.record;
   const own = {
     run: run + 1,
     retries: retries + 1,
@@ -63,12 +65,14 @@ export function retriedWorkflow(source: Source, next: NextRun): RestoredWorkflow
     context,
   };
   const journal = [noteEntry(plannedOrigin(source, next.from), next.nowMs)];
-  const inbox = next.from === undefined ? unreadSignals(source) : [];
-  return { record: { ...newRecord(source, next), ...own, ...next.changes }, journal, inbox, replacesSeed: seed };
+  const unread = next.from === undefined ? unreadSignals(source) : [];
+  const inbox = unread.map((signal) => (signal.start === undefined ? signal : signalWithStart(signal)));
+  const record = { ...newRecord(source, next), ...own, ...(startId !== undefined && { startId }), ...next.changes };
+  return { record, journal, inbox, replacesSeed: seed, keepsEventIds: startId !== undefined };
 }
 
 /** The inbox of an ended workflow holds the events that arrived during its last write. */
-function unreadSignals({ journal, inbox }: Source): readonly WorkflowEvent[] {
+export function unreadSignals({ journal, inbox }: Source): readonly UnreadSignal[] {
   const noted = journal.map(noteOf).findLast((note) => note?.kind === 'unread')?.signals ?? [];
   return [...noted, ...itemsOfKind(inbox.map(decodeEvent), 'signal')];
 }

@@ -24,6 +24,7 @@ import { ActivationLog } from './activation-log.js';
 import type { ActivationParts } from './activation-parts.js';
 import { ActivationReporter } from './activation-reporter.js';
 import { Admission } from './admission.js';
+import { passesSignalsOn, startsNextRun } from './id-reuse.js';
 import { Inbox } from './inbox.js';
 import { InboxFreshness } from './inbox-freshness.js';
 import { Lease } from './lease.js';
@@ -532,6 +533,9 @@ export class Activation {
     if (signals.length > 0) last.add(noteEntry({ kind: 'unread', signals }, this.#nowMs));
     for (const entry of end.entries) last.add(entry, this.#reporter.progressFor(entry, undefined));
     last.outgoing.push(...end.outgoing);
+    const { record } = this.#lease;
+    const restarts = passesSignalsOn(this.#parts.newest(record.name)?.options.idReuse, change.status);
+    if (restarts) last.outgoing.push(this.#rows.restart(record));
     last.consumed = last.consumed.concat(seqs);
     const { timeout } = this.#batch;
     const unlessNewEvent = timeout !== undefined && rejections < MAX_REJECTED_ENDS;
@@ -545,7 +549,8 @@ export class Activation {
       return this.#restart({ status: 'running', waits: this.#lease.record.waits });
     }
     const late = (answer.inboxSeq ?? 0) > seen ? await this.#lateItems(seen) : [];
-    this.#log.unread([...signals, ...itemsOfKind(late, 'signal')], change.status);
+    const unread = [...signals, ...itemsOfKind(late, 'signal')];
+    this.#log.unread(unread.filter((signal) => !restarts || !startsNextRun(signal, record)), change.status);
     this.#parts.onEnded(this.key);
     await this.#admission?.ended(late);
     return { kind: 'released', wakeMs: undefined };

@@ -16,6 +16,7 @@ import {
 } from '../events/event-message.js';
 import { WAKE_ONLY, markerTime } from '../events/marker-event.js';
 import { deadLetterReason, isStoreDown, storeEvent, wakesWorkflow, type IntakeParts } from './event-intake.js';
+import { identityOf } from './trigger-handlers.js';
 
 const NEWER_FORMAT_RETRY_MS = seconds(30);
 /** Longer than a deploy. Later events of the same workflow wait behind the deferred one. */
@@ -42,6 +43,12 @@ export function eventHandler(
   });
 }
 
+/** A start needs an id, so that its redelivery cannot begin another run. */
+function identifiedEvent(delivery: Delivery<EventMessage>): EventMessage {
+  const { payload } = delivery;
+  return payload.eventId === undefined ? { ...payload, eventId: identityOf(delivery) } : payload;
+}
+
 function awaitUpgrade(name: string, { payload, publishTimeMs }: Delivery<EventMessage>, parts: IntakeParts): Outcome {
   const problem = 'problem' in payload ? String(payload.problem) : undefined;
   const reason = problem ?? `the event has format ${payload.v}, but this release reads format 1; upgrade Pulsework`;
@@ -55,14 +62,15 @@ function awaitUpgrade(name: string, { payload, publishTimeMs }: Delivery<EventMe
 
 async function handle(
   name: string,
-  { payload, properties }: Delivery<EventMessage>,
+  delivery: Delivery<EventMessage>,
   parts: IntakeParts,
   { redact, hasCodec }: { readonly redact: Redact | undefined; readonly hasCodec: boolean },
 ): Promise<Outcome> {
+  const { payload, properties } = delivery;
   const { id, kind } = payload;
   try {
     if (markerTime(payload) !== WAKE_ONLY) {
-      const result = await storeEvent(name, payload, parts.telemetry.contextOf(properties), parts);
+      const result = await storeEvent(name, identifiedEvent(delivery), parts.telemetry.contextOf(properties), parts);
       // Like `signalWithStart`, a start that carries a signal is rejected if the workflow has ended.
       const reason =
         kind === 'start' || result.kind === 'invalid' ? deadLetterReason(name, payload, result) : undefined;

@@ -4,9 +4,12 @@ import { hours } from '../../core/base/options.js';
 import type { MessageProperties } from '../../core/message/properties.js';
 import type { StepDone } from '../../core/records/step-address.js';
 import { hasEnded, journalError } from '../../core/records/workflow-journal.js';
-import type { WorkflowEvent, WorkflowKey, WorkflowParent, WorkflowRecord } from '../../ports/workflow-store.js';
+import type { NewWorkflow, WorkflowEvent, WorkflowKey, WorkflowParent, WorkflowRecord, WorkflowSnapshot } from '../../ports/workflow-store.js';
 import type { ActivationParts } from './activation-parts.js';
 import type { ChildEnd, EventMessage } from '../events/event-message.js';
+import { allowsReuse, restartForSignals, reusesIds, startNextRun } from './id-reuse.js';
+import type { IdReusePolicy } from '../define/definition.js';
+import { signalWithStart, startRequest } from '../events/start-requests.js';
 import { exceededLimit } from '../events/event-limits.js';
 import { updateName } from '../events/update-events.js';
 import { messageIdOf } from '../events/workflow-ids.js';
@@ -64,19 +67,60 @@ export async function storeEvent(
       return rejectEvent(key, event, error, parts);
     }
     if (event.kind === 'result') return await answerResultRequest(key, event, parts);
+    if (event.kind === 'restart') return await restart(key, context, parts);
     if (event.kind !== 'start') return await appendEvent(key, event, context, parts);
-    // The store buffers an early signal, so the workflow never runs without it.
-    const signal = attachedSignal(event);
-    const sent = signal && (await appendEvent(key, signal, context, parts));
-    if (sent?.kind === 'stored' && sent.ignored === 'ended') return sent;
-    const result = (await createWorkflow(key, event, context, parts))
-      ? STORED
-      : await handleExisting(key, event, parts);
+    const result = await (reusesIds(policyOf(key, event, parts)) ? startReusable : startOnce)(key, event, context, parts);
     return result === STORED ? started(event) : result;
   } catch (error) {
     if (isPermanentError(error)) return rejectEvent(key, event, toError(error), parts);
     throw error;
   }
+}
+
+async function startOnce(key: WorkflowKey, event: StartEvent, context: MessageProperties | undefined, parts: IntakeParts): Promise<Intake> {
+  // The store buffers an early signal, so the workflow never runs without it.
+  const signal = attachedSignal(event);
+  const sent = signal && (await appendEvent(key, signal, context, parts));
+  if (sent?.kind === 'stored' && sent.ignored === 'ended') return sent;
+  return (await createWorkflow(key, newWorkflow(key, event, context, parts), parts)) ? STORED : handleExisting(key, event, parts);
+}
+
+async function startReusable(key: WorkflowKey, event: StartEvent, context: MessageProperties | undefined, parts: IntakeParts): Promise<Intake> {
+  const policy = policyOf(key, event, parts);
+  const request = { ...requestOf(key, event, parts), ...(context !== undefined && { context }) };
+  const workflow = { ...newWorkflow(key, event, context, parts), startId: request.eventId };
+  const times = { nowMs: parts.clock.now(), keepMs: EARLY_SIGNAL_MS };
+  // `previous` is read before the append that finds the request new, so two copies of a request cannot begin two runs.
+  let previous: WorkflowSnapshot | undefined;
+  while ((await parts.store('storing a workflow event', (store) => store.append(key, request, times))) === 'ended') {
+    if (previous !== undefined && hasEnded(previous.record.status)) {
+      const isRetriedChild = event.parent !== undefined && isChildOfEarlierRun(previous.record, event.parent, event);
+      if (isRetriedChild || !allowsReuse(policy, previous.record.status)) return startOnce(key, event, context, parts);
+      if (await startNextRun(previous, policy, workflow, request, parts)) return STORED;
+    }
+    previous = await parts.store('reading a workflow', (store) => store.read(key));
+  }
+  return (await createWorkflow(key, workflow, parts)) ? STORED : handleExisting(key, event, parts);
+}
+
+function policyOf({ name }: WorkflowKey, event: StartEvent | undefined, parts: IntakeParts): IdReusePolicy | undefined {
+  const [newest] = parts.versions(name);
+  return newest === undefined ? event?.idReuse : newest.options.idReuse;
+}
+
+function requestOf(key: WorkflowKey, event: StartEvent, parts: IntakeParts): WorkflowEvent {
+  const { signal, parent, parentSeed, input, attributes = {} } = event;
+  if (parent !== undefined) return startRequest(messageIdOf({ record: parent, idSeed: parentSeed }, parent.at));
+  if (signal === undefined) return startRequest(event.eventId ?? parts.newSeed());
+  const { name, payload } = signal;
+  const start = { version: startVersion(key, event, parts), input, attributes };
+  return signalWithStart({ kind: 'signal', eventId: `${name}/${signal.eventId}`, name, payload, start });
+}
+
+async function restart(key: WorkflowKey, context: MessageProperties | undefined, parts: IntakeParts): Promise<Intake> {
+  const previous = await parts.store('reading a workflow', (store) => store.read(key));
+  if (previous !== undefined) await restartForSignals(previous, policyOf(key, undefined, parts), context, parts);
+  return STORED;
 }
 
 /** Whether the event may have given its workflow something to do. */
@@ -211,7 +255,7 @@ function isChildOfEarlierRun({ parent: own }: WorkflowRecord, parent: WorkflowPa
 /** Runs a left-over child again. @returns false if the store cannot do that */
 async function restartChild(key: WorkflowKey, event: StartEvent, parts: IntakeParts): Promise<boolean> {
   const source = await parts.store('reading a workflow', (store) => store.read(key));
-  if (source === undefined) return createWorkflow(key, event, undefined, parts);
+  if (source === undefined) return createWorkflow(key, newWorkflow(key, event, undefined, parts), parts);
   const { input, attributes = {}, parent, parentSeed } = event;
   const { record } = source;
   if (record.parentSeed === parentSeed) return true;
@@ -248,19 +292,11 @@ function isStartedBy(parent: WorkflowParent, existing: WorkflowRecord): boolean 
   return name === parent.name && id === parent.id && run === parent.run && at === parent.at;
 }
 
-/** @returns whether the workflow was created */
-async function createWorkflow(
-  key: WorkflowKey,
-  event: StartEvent,
-  context: MessageProperties | undefined,
-  parts: IntakeParts,
-): Promise<boolean> {
+function newWorkflow(key: WorkflowKey, event: StartEvent, context: MessageProperties | undefined, parts: IntakeParts): NewWorkflow {
   const { input, attributes = {}, parent, parentSeed } = event;
   const version = startVersion(key, event, parts);
   const traceContext = context === undefined ? {} : { context };
-  const atMs = parts.clock.now();
-  const startRank = nextStartRank(key.name, atMs, parts);
-  const workflow = {
+  return {
     version,
     input,
     seed: parts.newSeed(),
@@ -268,9 +304,16 @@ async function createWorkflow(
     parent,
     ...traceContext,
     ...(parentSeed !== undefined && { parentSeed }),
-    ...(startRank > 0 && { startRank }),
   };
-  const isNew = await parts.store('starting a workflow', (store) => store.start(key, workflow, atMs));
+}
+
+/** @returns whether the workflow was created */
+async function createWorkflow(key: WorkflowKey, workflow: NewWorkflow, parts: IntakeParts): Promise<boolean> {
+  const { version } = workflow;
+  const atMs = parts.clock.now();
+  const startRank = nextStartRank(key.name, atMs, parts);
+  const ranked = startRank > 0 ? { ...workflow, startRank } : workflow;
+  const isNew = await parts.store('starting a workflow', (store) => store.start(key, ranked, atMs));
   if (!isNew || !parts.feed.hasListeners) return isNew;
   const progress = { workflow: key.name, id: key.id, run: 1, atMs, kind: 'started', version } as const;
   parts.feed.emit(progress);

@@ -118,6 +118,7 @@ function effectOf(
     case 'step-done':
       return replyEntry(item.reply, execution, environment).then((entry) => ({ entry }));
     case 'marker':
+    case 'start':
       return {};
     case 'permit':
     case 'terminate':

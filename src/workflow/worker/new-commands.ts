@@ -174,7 +174,7 @@ async function outgoingMessage(
   const retry = execution.record.retries === undefined ? undefined : child.resumes ? 'resume' : 'restart';
   return rows.event(
     child.name,
-    { ...start, parentSeed: execution.idSeed, retry, ...(child.awaits && { detached: true }) },
+    { ...start, parentSeed: execution.idSeed, retry, idReuse: local?.idReuse, ...(child.awaits && { detached: true }) },
     messageId,
   );
 }

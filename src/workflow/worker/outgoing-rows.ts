@@ -85,6 +85,12 @@ export class OutgoingRows {
     }
   }
 
+  /** Asks for a new run, in case the workflow ends with unread signals that came with a start. */
+  restart({ name, id, run, seed }: WorkflowRecord): OutgoingRow {
+    const eventId = messageIdOf({ record: { name, id, run }, idSeed: seed }, 'restart');
+    return this.event(name, { v: 1, id, kind: 'restart', eventId }, eventId);
+  }
+
   #row(topic: string, message: EncodedMessage, messageId: string): OutgoingRow {
     const maxBytes = this.#options.maxMessageBytes();
     const row = (sent: EncodedMessage) => ({ messageId, message: recordedMessage(new PreparedMessage(topic, sent)) });

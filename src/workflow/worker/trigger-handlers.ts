@@ -8,6 +8,7 @@ import { plainValue } from '../define/plain-value.js';
 import { TRIGGER_ATTRIBUTE, sharesSubscription, type WorkflowTrigger } from '../define/triggers.js';
 import { eventTopicName, isStringMap, type EventMessage } from '../events/event-message.js';
 import { deadLetterReason, isStoreDown, storeEvent, type IntakeParts } from './event-intake.js';
+import { reusesIds } from './id-reuse.js';
 import type { TriggerLag } from './trigger-lag.js';
 
 /** Returns one handler for each subscription in the triggers. */
@@ -53,6 +54,7 @@ async function handle(
     // The functions depend only on the message, so a retry would fail again.
     return poison(toError(error));
   }
+  if (reusesIds(parts.versions(name)[0]?.options.idReuse)) events = withSignalsOnStarts(events);
   if (events.length === 0) return skip('no trigger returned a workflow id');
   const stored = new Set<string>();
   try {
@@ -72,6 +74,18 @@ async function handle(
   }
 }
 
+/** A run could end between a start and its signal. As one event, the signal then begins the next run. */
+function withSignalsOnStarts(events: readonly EventMessage[]): EventMessage[] {
+  return events.flatMap((event): EventMessage[] => {
+    const siblings = events.filter(({ id }) => id === event.id);
+    if (event.kind === 'start') return siblings.some(({ kind }) => kind === 'signal') ? [] : [event];
+    const start = siblings.find((sibling) => sibling.kind === 'start');
+    if (start === undefined || event.kind !== 'signal') return [event];
+    const { eventId, name = '', payload } = event;
+    return [{ ...start, signal: { eventId, name, payload } }];
+  });
+}
+
 function eventOf(trigger: WorkflowTrigger, message: Delivery): EventMessage | undefined {
   const id = trigger.id(message);
   if (id === undefined) return undefined;
@@ -86,7 +100,7 @@ function eventOf(trigger: WorkflowTrigger, message: Delivery): EventMessage | un
   if (!isStringMap(attributes))
     throw new TypeError('the "attributes" function of a trigger must return an object with string values');
   const input = plainValue((trigger.input ?? payloadOf)(message), 'the workflow input');
-  return { v: 1, id, kind: 'start', input, attributes: { ...attributes, [TRIGGER_ATTRIBUTE]: message.topic } };
+  return { v: 1, id, kind: 'start', eventId: identityOf(message), input, attributes: { ...attributes, [TRIGGER_ATTRIBUTE]: message.topic } };
 }
 
 function payloadOf({ payload }: Delivery): unknown {
@@ -94,7 +108,7 @@ function payloadOf({ payload }: Delivery): unknown {
 }
 
 /** Includes the publish time, because a recreated topic can reuse message ids. */
-function identityOf({ topic, properties, originId, publishTimeMs }: Delivery): string {
+export function identityOf({ topic, properties, originId, publishTimeMs }: Delivery): string {
   return `${topic}/${properties['pulsework-message-id'] ?? `${originId}/${publishTimeMs}`}`;
 }
 
