@@ -34,7 +34,7 @@ function digest(fleet: VirtualFleet, sent: unknown[][]) {
     async run(flow) {
       const items = [await flow.signal('event')];
       await flow.sleep('collect', seconds(1));
-      for (let item; (item = await flow.signal('event', { timeoutMs: 0 })) !== undefined; ) items.push(item);
+      for (let item; (item = await flow.signal('event', { timeoutMs: 0 })) !== undefined;) items.push(item);
       await flow.step('send', () => fleet.pause(seconds(1)).then(() => void sent.push(items)));
     },
   });
@@ -51,7 +51,7 @@ for (const [policy, expected] of [
     const start = (input: string) => workflows.start('job', { id: '1', input, eventId: input });
     for (const input of ['bad', 'good', 'again', 'bad', 'good', 'during bad']) {
       await Promise.all([start(input), start(input)]);
-      await start(`during ${input}`);
+      await start(`during ${input.replace('during ', '')}`);
       await fleet.advanceBy(200);
       if (input === 'again') expect(runs).toEqual(expected);
     }
@@ -68,15 +68,17 @@ inVirtualTime('a trigger begins the next digest, also with a message that the la
     await fleet.advanceBy(thenMs);
   };
   await publish('a', 100);
-  await publish('b', seconds(1));
+  await publish('b', 100);
+  const handle = workflows.handle('digest', 'ann');
+  while ((await handle.describe())?.waits[0]?.name !== 'send') await fleet.advanceBy(250);
   await publish('c', 100);
-  await publish('d', seconds(4));
-  await publish('e', seconds(3));
-  await publish('a', seconds(3));
+  await publish('d', seconds(20));
+  await publish('e', seconds(20));
+  await publish('a', seconds(20));
 
   expect(sent).toEqual([['a', 'b'], ['c', 'd'], ['e']]);
   expect(fleet.logs).toEqual([]);
-  expect(await workflows.handle('digest', 'ann').timeline()).toMatch(/started again +by a message on/);
+  expect(await handle.timeline()).toMatch(/started again +by a message on/);
 });
 
 inVirtualTime('signalWithStart during the last write begins the next run', async (fleet) => {

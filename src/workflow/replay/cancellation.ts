@@ -5,7 +5,7 @@
 import { isCancellation, workflowCancelled } from '../define/workflow-errors.js';
 import type { Command } from './command.js';
 import type { JournalFormat } from './journal-format.js';
-import type { CancellationScope } from './scopes.js';
+import type { CancellationScope } from './cancellation-scope.js';
 
 export class Cancellation {
   /** The code has not seen the cancellation, so new operations reject and the method cannot complete. */

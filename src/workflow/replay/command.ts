@@ -8,7 +8,7 @@ import type { Redact } from '../../core/outcome/redaction.js';
 import type { Topic } from '../../core/message/topic.js';
 import type { CommandKind, JournalError } from '../../core/records/workflow-journal.js';
 import type { Compensation, RunningStep } from '../define/definition.js';
-import type { CancellationScope } from './scopes.js';
+import type { CancellationScope } from './cancellation-scope.js';
 
 export interface RemoteWork {
   readonly topic: Topic<never>;

@@ -2,7 +2,7 @@
 import type { RunningStep } from '../define/definition.js';
 import { snapshot } from '../define/plain-value.js';
 import type { Command, PlannedCompensation, StepWork } from './command.js';
-import type { CancellationScope } from './scopes.js';
+import type { CancellationScope } from './cancellation-scope.js';
 
 export class Compensations {
   readonly #done: { readonly command: Command; readonly value: unknown }[] = [];

@@ -5,7 +5,8 @@ import { OptionChecker } from '../../core/base/options.js';
 import { isTopic, topic as topicNamed } from '../../core/message/topic.js';
 import { checkTarget, childWork, resultWork, signalEvent, type ChildArguments } from './child-commands.js';
 import { Command, commandText, type CommandWork, type EventWork } from './command.js';
-import { branchContext, type CancellationScope, type Scopes } from './scopes.js';
+import type { CancellationScope } from './cancellation-scope.js';
+import { branchContext, type Scopes } from './scopes.js';
 import type { SignalHandlers } from './signal-handlers.js';
 import {
   referencedName,

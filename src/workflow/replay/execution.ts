@@ -31,7 +31,8 @@ import {
   type Ending,
   type RunState,
 } from './run-state.js';
-import { Scopes, type BranchContext, type CancellationScope } from './scopes.js';
+import type { CancellationScope } from './cancellation-scope.js';
+import { Scopes, type BranchContext } from './scopes.js';
 import { SignalHandlers } from './signal-handlers.js';
 import { SearchAttributes } from './search-attributes.js';
 import { Updates } from './updates.js';

@@ -1,16 +1,11 @@
-// Groups of operations that can be cancelled on their own. A scope ends like a run:
-//
-// running     Its function has not settled. A cancellation rejects its open operations, and cleanup code may add more.
-// completed   The function returned. Open operations and compensations now belong to the enclosing scope.
-// failing     The function threw, or the scope was cancelled. Nothing new starts, and completed steps are undone.
-// failed      The scope's promise has rejected.
-//
-// Everything here follows from the journal's results, so a replay needs no entries of its own for scopes.
+// Starts, cancels and ends the scopes of one execution. Everything here follows from the results in the journal, so
+// a replay needs no entries of its own for scopes.
 import { toError } from '../../core/base/errors.js';
-import { deferred, type Deferred } from '../../core/base/waits.js';
+import { deferred } from '../../core/base/waits.js';
 import type { JournalNote } from '../../core/records/workflow-journal.js';
 import type { PromiseScope } from '../../ports/global-guard.js';
 import { isProgrammingError, scopeCancelled, timedOut } from '../define/workflow-errors.js';
+import { CancellationScope } from './cancellation-scope.js';
 import type { Command, CommandWork } from './command.js';
 
 /** What workflow code inherits from its caller, across `await`. */
@@ -36,39 +31,6 @@ export interface ScopeHost {
   readonly onDeadline: (error: Error, deadline: Command) => void;
   /** Called in the turn in which the scope rejects. */
   readonly onFailed: (scope: CancellationScope, error: unknown) => void;
-}
-
-export class CancellationScope {
-  readonly name: string;
-  readonly parent: CancellationScope | undefined;
-  phase: 'running' | 'completed' | 'failing' | 'failed' = 'running';
-  /** Why the scope was cancelled. It then rejects with this error, whatever its function does. */
-  reason: Error | undefined;
-  /** The open operations must be rejected with this error at the end of the turn. */
-  undelivered: Error | undefined;
-  thrown: unknown;
-  deadline: Command | undefined;
-  /** The workflow was cancelled while the scope was open, and the code that awaits the scope must learn of it. */
-  owesCancellation = false;
-  result!: Deferred<unknown>;
-
-  constructor(name: string, parent: CancellationScope | undefined) {
-    this.name = name;
-    this.parent = parent;
-  }
-
-  get acceptsCommands(): boolean {
-    return (this.phase === 'running' || this.phase === 'completed') && this.parent?.acceptsCommands !== false;
-  }
-
-  get hasUndeliveredCancellation(): boolean {
-    return this.undelivered !== undefined || this.parent?.hasUndeliveredCancellation === true;
-  }
-
-  /** Whether `scope` is this scope or is nested in it. */
-  contains(scope: CancellationScope | undefined): boolean {
-    return scope !== undefined && (scope === this || this.contains(scope.parent));
-  }
 }
 
 export class Scopes {

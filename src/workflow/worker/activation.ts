@@ -550,7 +550,10 @@ export class Activation {
     }
     const late = (answer.inboxSeq ?? 0) > seen ? await this.#lateItems(seen) : [];
     const unread = [...signals, ...itemsOfKind(late, 'signal')];
-    this.#log.unread(unread.filter((signal) => !restarts || !startsNextRun(signal, record)), change.status);
+    this.#log.unread(
+      unread.filter((signal) => !restarts || !startsNextRun(signal, record)),
+      change.status,
+    );
     this.#parts.onEnded(this.key);
     await this.#admission?.ended(late);
     return { kind: 'released', wakeMs: undefined };

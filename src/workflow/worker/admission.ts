@@ -70,7 +70,9 @@ export class Admission {
 
   /** Records the admission in the journal's first entry, for the timeline. */
   markAdmitted(markers: readonly JournalEntry[]): readonly JournalEntry[] {
-    return this.#record.run - (this.#record.runOffset ?? 0) > 1 ? markers : markers.map((marker) => ({ ...marker, admitted: true }));
+    return this.#record.run - (this.#record.runOffset ?? 0) > 1
+      ? markers
+      : markers.map((marker) => ({ ...marker, admitted: true }));
   }
 
   /** Call before the write that ends the workflow. */

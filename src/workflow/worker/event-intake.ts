@@ -4,12 +4,19 @@ import { hours } from '../../core/base/options.js';
 import type { MessageProperties } from '../../core/message/properties.js';
 import type { StepDone } from '../../core/records/step-address.js';
 import { hasEnded, journalError } from '../../core/records/workflow-journal.js';
-import type { NewWorkflow, WorkflowEvent, WorkflowKey, WorkflowParent, WorkflowRecord, WorkflowSnapshot } from '../../ports/workflow-store.js';
+import type {
+  NewWorkflow,
+  WorkflowEvent,
+  WorkflowKey,
+  WorkflowParent,
+  WorkflowRecord,
+  WorkflowSnapshot,
+} from '../../ports/workflow-store.js';
 import type { ActivationParts } from './activation-parts.js';
 import type { ChildEnd, EventMessage } from '../events/event-message.js';
-import { allowsReuse, restartForSignals, reusesIds, startNextRun } from './id-reuse.js';
+import { allowsReuse, restartForSignals, startNextRun } from './id-reuse.js';
 import type { IdReusePolicy } from '../define/definition.js';
-import { signalWithStart, startRequest } from '../events/start-requests.js';
+import { reusesIds, signalWithStart, startRequest } from '../events/start-requests.js';
 import { exceededLimit } from '../events/event-limits.js';
 import { updateName } from '../events/update-events.js';
 import { messageIdOf } from '../events/workflow-ids.js';
@@ -69,7 +76,12 @@ export async function storeEvent(
     if (event.kind === 'result') return await answerResultRequest(key, event, parts);
     if (event.kind === 'restart') return await restart(key, context, parts);
     if (event.kind !== 'start') return await appendEvent(key, event, context, parts);
-    const result = await (reusesIds(policyOf(key, event, parts)) ? startReusable : startOnce)(key, event, context, parts);
+    const result = await (reusesIds(policyOf(key, event, parts)) ? startReusable : startOnce)(
+      key,
+      event,
+      context,
+      parts,
+    );
     return result === STORED ? started(event) : result;
   } catch (error) {
     if (isPermanentError(error)) return rejectEvent(key, event, toError(error), parts);
@@ -77,15 +89,27 @@ export async function storeEvent(
   }
 }
 
-async function startOnce(key: WorkflowKey, event: StartEvent, context: MessageProperties | undefined, parts: IntakeParts): Promise<Intake> {
+async function startOnce(
+  key: WorkflowKey,
+  event: StartEvent,
+  context: MessageProperties | undefined,
+  parts: IntakeParts,
+): Promise<Intake> {
   // The store buffers an early signal, so the workflow never runs without it.
   const signal = attachedSignal(event);
   const sent = signal && (await appendEvent(key, signal, context, parts));
   if (sent?.kind === 'stored' && sent.ignored === 'ended') return sent;
-  return (await createWorkflow(key, newWorkflow(key, event, context, parts), parts)) ? STORED : handleExisting(key, event, parts);
+  return (await createWorkflow(key, newWorkflow(key, event, context, parts), parts))
+    ? STORED
+    : handleExisting(key, event, parts);
 }
 
-async function startReusable(key: WorkflowKey, event: StartEvent, context: MessageProperties | undefined, parts: IntakeParts): Promise<Intake> {
+async function startReusable(
+  key: WorkflowKey,
+  event: StartEvent,
+  context: MessageProperties | undefined,
+  parts: IntakeParts,
+): Promise<Intake> {
   const policy = policyOf(key, event, parts);
   const request = { ...requestOf(key, event, parts), ...(context !== undefined && { context }) };
   const workflow = { ...newWorkflow(key, event, context, parts), startId: request.eventId };
@@ -292,7 +316,12 @@ function isStartedBy(parent: WorkflowParent, existing: WorkflowRecord): boolean 
   return name === parent.name && id === parent.id && run === parent.run && at === parent.at;
 }
 
-function newWorkflow(key: WorkflowKey, event: StartEvent, context: MessageProperties | undefined, parts: IntakeParts): NewWorkflow {
+function newWorkflow(
+  key: WorkflowKey,
+  event: StartEvent,
+  context: MessageProperties | undefined,
+  parts: IntakeParts,
+): NewWorkflow {
   const { input, attributes = {}, parent, parentSeed } = event;
   const version = startVersion(key, event, parts);
   const traceContext = context === undefined ? {} : { context };

@@ -15,10 +15,6 @@ import type { ActivationParts } from './activation-parts.js';
 type Parts = Pick<ActivationParts, 'store' | 'clock' | 'newSeed' | 'feed'> & { readonly storeName: string };
 type StartingSignal = UnreadSignal & { readonly start: SignalStart };
 
-export function reusesIds(policy: IdReusePolicy | undefined): boolean {
-  return policy !== undefined && policy !== 'never';
-}
-
 export function allowsReuse(policy: IdReusePolicy | undefined, status: WorkflowStatus): boolean {
   return hasEnded(status) && (policy === 'after-end' || (policy === 'after-failure' && status !== 'completed'));
 }

@@ -8,7 +8,7 @@ import { plainValue } from '../define/plain-value.js';
 import { TRIGGER_ATTRIBUTE, sharesSubscription, type WorkflowTrigger } from '../define/triggers.js';
 import { eventTopicName, isStringMap, type EventMessage } from '../events/event-message.js';
 import { deadLetterReason, isStoreDown, storeEvent, type IntakeParts } from './event-intake.js';
-import { reusesIds } from './id-reuse.js';
+import { reusesIds } from '../events/start-requests.js';
 import type { TriggerLag } from './trigger-lag.js';
 
 /** Returns one handler for each subscription in the triggers. */
@@ -100,7 +100,14 @@ function eventOf(trigger: WorkflowTrigger, message: Delivery): EventMessage | un
   if (!isStringMap(attributes))
     throw new TypeError('the "attributes" function of a trigger must return an object with string values');
   const input = plainValue((trigger.input ?? payloadOf)(message), 'the workflow input');
-  return { v: 1, id, kind: 'start', eventId: identityOf(message), input, attributes: { ...attributes, [TRIGGER_ATTRIBUTE]: message.topic } };
+  return {
+    v: 1,
+    id,
+    kind: 'start',
+    eventId: identityOf(message),
+    input,
+    attributes: { ...attributes, [TRIGGER_ATTRIBUTE]: message.topic },
+  };
 }
 
 function payloadOf({ payload }: Delivery): unknown {

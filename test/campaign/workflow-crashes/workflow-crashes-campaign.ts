@@ -3,9 +3,11 @@
 import { programOf, seedsOfAllCuts, type CountedBase } from './generator.js';
 import { countedBases, explained, runCrash } from './workflow-crash.js';
 import { runCoordination } from './coordination.js';
+import { controlViolations } from '../workflow-control/control-invariants.js';
+import { runControl } from '../workflow-control/control-run.js';
 import type { Campaign } from '../campaign.js';
 
-/** Every so many seeds also run schedules, triggers, limits and heartbeats. */
+/** Every so many seeds also run schedules, triggers, limits and heartbeats, and as many run scopes, children and id reuse. */
 const COORDINATION_EVERY = 10;
 
 let bases: Promise<readonly CountedBase[]> | undefined;
@@ -27,7 +29,9 @@ export const workflowCrashesCampaign: Campaign = {
     seen.processes += run.seen.processes;
     seen.effects += run.seen.effects.length;
     const coordination = seed % COORDINATION_EVERY === 0 ? await runCoordination(seed) : [];
-    return [...(await explained(program, run.violations)), ...coordination];
+    const control =
+      seed % COORDINATION_EVERY === 5 ? controlViolations(await runControl(seed, { hasFaults: true })) : [];
+    return [...(await explained(program, run.violations)), ...coordination, ...control];
   },
   summary: () =>
     `${seen.workflows} workflows, ${seen.effects} effects, ${seen.processes} processes; seeds 1 to ${allCuts} cover every fault at every call`,

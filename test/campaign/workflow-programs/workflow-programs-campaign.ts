@@ -1,8 +1,10 @@
 // `workflow-programs`: a generated workflow must behave the same with eviction and replay as in plain memory, and a
-// generated saga must keep the rules for the end of a run.
+// generated saga must keep the rules for the end of a run, of a scope and of a child.
 import { isDeepStrictEqual } from 'node:util';
 import fc from 'fast-check';
 import type { Campaign } from '../campaign.js';
+import { controlViolations } from '../workflow-control/control-invariants.js';
+import { runControl } from '../workflow-control/control-run.js';
 import { durableRun } from './durable-run.js';
 import { violations } from './invariants.js';
 import { programs, type Program } from './program.js';
@@ -16,13 +18,24 @@ export const workflowProgramsCampaign: Campaign = {
   name: 'workflow-programs',
   says: 'generates workflow programs; replay must match a plain execution, and the rules for ending a run must hold',
   defaultRuns: 20_000,
-  choices: { check: ['both', 'reference', 'invariants'] },
+  choices: { check: ['all', 'reference', 'invariants', 'control'] },
   run: async (seed, _minutes, { check }) => [
-    ...(check === 'invariants' ? [] : await checkReference(seed)),
-    ...(check === 'reference' ? [] : await checkInvariants(seed)),
+    ...(includes(check, 'reference') ? await checkReference(seed) : []),
+    ...(includes(check, 'invariants') ? await checkInvariants(seed) : []),
+    ...(includes(check, 'control') ? await checkControl(seed) : []),
   ],
   summary: () => [...endings].map(([status, count]) => `${count} ${status}`).join(', '),
 };
+
+function includes(choice: string | undefined, check: string): boolean {
+  return choice === undefined || choice === 'all' || choice === check;
+}
+
+async function checkControl(seed: number): Promise<readonly string[]> {
+  const report = await runControl(seed, { hasFaults: false });
+  countEnding(report.first.record?.status);
+  return controlViolations(report);
+}
 
 async function checkInvariants(seed: number): Promise<readonly string[]> {
   const report = await runSaga(generateSaga(seed), seed);

@@ -1,0 +1,41 @@
+// A group of operations that can be cancelled on its own. A scope ends like a run:
+//
+// running     Its function has not settled. A cancellation rejects its open operations, and cleanup code may add more.
+// completed   The function returned. Open operations and compensations now belong to the enclosing scope.
+// failing     The function threw, or the scope was cancelled. Nothing new starts, and completed steps are undone.
+// failed      The scope's promise has rejected.
+import type { Deferred } from '../../core/base/waits.js';
+
+export class CancellationScope {
+  readonly name: string;
+  readonly parent: CancellationScope | undefined;
+  phase: 'running' | 'completed' | 'failing' | 'failed' = 'running';
+  /** Why the scope was cancelled. It then rejects with this error, whatever its function does. */
+  reason: Error | undefined;
+  /** The open operations must be rejected with this error at the end of the turn. */
+  undelivered: Error | undefined;
+  thrown: unknown;
+  /** The sleep command that times the scope out. */
+  deadline: { state: 'open' | 'settled' | 'withdrawn' } | undefined;
+  /** The workflow was cancelled while the scope was open, and the code that awaits the scope must learn of it. */
+  owesCancellation = false;
+  result!: Deferred<unknown>;
+
+  constructor(name: string, parent: CancellationScope | undefined) {
+    this.name = name;
+    this.parent = parent;
+  }
+
+  get acceptsCommands(): boolean {
+    return (this.phase === 'running' || this.phase === 'completed') && this.parent?.acceptsCommands !== false;
+  }
+
+  get hasUndeliveredCancellation(): boolean {
+    return this.undelivered !== undefined || this.parent?.hasUndeliveredCancellation === true;
+  }
+
+  /** Whether `scope` is this scope or is nested in it. */
+  contains(scope: CancellationScope | undefined): boolean {
+    return scope !== undefined && (scope === this || this.contains(scope.parent));
+  }
+}
