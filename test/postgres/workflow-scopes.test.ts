@@ -57,6 +57,16 @@ inVirtualTime('a scope that loses a race is cancelled, cleans up and is undone',
   expect(await result()).toEqual({ winner: 'second', value: 'quick' });
 });
 
+inVirtualTime('the loser of a race is undone although the method returns while its cleanup sleeps', async (fleet) => {
+  const { after } = await startWithLedger(fleet, (flow, work) => {
+    const book = () => work('book').then(() => flow.signal('confirmed'));
+    const loser = flow.scope('loser', () => withCleanup(book(), () => flow.sleep('cool down', minutes(1))));
+    return flow.race({ loser, winner: flow.sleep('winner', 100) });
+  });
+
+  expect(await after(200)).toEqual(['completed', 'book', 'undo book']);
+});
+
 inVirtualTime('cancel() reaches nested scopes, and a completed scope is undone with the workflow', async (fleet) => {
   const { after, handle } = await startWithLedger(fleet, async (flow, work) => {
     await flow.scope('kept', () => work('a'), { timeoutMs: 50 });
@@ -77,7 +87,10 @@ inVirtualTime('cancel() reaches nested scopes, and a completed scope is undone w
 inVirtualTime('a scope that throws stops its other branches before it rejects', async (fleet) => {
   const { after, result } = await startWithLedger(fleet, (flow, work) => {
     const order = () =>
-      flow.all([flow.step('check', () => poison('fraud')), withCleanup(work('pack', 200), () => work('ship'))]);
+      flow.all([
+        flow.step('check', () => poison('fraud')),
+        withCleanup(work('pack', 200), () => flow.scope('more', () => work('ship'))),
+      ]);
     return flow.scope('order', order).catch(codeOf);
   });
 

@@ -534,14 +534,10 @@ export class Execution {
     const intercepted = this.#cancellation.endTurn();
     if (intercepted.length > 0) return this.#runTurn(() => intercepted.forEach(rejectAsCancelled));
     if (this.has('bugBlocksAtOnce') && this.#blockOnBug(true)) return;
-    // A failed run compensates the steps of all scopes itself.
-    const scopeAction =
-      this.scopes.wasUsed && !isFailure(this.#state.ending) && this.problem === undefined
-        ? this.scopes.nextAction()
-        : undefined;
-    if (scopeAction !== undefined) return this.#runTurn(scopeAction);
     const onSettled = this.#onSettled;
     if (onSettled !== undefined) this.#withdrawPending();
+    const scopeAction = this.#nextScopeAction();
+    if (scopeAction !== undefined) return this.#runTurn(scopeAction);
     if (onSettled !== undefined && this.open.length === 0) {
       this.#onSettled = undefined;
       return this.#runTurn(onSettled);
@@ -550,6 +546,12 @@ export class Execution {
     this.problem = diverged(
       `the workflow method is awaiting a non-flow promise, or one that can never settle${this.#afterLastCommand()}; wrap other asynchronous work in flow.step()`,
     );
+  }
+
+  /** A failed run compensates the steps of all scopes itself. */
+  #nextScopeAction(): (() => void) | undefined {
+    if (!this.scopes.wasUsed || isFailure(this.#state.ending) || this.problem !== undefined) return undefined;
+    return this.scopes.nextAction();
   }
 
   /** Looks for a programming error that no code has awaited. @returns whether there is one */

@@ -54,7 +54,8 @@ export class Scopes {
     const { promises } = this.#host;
     const scope = new CancellationScope(name, this.current);
     this.wasUsed = true;
-    this.#open.add(scope);
+    // Nothing starts in a failing scope, so that scope must not wait for this one.
+    if (scope.acceptsCommands) this.#open.add(scope);
     const context: BranchContext = { ...branchContext(promises), scope };
     const body = promises.withContext(context, async () => {
       if (timeoutMs !== undefined) this.#setDeadline(scope, timeoutMs);
