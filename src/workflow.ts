@@ -16,6 +16,7 @@ export type {
   AwaitedChildOptions,
   ChildOptions,
   ExternalWorkflow,
+  IdReusePolicy,
   Scope,
   ScopeOptions,
   Compensation,

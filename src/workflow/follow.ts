@@ -44,9 +44,10 @@ class ProgressReader {
     const { name: workflow, id, run, version, createdMs, runStartedMs, status, error } = record;
     const unseen: WorkflowProgress[] = [];
     const about = { workflow, id, run };
-    if (this.#run === 0) unseen.push({ ...about, run: 1, atMs: createdMs, kind: 'started', version });
+    const firstRun = (record.runOffset ?? 0) + 1;
+    if (this.#run === 0) unseen.push({ ...about, run: firstRun, atMs: createdMs, kind: 'started', version });
     if (run !== this.#run) {
-      if (run > 1 && originOf(journal) === undefined)
+      if (run > firstRun && originOf(journal) === undefined)
         unseen.push({ ...about, run: run - 1, atMs: runStartedMs, kind: 'continued' });
       this.#run = run;
       this.#seen = 0;

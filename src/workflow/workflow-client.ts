@@ -48,6 +48,7 @@ import { internalsOf, type Runtime } from '../runtime/runtime.js';
 import { ClientMachine, connectClientHost, type ClientHost } from './client-host.js';
 import { readContracts } from './define/workflow-plans.js';
 import { fork, readWorkflow, retry, type ForkOptions, type RetryWorkflowOptions } from './rerun.js';
+import { reusesIds } from './events/start-requests.js';
 import { Schedules } from './schedules/schedules.js';
 import { update, type UpdateOptions } from './update.js';
 import { invalid, describeKey, notRegistered, unsupportedByStore, wrongState } from './define/workflow-errors.js';
@@ -58,10 +59,11 @@ export interface StartOptions<In = unknown> {
   readonly input: In;
   /** Search attributes for `list`. @default none */
   readonly attributes?: Readonly<Record<string, string>> | undefined;
+  /** Identifies this call. A repeat never begins another run, even if `idReuse` allows one. @default a random id */
+  readonly eventId?: string | undefined;
 }
 
-export interface SignalWithStartOptions<In = unknown, Name = string, Payload = unknown>
-  extends StartOptions<In>, SignalSendOptions {
+export interface SignalWithStartOptions<In = unknown, Name = string, Payload = unknown> extends StartOptions<In> {
   /** The name of the signal. */
   readonly signal: Name;
   readonly payload?: Payload;
@@ -145,7 +147,8 @@ export class WorkflowClient {
 
   /**
    * Starts a workflow on any available worker. Resolves once the workflow is stored or, while the store is down,
-   * once the broker confirms the start. Has no effect if a workflow with this name and id exists, even a finished one.
+   * once the broker confirms the start. Has no effect if a workflow with this name and id exists, unless it has
+   * ended and its `idReuse` option allows a new run.
    * @throws WorkflowError WORKFLOW_VALUE_INVALID, or WORKFLOW_NOT_FOUND if the name is not registered
    * @throws the same errors as `publish`
    * @example
@@ -168,7 +171,7 @@ export class WorkflowClient {
     workflow: W,
     options: SignalWithStartOptions<WorkflowInput<W>, SignalName<W, N>, OrUnknown<SignalInput<W, N>, Given>>,
   ): Promise<HandleOf<W>> {
-    const key = this.#startKey(workflow, options, ['signal', 'payload', 'eventId']);
+    const key = this.#startKey(workflow, options, ['signal', 'payload']);
     const [start, signal] = await Promise.all([
       this.#startEvent(key, options),
       this.#createSignal(key, options.signal, options.payload, { eventId: options.eventId }),
@@ -398,8 +401,8 @@ export class WorkflowClient {
     const checked = await checkedValue(newest?.options.input, options.input);
     if ('problem' in checked) throw invalid(key, `its input does not match the schema: ${checked.problem}`);
     const input = plainValue(options.input, `the input of workflow ${describeKey(key)}`);
-    const { attributes } = options;
-    return { v: 1, id: key.id, kind: 'start', version: newest?.options.version, input, attributes };
+    const { attributes, eventId = reusesIds(newest?.options.idReuse) ? this.#newId() : undefined } = options;
+    return { v: 1, id: key.id, kind: 'start', version: newest?.options.version, input, attributes, eventId };
   }
 
   async #createSignal(
@@ -430,8 +433,9 @@ export class WorkflowClient {
   #startKey(workflow: WorkflowReference, options: StartOptions, others: readonly string[] = []): WorkflowKey {
     const check = new OptionChecker('start');
     if (check.object('options', options, '{ id, input }'))
-      check.unknownOptions(options, ['id', 'input', 'attributes', ...others]);
+      check.unknownOptions(options, ['id', 'input', 'attributes', 'eventId', ...others]);
     check.throwIfAny();
+    check.nonEmptyString('eventId', options.eventId);
     if (options.attributes !== undefined && !isStringMap(options.attributes))
       check.problem('"attributes" must be an object with string values');
     check.throwIfAny();

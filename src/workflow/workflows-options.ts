@@ -11,6 +11,8 @@ import { OptionChecker, days, seconds } from '../core/base/options.js';
 import { checkRedact, type Redact } from '../core/outcome/redaction.js';
 import type { GlobalGuard } from '../ports/global-guard.js';
 import { WORKFLOW_STORE_METHODS, type WorkflowKey, type WorkflowStore } from '../ports/workflow-store.js';
+import { unsupportedByStore } from './define/workflow-errors.js';
+import { reusesIds } from './events/start-requests.js';
 import type { HandlerResolver } from '../runtime/plan/handler-classes.js';
 import { resolveOption } from '../runtime/plan/runtime-options.js';
 import { internalsOf, type Runtime } from '../runtime/runtime.js';
@@ -111,6 +113,13 @@ export function resolveWorkflowsOptions(
   checkOptions(WORKFLOWS_OPTIONS, options, check);
   const unbound = readDefinitions(options.definitions, options.resolve !== undefined, check);
   check.throwIfAny();
+  const reusable = unbound.find((workflow) => reusesIds(workflow.options.idReuse));
+  if (reusable !== undefined && options.store.capabilities?.keepsEventIds !== true)
+    throw unsupportedByStore(
+      options.store.name,
+      `the "idReuse" option of "${reusable.name}"`,
+      'capabilities.keepsEventIds',
+    );
   return {
     ...withDefaults(WORKFLOWS_OPTIONS, options as WorkflowsOptions),
     unbound,

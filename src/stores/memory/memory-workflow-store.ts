@@ -25,7 +25,14 @@ import type {
   WriteAnswer,
 } from '../../ports/workflow-store.js';
 import type { WorkflowCount } from '../../ports/workflow-progress.js';
-import { endsLease, hasVersion, isRejected, isCacheCurrent, mayRestore } from '../../ports/workflow-state.js';
+import {
+  CONSUMED_IDS_KEPT,
+  endsLease,
+  hasVersion,
+  isRejected,
+  isCacheCurrent,
+  mayRestore,
+} from '../../ports/workflow-state.js';
 import {
   changeWorkflow,
   clearInbox,
@@ -54,6 +61,7 @@ class MemoryWorkflowStore implements WorkflowStore {
     updatesAttributes: true,
     listsNewestFirst: true,
     guardsLastWrite: true,
+    keepsEventIds: true,
   };
   readonly changes: WorkflowChanges = { watch: (key, _intervalMs, listener) => this.#watch(keyText(key), listener) };
   readonly #listeners: Map<string, Set<(news: WorkflowNews) => void>> = new Map();
@@ -236,13 +244,15 @@ class MemoryWorkflowStore implements WorkflowStore {
 
   async restore(workflow: RestoredWorkflow): Promise<boolean> {
     this.#requireOpen();
-    const { record, journal, inbox = [], replacesSeed } = structuredClone(workflow);
+    const { record, journal, inbox = [], replacesSeed, keepsEventIds } = structuredClone(workflow);
     const existing = this.#workflows.get(keyText(record));
     if (!mayRestore(existing?.state, replacesSeed)) return false;
     const stored = existing ?? newWorkflow(record, record, record.createdMs);
     stored.state = record;
     stored.journal = [...journal];
+    const keptIds = keepsEventIds === true ? [...stored.eventIds].slice(-CONSUMED_IDS_KEPT) : [];
     clearInbox(stored);
+    for (const id of keptIds) stored.eventIds.add(id);
     for (const event of inbox) this.#put(stored, { ...event, seq: ++this.#lastSeq, atMs: record.runStartedMs });
     stored.writeVersion += 1;
     stored.lastWrite = undefined;

@@ -65,6 +65,7 @@ export class PostgresWorkflowStore implements WorkflowStore {
     updatesAttributes: true,
     listsNewestFirst: true,
     guardsLastWrite: true,
+    keepsEventIds: true,
   };
   readonly #database: PostgresDatabase;
   readonly #schema: string;

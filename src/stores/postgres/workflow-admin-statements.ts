@@ -1,4 +1,5 @@
 // SQL that retries, forks or deletes one workflow. Each statement returns a row if it took effect.
+import { CONSUMED_IDS_KEPT } from '../../ports/workflow-state.js';
 import type { RestoredWorkflow, WorkflowKey } from '../../ports/workflow-store.js';
 import { keyColumn } from './key-column.js';
 import { quotedName } from './postgres-format.js';
@@ -7,7 +8,7 @@ import { attributeText, json, newRow, workflowKey } from './workflow-rows.js';
 import type { Statement } from './workflow-statements.js';
 
 export function restoreStatement(schema: string, workflow: RestoredWorkflow): Statement {
-  const { record, journal, inbox = [], replacesSeed } = workflow;
+  const { record, journal, inbox = [], replacesSeed, keepsEventIds = false } = workflow;
   const values: unknown[] = [];
   const put = (value: unknown, type: string): string => `$${values.push(value)}::${type}`;
   const table = `${quotedName(schema)}.workflow`;
@@ -20,26 +21,34 @@ export function restoreStatement(schema: string, workflow: RestoredWorkflow): St
   const texts = Object.entries(record.attributes).map(([name, value]) => attributeText(name, value));
   const attributes = put(texts, 'text[]');
   const entries = journal.map((entry) => JSON.stringify(entry));
-  const eventIds = inbox.map(({ eventId }) => keyColumn(eventId));
+  const eventIds = put(
+    inbox.map(({ eventId }) => keyColumn(eventId)),
+    'text[]',
+  );
   const events = inbox.map((event) => eventText(event, record.runStartedMs));
   const count = put(inbox.length, 'bigint');
+  const keptIds = put(keepsEventIds ? CONSUMED_IDS_KEPT : 0, 'bigint');
+  const isForgotten = `(event_id = ANY (${eventIds}) OR seq <= coalesce((SELECT seq FROM ${table}_event
+    WHERE workflow = (SELECT number FROM target) ORDER BY seq DESC OFFSET ${keptIds} LIMIT 1), 0))`;
   // `last_event` is the highest `seq`, or 0. New events must not collide with the rows that this statement deletes.
   const stored =
     replacesSeed === undefined
       ? `INSERT INTO ${table} (key, ${columns}, last_event) VALUES (${key}, ${given}, ${count}) ON CONFLICT (key) DO NOTHING`
       : `UPDATE ${table} SET (${columns}) = (${given}), result = NULL, error = NULL, ended_ms = NULL,
-          write_version = write_version + 1, last_epoch = 0, last_event = CASE ${count} WHEN 0 THEN 0 ELSE last_event + ${count} END
+          write_version = write_version + 1, last_epoch = 0, last_event = CASE ${count} + ${keptIds} WHEN 0 THEN 0 ELSE last_event + ${count} END
         WHERE key = ${key} AND ended_ms IS NOT NULL AND seed = ${put(json(replacesSeed), 'text')}`;
   // Counting the old events deletes them first, which frees their ids for the new inbox.
   const text = `WITH target AS (${stored} RETURNING number, last_event),
     old_entries AS (${deleteRows(`${table}_entry`)}),
-    old_events AS (${deleteRows(`${table}_event`)} RETURNING 1),
+    old_events AS (${deleteRows(`${table}_event`)} AND ${isForgotten} RETURNING 1),
+    remembered AS (UPDATE ${table}_event SET event = NULL
+      WHERE workflow = (SELECT number FROM target) AND event IS NOT NULL AND NOT ${isForgotten}),
     old_attributes AS (${deleteRows(`${table}_attribute`)} AND attribute <> ALL (${attributes})),
     attributes AS (INSERT INTO ${table}_attribute (attribute, workflow)
       SELECT a, number FROM target, unnest(${attributes}) a ON CONFLICT DO NOTHING),
     events AS (INSERT INTO ${table}_event (workflow, seq, event_id, event)
       SELECT number, last_event - ${count} + given.place, given.id, given.event
-      FROM target, unnest(${put(eventIds, 'text[]')}, ${put(events, 'text[]')}) WITH ORDINALITY AS given (id, event, place)
+      FROM target, unnest(${eventIds}, ${put(events, 'text[]')}) WITH ORDINALITY AS given (id, event, place)
       WHERE (SELECT count(*) FROM old_events) >= 0),
     entries AS (INSERT INTO ${table}_entry (workflow, entry) SELECT number, given.entry
       FROM target, unnest(${put(entries, 'text[]')}) WITH ORDINALITY AS given (entry, place) ORDER BY given.place)

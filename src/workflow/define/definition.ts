@@ -20,6 +20,9 @@ import type { WorkflowLimits } from './limit-options.js';
 import type { WorkflowTrigger } from './triggers.js';
 import type { WorkflowError } from './workflow-errors.js';
 
+/** `after-failure` covers every status but `completed`. */
+export type IdReusePolicy = 'never' | 'after-failure' | 'after-end';
+
 export interface WorkflowOptions<
   I extends StandardSchemaV1 = StandardSchemaV1,
   R extends StandardSchemaV1 = StandardSchemaV1,
@@ -41,6 +44,12 @@ export interface WorkflowOptions<
    * @default none
    */
   readonly timeoutMs?: number | undefined;
+  /**
+   * Whether `start`, `signalWithStart`, a trigger or a parent may begin a new run under the id of an ended workflow. The
+   * new run replaces the earlier result and history.
+   * @default 'never'
+   */
+  readonly idReuse?: IdReusePolicy | undefined;
   /** Schema for the method's return value. @default unchecked */
   readonly result?: R | undefined;
   /** Payload schemas by signal name. Other signals are rejected. @default any name, unchecked */

@@ -46,6 +46,7 @@ const WORKFLOW_OPTIONS = {
   ),
   limits: option.custom((check, _, value) => checkLimits(value, check)),
   timeoutMs: option.custom((check, name, value) => check.durationMs(name, value, { minMs: 1 })),
+  idReuse: option.oneOf(['never', 'after-failure', 'after-end']),
   result: option.satisfying(STANDARD_SCHEMA, isSchema),
   signals: option.custom((check, name, value) => checkSchemas(name, value, check)),
   queries: option.custom((check, _, value) => checkQueries(value, check)),

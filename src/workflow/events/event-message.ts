@@ -11,7 +11,7 @@ import {
 } from '../../core/records/workflow-codec.js';
 import { topic, type Topic } from '../../core/message/topic.js';
 import type { WorkflowEvent, WorkflowParent } from '../../ports/workflow-store.js';
-import { isWorkflowName } from '../define/definition.js';
+import { isWorkflowName, type IdReusePolicy } from '../define/definition.js';
 import { isJournalError, isStepDone } from '../../core/records/step-address.js';
 
 export const EVENT_SUBSCRIPTION = 'pulsework-workflows';
@@ -37,6 +37,10 @@ export type EventMessage = {
       /** The version that validated the input. @default the newest version on the receiving worker */
       readonly version?: number | undefined;
       readonly input?: unknown;
+      /** Identifies the start, if the workflow's id can be reused. @default the identity of the message */
+      readonly eventId?: string | undefined;
+      /** Set by a parent, because a worker without the child's definition may store the start. */
+      readonly idReuse?: IdReusePolicy | undefined;
       readonly attributes?: Readonly<Record<string, string>> | undefined;
       readonly parent?: WorkflowParent | undefined;
       readonly parentSeed?: string | undefined;
@@ -49,6 +53,8 @@ export type EventMessage = {
     }
   /** Asks for the workflow's result. If it has ended, `parent` receives a reply. */
   | { readonly kind: 'result'; readonly eventId: string; readonly parent: WorkflowParent }
+  /** A workflow sends this to itself as it ends. Unread signals that came with a start then begin the next run. */
+  | { readonly kind: 'restart'; readonly eventId: string; readonly parent?: undefined }
   | (WorkflowEvent & {
       /** Restricts a cancel event to a workflow that this parent started. */
       readonly parent?: WorkflowParent | undefined;
@@ -83,6 +89,7 @@ const KINDS: readonly unknown[] = [
   'child-ended',
   'step-done',
   'result',
+  'restart',
 ];
 
 /** Validates events, which may come from any producer. */
@@ -123,7 +130,8 @@ function problemsOf(value: unknown): readonly string[] {
   if (v !== 1) problems.push(`"v" must be 1, got ${describeValue(v)}`);
   if (!isNonEmptyString(id)) problems.push(`"id" must be a non-empty string, got ${describeValue(id)}`);
   if (!KINDS.includes(kind)) problems.push(`"kind" must be one of ${KINDS.join(', ')}, got ${describeValue(kind)}`);
-  else if (kind !== 'start' && !isNonEmptyString(eventId)) problems.push('"eventId" must be a non-empty string');
+  else if ((kind !== 'start' || eventId !== undefined) && !isNonEmptyString(eventId))
+    problems.push('"eventId" must be a non-empty string');
   if (kind === 'signal' && !isNonEmptyString(name)) problems.push('"name" of a signal must be a non-empty string');
   if (kind === 'result' && parent === undefined) problems.push('"parent" is required in a request for a result');
   return [...problems, ...originProblems({ version, attributes, parent, signal }), ...payloadProblems(kind, payload)];

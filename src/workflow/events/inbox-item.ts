@@ -5,6 +5,7 @@ import type { UnreadSignal, UpdateRequest } from '../../core/records/workflow-jo
 import type { WorkflowEvent } from '../../ports/workflow-store.js';
 import type { ChildEnd } from './event-message.js';
 import { markerTime } from './marker-event.js';
+import { decodeStartRequest } from './start-requests.js';
 import { ANSWERS_SIGNAL, updateName, type CarriedAnswers } from './update-events.js';
 
 export const PERMIT_SIGNAL = 'pulsework/permit';
@@ -23,7 +24,7 @@ export type InboxItem =
   | { readonly kind: 'marker'; readonly sentMs: number }
   | { readonly kind: 'child-ended'; readonly eventId: string; readonly end: ChildEnd }
   | { readonly kind: 'step-done'; readonly reply: StepDone }
-  | { readonly kind: 'cancel' | 'terminate' | 'resume' };
+  | { readonly kind: 'start' | 'cancel' | 'terminate' | 'resume' };
 
 export function decodeEvent(event: WorkflowEvent): InboxItem {
   const { kind, eventId, name = '', payload } = event;
@@ -34,7 +35,7 @@ export function decodeEvent(event: WorkflowEvent): InboxItem {
       if (name === PERMIT_SIGNAL) return { ...(payload as Grant), kind: 'permit' };
       // The ids of callers' signals contain a slash, so a caller cannot send answers.
       if (name === ANSWERS_SIGNAL && !eventId.includes('/')) return { ...(payload as CarriedAnswers), kind: 'answers' };
-      return { kind, eventId, name, payload };
+      return decodeStartRequest(event) ?? { kind, eventId, name, payload };
     }
     case 'child-ended': {
       const sentMs = markerTime(event);

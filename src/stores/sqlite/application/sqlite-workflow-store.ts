@@ -44,6 +44,7 @@ export class SqliteWorkflowStore implements WorkflowStore {
     updatesAttributes: true,
     listsNewestFirst: true,
     guardsLastWrite: true,
+    keepsEventIds: true,
   };
   readonly changes: WorkflowChanges;
   readonly #file: SqliteFile;
@@ -201,7 +202,7 @@ export class SqliteWorkflowStore implements WorkflowStore {
     return this.#write((statements) => statements.purge(times.nowMs, times.endedBeforeMs, times.limit));
   }
 
-  restore({ record, journal, inbox = [], replacesSeed }: RestoredWorkflow): Promise<boolean> {
+  restore({ record, journal, inbox = [], replacesSeed, keepsEventIds }: RestoredWorkflow): Promise<boolean> {
     return this.#write((statements) => {
       const row = statements.find(record);
       if (!mayRestore(row?.state, replacesSeed)) return false;
@@ -216,7 +217,8 @@ export class SqliteWorkflowStore implements WorkflowStore {
         });
         statements.replaceAttributes(row.number, record.attributes);
         statements.removeEntries(row.number);
-        statements.removeEvents(row.number);
+        if (keepsEventIds === true) statements.keepEventIds(row.number, CONSUMED_IDS_KEPT, inbox);
+        else statements.removeEvents(row.number);
       }
       const number = row?.number ?? statements.insert(record, wakeMs);
       statements.addEntries(number, journal);

@@ -158,6 +158,14 @@ export class WorkflowStatements {
     this.#sql(sql).run(number, number, kept);
   }
 
+  /** Empties the inbox, and keeps the newest `kept` ids, apart from those of `except`. */
+  keepEventIds(number: number, kept: number, except: readonly Pick<InboxEvent, 'eventId'>[]): void {
+    this.#sql('UPDATE pulsework_workflow_event SET event = NULL WHERE workflow = ? AND event IS NOT NULL').run(number);
+    this.forgetConsumed(number, kept);
+    const remove = this.#sql('DELETE FROM pulsework_workflow_event WHERE workflow = ? AND event_id = ?');
+    for (const { eventId } of except) remove.run(number, storedText(eventId));
+  }
+
   removeEvents(number: number): void {
     this.#sql('DELETE FROM pulsework_workflow_event WHERE workflow = ?').run(number);
   }

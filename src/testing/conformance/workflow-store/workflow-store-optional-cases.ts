@@ -43,6 +43,25 @@ export const OPTIONAL_CASES: readonly StoreCase[] = [
     },
   },
   {
+    description: 'restore can keep the event ids of the workflow that it replaces',
+    run: async (store) => {
+      if (store.restore === undefined || store.capabilities?.keepsEventIds !== true) return;
+      const held = await begun(store);
+      for (const id of ['a', 'b']) await store.append(KEY, signal(id), KEEP);
+      await store.write(KEY, writeOf(held, { ...FAILED, keepsInbox: true }));
+      const record = { ...newState(KEY, { ...NEW, seed: 'next' }, 0), run: 2 };
+      await store.restore({ record, journal: [], inbox: [signal('b')], replacesSeed: NEW.seed, keepsEventIds: true });
+      equal(
+        [await store.append(KEY, signal('a'), KEEP), await store.append(KEY, signal('c'), KEEP)],
+        ['known', 'added'],
+      );
+      equal(
+        (await store.inbox(KEY, 0)).map(({ eventId }) => eventId),
+        [signal('b').eventId, signal('c').eventId],
+      );
+    },
+  },
+  {
     description: 'delete removes only an ended workflow, and frees its key',
     run: async (store) => {
       if (store.delete === undefined) return;
