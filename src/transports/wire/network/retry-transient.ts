@@ -35,14 +35,15 @@ export async function retryTransient<T>(
   const { clock, operationTimeoutMs } = options;
   // Slightly before the timeout, so that a caller with the same timeout receives the real cause.
   const lastAttemptMs = clock.now() + Math.floor(operationTimeoutMs * 0.95);
-  const waits = reconnectWaits(options);
   for (let failures = 1; ; failures += 1) {
     try {
       return await attempt();
     } catch (error) {
       const remainingMs = lastAttemptMs - clock.now();
       if (shouldStop(error) || remainingMs <= 0) throw error;
-      await sleep(clock, Math.min(waits(failures), remainingMs), options.closed);
+      // Built only now, because every request of a transaction passes through here and nearly all succeed.
+      const waitMs = reconnectWaits(options)(failures);
+      await sleep(clock, Math.min(waitMs, remainingMs), options.closed);
       if (options.closed?.aborted === true) throw alreadyClosed('the wire client');
     }
   }
