@@ -13,7 +13,7 @@ process.env['EXAMPLE_RUN'] = run;
 export const transport = serviceUrl === '' ? embedded() : wireFromEnv();
 
 /** On a real broker, each run uses new topics so that it sees no old messages. The topics are not deleted. */
-export const topics = serviceUrl === '' ? undefined : (name: string) => `example-${run}-${name}`;
+export const topics = serviceUrl === '' ? undefined : (name: string) => name.replace(/[^/]+$/, `example-${run}-$&`);
 
 // Use stderr, so that stdout is the same on every broker.
 if (serviceUrl !== '' && startedBy === undefined) console.error(`connecting to ${serviceUrl}`);

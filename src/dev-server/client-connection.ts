@@ -4,6 +4,7 @@ import { notSupported } from '../broker/base/broker-errors.js';
 import { toError } from '../core/base/errors.js';
 import { SocketWriter } from '../transports/wire/network/socket-writer.js';
 import type { Command, CommandBody } from '../transports/wire/protocol/commands.js';
+import { DEVELOPMENT_SERVER_VERSION } from '../transports/wire/protocol/connection-commands.js';
 import { FrameReader } from '../transports/wire/protocol/frame-reader.js';
 import { decodeFrame, encodeCommand } from '../transports/wire/protocol/frames.js';
 import { WireFormatError } from '../transports/wire/protocol/wire-format-error.js';
@@ -11,6 +12,7 @@ import { consumerCommands } from './consumer-commands.js';
 import { errorFields, errorResponse } from './error-responses.js';
 import { lookupCommands } from './lookup-commands.js';
 import { producerCommands } from './producer-commands.js';
+import { scalableCommands, withStoredTopic } from './scalable-commands.js';
 import { schemaCommands } from './schema-commands.js';
 import type { CommandHandlers, ServerState, Session } from './session.js';
 import { transactionCommands } from './transaction-commands.js';
@@ -84,7 +86,7 @@ export class ClientConnection {
       const handler = handlers[name];
       if (handler === undefined) throw notSupported(`the development broker does not support ${name}; use Pulsar`);
       // TypeScript cannot correlate the name with its body type through the table.
-      await handler(body as never, payload);
+      await handler(withStoredTopic(this.#session.broker, body) as never, payload);
     } catch (error) {
       this.#reject(command, error);
     }
@@ -107,17 +109,23 @@ export class ClientConnection {
       PING: () => session.send('PONG', {}),
       PONG: () => undefined,
       ...lookupCommands(session),
+      ...scalableCommands(session),
       ...schemaCommands(session),
       ...producerCommands(session),
       ...consumerCommands(session),
       ...transactionCommands(session),
     };
     session.send('CONNECTED', {
-      serverVersion: 'Pulsework development broker',
+      serverVersion: DEVELOPMENT_SERVER_VERSION,
       protocolVersion: Math.min(protocolVersion, PROTOCOL_VERSION),
       // The broker's own limit has no padding.
       maxMessageSize: Math.max(maxMessageBytes - FRAME_PADDING_BYTES, Math.ceil(maxMessageBytes / 2)),
-      featureFlags: { supportsTopicWatchers: true, supportsGetPartitionedMetadataWithoutAutoCreation: true },
+      featureFlags: {
+        supportsTopicWatchers: true,
+        supportsGetPartitionedMetadataWithoutAutoCreation: true,
+        supportsScalableTopics: true,
+        supportsTcMetadataDiscovery: session.broker.transactions !== undefined,
+      },
     });
   }
 

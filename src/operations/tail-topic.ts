@@ -50,7 +50,7 @@ const IDLE_MS = 100;
 export async function* tailTopic(options: TailOptions): AsyncGenerator<TailedMessage> {
   const { transport, from = 'latest', follow = true, signal = new AbortController().signal } = options;
   const topic = fullTopicName(options.topic);
-  if (topic.startsWith('persistent:') && (await transport.client.inspector.exists(topic)) === false)
+  if (!topic.startsWith('non-persistent:') && (await transport.client.inspector.exists(topic)) === false)
     throw new TransportError('TOPIC_NOT_FOUND', `${topic} does not exist; check the name and the namespace`, {
       retriable: false,
     });

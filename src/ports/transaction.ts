@@ -35,6 +35,12 @@ export interface TransactionOptions {
    * @default 1 minute, as Java's client
    */
   readonly timeoutMs?: number | undefined;
+  /**
+   * Whether the transaction is for scalable topics (`topic://`). A transaction accepts either those or classic topics,
+   * and rejects the other kind with NOT_ALLOWED. Experimental.
+   * @default false
+   */
+  readonly scalable?: boolean | undefined;
 }
 
 /** Makes a call part of a transaction. */

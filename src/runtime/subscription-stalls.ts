@@ -58,10 +58,10 @@ export class SubscriptionStalls {
     return (stalls.find(({ kind }) => kind !== 'paused' && kind !== 'slow-call') ?? stalls[0])?.reason;
   }
 
-  stateChanged({ topic, state }: SubscriptionState): void {
+  stateChanged({ topic, state, isFinished = false }: SubscriptionState): void {
     // Under a pattern, `lost` also means that the topic was deleted. Only the transport can tell the difference.
     if (this.#plan.spec.pattern !== undefined) return;
-    if (state !== 'lost') return this.#clearStall(topic);
+    if (state !== 'lost' || isFinished) return this.#clearStall(topic);
     if (this.#clearCallbacks.has(topic)) return;
     const error = new Error(`the consumer of ${topic} is disconnected; check the broker and the network`);
     this.#clearCallbacks.set(

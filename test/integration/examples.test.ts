@@ -14,7 +14,9 @@ const RUNS_LIMIT_MS = 300_000;
 
 /** The shared broker has none; `own-broker-transactions.test.ts` runs it on one that has. */
 const NEEDS_TRANSACTIONS = '08-transactions';
-const anywhere = names.filter((name) => name !== NEEDS_TRANSACTIONS);
+/** `scalable-topics.test.ts` runs it on Pulsar 5. */
+const NEEDS_PULSAR_5 = '16-scalable-topics';
+const anywhere = names.filter((name) => name !== NEEDS_TRANSACTIONS && name !== NEEDS_PULSAR_5);
 
 test.for(anywhere)(
   'example %s prints the same output on a real broker',

@@ -5,9 +5,11 @@ import type { Topic } from './topic.js';
 
 export const DEFAULT_NAMESPACE = 'public/default';
 
-const DOMAINS = ['persistent', 'non-persistent'];
+const DOMAINS = ['persistent', 'non-persistent', 'topic'];
 /** `-partition-0`, `-partition-12`; not `-partition-01` or `-partition--1`. */
 const PARTITION_SUFFIX = /-partition-(0|[1-9]\d*)$/;
+/** A segment in a message id: its topic's name and `/0000-7fff-3`. A `segment://` name is a topic of its own. */
+const SEGMENT_PART = /^((?:topic|persistent):\/\/[^/]+\/[^/]+\/[^/]+)\/[\da-f]{4}-[\da-f]{4}-\d+$/;
 
 /**
  * The full name `persistent://tenant/namespace/topic` of a topic (`t` and `tenant/ns/t` are short forms).
@@ -18,6 +20,11 @@ export function fullTopicName(name: string, namespace: string = DEFAULT_NAMESPAC
   const [domain, path] = splitDomain(name);
   const parts = path.split('/');
   if (parts.some((part) => part.trim() === '')) throw invalidName(name, 'no part of it may be empty');
+  if (domain === 'topic' && (parts.length !== 3 || PARTITION_SUFFIX.test(path)))
+    throw invalidName(
+      name,
+      'name a scalable topic as "topic://tenant/namespace/topic", without a partition or segment',
+    );
   if (parts.length === 3) return `${domain}://${path}`;
   if (parts.length === 1 && !name.includes('://')) return `persistent://${namespace}/${path}`;
   throw invalidName(name, 'use "topic", "tenant/namespace/topic" or "persistent://tenant/namespace/topic"');
@@ -40,8 +47,24 @@ export function partitionOf(topic: string): number {
   return match === null ? -1 : Number(match[1]);
 }
 
+/** The topic that a partition, or a segment of a scalable topic, belongs to. */
 export function withoutPartition(topic: string): string {
-  return topic.replace(PARTITION_SUFFIX, '');
+  return SEGMENT_PART.exec(topic)?.[1] ?? topic.replace(PARTITION_SUFFIX, '');
+}
+
+/** Whether a full name has the domain of Pulsar 5's scalable topics. */
+export function isScalableTopic(topic: string): boolean {
+  return topic.startsWith('topic://');
+}
+
+/** Whether the topic of a message id is a segment. A migrated topic has segments under its classic name too. */
+export function isSegmentPart(topic: string): boolean {
+  return SEGMENT_PART.test(topic);
+}
+
+/** Replaces the domain of a full name. */
+export function withDomain(domain: 'persistent' | 'topic', topic: string): string {
+  return domain + topic.slice(topic.indexOf('://'));
 }
 
 /** The name of partition `index`; a name that already ends in a partition stays as it is. */
@@ -67,14 +90,14 @@ export function retryTopicName(topic: string | Topic<never>, subscription: strin
   return `${letterPrefix(topic)}-${subscription}-RETRY`;
 }
 
-/** Always persistent: a non-persistent topic would drop the letters. */
+/** Always a classic persistent topic: a non-persistent one would drop the letters. */
 function letterPrefix(topic: string | Topic<never>): string {
   const name = typeof topic === 'string' ? topic : topic.name;
   if (isSegmentTopic(name)) {
     const [tenant, namespace, ...local] = fullTopicOrSegmentName(name).split('/').slice(2);
     return `persistent://${tenant}/${namespace}/${local.join('-')}`;
   }
-  return withoutPartition(name).replace(/^non-persistent:\/\//, 'persistent://');
+  return withoutPartition(name).replace(/^(non-persistent|topic):\/\//, 'persistent://');
 }
 
 function splitDomain(name: string): [domain: string, path: string] {
@@ -82,7 +105,8 @@ function splitDomain(name: string): [domain: string, path: string] {
   const at = name.indexOf('://');
   if (at < 0) return ['persistent', name];
   const domain = name.slice(0, at);
-  if (isSegmentTopic(name)) throw invalidName(name, 'only the embedded broker supports segment topics');
+  if (isSegmentTopic(name))
+    throw invalidName(name, 'only the embedded broker supports segment topics; on Pulsar 5, use the "topic://" name');
   if (!DOMAINS.includes(domain)) throw invalidName(name, `the domain must be one of ${DOMAINS.join(', ')}`);
   return [domain, name.slice(at + 3)];
 }

@@ -1,4 +1,6 @@
 // The `pulsar-admin` commands that both `doctor` and `provision` print.
+import { isScalableTopic } from '../../core/message/topic-name.js';
+import { registrationPath } from '../../transports/wire/cluster/subscription-registration.js';
 
 /** Quotes `text` for a POSIX shell, if it needs that. */
 export function shellWord(text: string): string {
@@ -10,4 +12,18 @@ export function keepTopicCommand(topic: string): string {
   const flags =
     '--disable-delete-while-inactive --max-inactive-duration 60s --delete-mode delete_when_no_subscriptions';
   return `pulsar-admin topicPolicies set-inactive-topic-policies ${flags} ${shellWord(topic)}`;
+}
+
+/** The `pulsar-admin` command group of a topic, and the name that the group expects. */
+export function adminTarget(topic: string): [group: string, name: string] {
+  return isScalableTopic(topic) ? ['scalable-topics', topic.slice('topic://'.length)] : ['topics', topic];
+}
+
+export function createScalableCommand(topic: string, segments = 1): string {
+  return `pulsar-admin scalable-topics create --segments ${segments} ${shellWord(adminTarget(topic)[1])}`;
+}
+
+/** `pulsar-admin` 5.0.1 has no command that registers a subscription with a scalable topic. */
+export function registerCommand(topic: string, subscription: string): string {
+  return `curl --fail --location -X PUT "$PULSAR_ADMIN_URL"${shellWord(`/admin/v2/${registrationPath(topic, subscription)}`)}`;
 }

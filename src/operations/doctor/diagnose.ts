@@ -23,6 +23,9 @@ import {
   workflowOutputs,
   type TopicUse,
 } from './topic-uses.js';
+import { isScalableTopic } from '../../core/message/topic-name.js';
+import { adminTarget, createScalableCommand } from './admin-commands.js';
+import { scalableTopicFindings } from './scalable-topic-findings.js';
 
 const PASSED = {
   connection: 'the brokers are reachable',
@@ -63,7 +66,8 @@ export async function diagnose(
   const uses: TopicUse[] = [];
   for (const plan of plans) {
     uses.push(...topicUses(plan, await doctor.sourcesOf(plan)));
-    if (plan.transactional !== undefined) await doctor.checkTransactions(plan.name);
+    if (plan.transactional !== undefined)
+      await doctor.checkTransactions(plan.name, plan.spec.topics.some(isScalableTopic));
   }
   for (const use of [...uses, ...workflowOutputs(config), ...statusTopics(config)]) {
     onTopic?.(use.topic);
@@ -122,9 +126,8 @@ class Doctor {
     try {
       const exists = await this.#inspector.exists(topic);
       if (exists !== true && !(await this.#checkNamespace(topic))) return;
-      const policies = await this.#policiesOf(topic, exists !== false);
-      await this.#checkExistence(use, exists, policies ?? {});
-      if (exists === true && use.role !== 'source') await this.#checkTermination(use, policies !== undefined);
+      const isScalable = isScalableTopic(topic) || (await this.#transport.hasScalableTopic(topic));
+      const policies = await (isScalable ? this.#checkScalable(use, exists) : this.#checkClassic(use, exists));
       if (this.#inspector.hasCredentials) await this.#checkAccess(use, exists === true);
       const schema = codec && schemaFinding(use, codec, await this.#transport.schemaOf(topic), policies ?? {});
       for (const found of [schema, ...(policies ? await this.#retentionFindings(use, exists, policies) : [])])
@@ -132,6 +135,8 @@ class Doctor {
     } catch (error) {
       const { message } = toError(error);
       if (hasCode(error, 'NOT_ALLOWED')) this.#denied(use, 'access');
+      else if (hasCode(error, 'NOT_SUPPORTED'))
+        this.#add('topics', 'error', message, 'upgrade the brokers, or rename the topic');
       else if (hasCode(error, 'CONNECTION_LOST'))
         this.#add(
           'connection',
@@ -158,15 +163,30 @@ class Doctor {
     this.#add('topics', 'warning', message, fix);
   }
 
-  async checkTransactions(handler: string): Promise<void> {
+  async checkTransactions(handler: string, isScalable: boolean): Promise<void> {
     try {
-      if ((await this.#inspector.transactionCoordinators()) > 0) return;
+      if ((await this.#inspector.transactionCoordinators(isScalable)) > 0) return;
       const message = `"${handler}" is transactional, but the cluster has no transaction coordinators`;
       this.#add('transactions', 'error', message, 'set transactionCoordinatorEnabled=true on the brokers');
     } catch (error) {
       const fix = 'enable transactions on the brokers, and grant the role "consume" on the namespace pulsar/system';
       this.#add('transactions', 'error', toError(error).message, fix);
     }
+  }
+
+  async #checkClassic(use: TopicUse, exists: boolean | undefined): Promise<TopicPolicies | undefined> {
+    const policies = await this.#policiesOf(use.topic, exists !== false);
+    await this.#checkExistence(use, exists, policies ?? {});
+    if (exists === true && use.role !== 'source') await this.#checkTermination(use, policies !== undefined);
+    return policies;
+  }
+
+  /** Returns the policies of the namespace. Those of the topic cannot be read. */
+  async #checkScalable(use: TopicUse, exists: boolean | undefined): Promise<TopicPolicies | undefined> {
+    await this.#checkExistence(use, exists, {});
+    for (const found of exists === true ? await scalableTopicFindings(use, this.#inspector) : [])
+      this.#findings.set(found.check + found.message, found);
+    return this.#policiesOf(use.topic, false);
   }
 
   async #retentionFindings(use: TopicUse, exists: boolean | undefined, policies: TopicPolicies): Promise<Finding[]> {
@@ -222,7 +242,7 @@ class Doctor {
         'topics',
         'error',
         `the ${role} topic ${topic} does not exist and is not created automatically`,
-        `pulsar-admin topics create ${topic}`,
+        isScalableTopic(topic) ? createScalableCommand(topic) : `pulsar-admin topics create ${topic}`,
       );
       return;
     }
@@ -275,7 +295,7 @@ class Doctor {
   }
 
   async #policiesOf(topic: string, exists: boolean): Promise<TopicPolicies | undefined> {
-    if (!topic.startsWith('persistent:')) {
+    if (topic.startsWith('non-persistent:')) {
       this.#add(
         'retention',
         'warning',
@@ -310,7 +330,8 @@ class Doctor {
 
   #denied({ topic }: TopicUse, action: string): void {
     // A grant replaces the role's earlier actions, so it names both.
-    const fix = `pulsar-admin topics grant-permission --role <role> --actions produce,consume ${topic}`;
+    const [group, name] = adminTarget(topic);
+    const fix = `pulsar-admin ${group} grant-permission --role <role> --actions produce,consume ${name}`;
     this.#add('permissions', 'error', `the role may not ${action} ${topic}`, fix);
   }
 

@@ -1,8 +1,15 @@
 // Writes an application's topics, subscriptions and grants as `pulsar-admin` commands.
 import type { WireTransport } from '../../transports/wire/wire-transport.js';
 import type { PulseworkConfig } from '../config.js';
-import { keepTopicCommand, shellWord } from '../doctor/admin-commands.js';
+import {
+  adminTarget,
+  createScalableCommand,
+  keepTopicCommand,
+  registerCommand,
+  shellWord,
+} from '../doctor/admin-commands.js';
 import { neededResources, type ProvisionOptions } from './resources.js';
+import { isScalableTopic } from '../../core/message/topic-name.js';
 
 /**
  * Returns the lines of a shell script that does the work of `provision`. Without `role`, the grants are comments.
@@ -21,6 +28,13 @@ export async function provisionCommands(
   for (const handler of patternHandlers)
     lines.push(`# ${JSON.stringify(handler)} subscribes by pattern. Only the topics found on a broker are listed.`);
   for (const { topic, partitions, subscriptions } of topics) {
+    if (isScalableTopic(topic)) {
+      lines.push(
+        createScalableCommand(topic, partitions),
+        ...[...subscriptions.keys()].map((each) => registerCommand(topic, each)),
+      );
+      continue;
+    }
     const name = shellWord(topic);
     const create = partitions === undefined ? 'create' : `create-partitioned-topic --partitions ${partitions}`;
     lines.push(`pulsar-admin topics ${create} ${name}`);
@@ -37,7 +51,7 @@ export async function provisionCommands(
     );
   };
   lines.push("# A grant replaces the role's earlier actions on the same topic or namespace.");
-  for (const { topic, actions } of topics) grant('topics', topic, actions);
+  for (const { topic, actions } of topics) grant(...adminTarget(topic), actions);
   for (const [namespace, actions] of namespaceActions) grant('namespaces', namespace, actions);
   return lines;
 }

@@ -6,6 +6,9 @@ import type { WireTransport } from '../../transports/wire/wire-transport.js';
 import type { PulseworkConfig } from '../config.js';
 import { namespaceOf } from '../doctor/topic-uses.js';
 import { neededResources, type NeededTopic, type ProvisionOptions } from './resources.js';
+import { isScalableTopic, withDomain } from '../../core/message/topic-name.js';
+import { registrationPath } from '../../transports/wire/cluster/subscription-registration.js';
+import { fetchScalableStats } from '../../transports/wire/cluster/scalable-stats.js';
 
 /** One resource that `provision` created or found. */
 export interface ProvisionStep {
@@ -53,10 +56,13 @@ export async function provision(
     throw new ConfigurationError([
       "provisioning needs the admin API; set PULSAR_ADMIN_URL to the cluster's HTTP address",
     ]);
-  const { topics, namespaceActions } = await neededResources(config, options, transport);
+  const { topics: named, namespaceActions } = await neededResources(config, options, transport);
   const provisioner = new Provisioner(inspector, onStep);
-  for (const namespace of new Set(topics.map(({ topic }) => namespaceOf(topic)))) await provisioner.require(namespace);
-  for (const topic of topics) await provisioner.create(topic);
+  for (const namespace of new Set(named.map(({ topic }) => namespaceOf(topic)))) await provisioner.require(namespace);
+  const topics: NeededTopic[] = [];
+  for (const needed of named) topics.push({ ...needed, topic: await provisioner.currentName(needed.topic) });
+  for (const topic of topics)
+    await (isScalableTopic(topic.topic) ? provisioner.createScalable(topic) : provisioner.create(topic));
   const { role } = options;
   if (role !== undefined) {
     for (const { topic, actions } of topics) await provisioner.grant(role, [...actions], topic, topicPath(topic));
@@ -82,6 +88,32 @@ class Provisioner {
       const text = `the namespace ${namespace} does not exist; correct its name, or run: pulsar-admin namespaces create ${namespace}`;
       throw new TransportError('TOPIC_NOT_FOUND', text, { retriable: false });
     });
+  }
+
+  /** The `topic://` name if the topic was migrated. */
+  async currentName(topic: string): Promise<string> {
+    const isScalable =
+      (await this.#inspector.admin(topicPath(withDomain('topic', topic))).catch(() => undefined)) !== undefined;
+    return isScalable && topic.startsWith('persistent:') ? withDomain('topic', topic) : topic;
+  }
+
+  async createScalable({ topic, partitions = 1, subscriptions }: NeededTopic): Promise<void> {
+    const path = topicPath(topic);
+    const isNew = (await this.#inspector.segmentsOf(topic)) === undefined;
+    await this.#step({ kind: 'topic', target: topic }, () => this.#put(`${path}?numInitialSegments=${partitions}`));
+    for (const [name, { position }] of subscriptions) {
+      await this.#step({ kind: 'subscription', target: topic, detail: name }, async () => {
+        const known = (await fetchScalableStats(this.#inspector, topic)).subscriptions[name];
+        // Registering creates missing cursors at the earliest message.
+        if (known === undefined && position === 'latest' && !isNew)
+          return {
+            status: 'skipped',
+            detail: `"${name}" starts at the latest message; provision again after its first start`,
+          };
+        await this.#put(registrationPath(topic, name));
+        return { status: known?.type === 'QUEUE' ? 'exists' : 'created' };
+      });
+    }
   }
 
   async create({ topic, partitions, subscriptions }: NeededTopic): Promise<void> {

@@ -17,7 +17,7 @@ import {
 export interface ProvisionOptions {
   /** The role of the workers, which is granted the permissions that they need. @default no grants */
   readonly role?: string | undefined;
-  /** Partitions of new source, output and workflow topics. Existing topics are not changed. @default not partitioned */
+  /** Partitions, or initial segments, of new source, output and workflow topics. Existing topics are not changed. @default not partitioned */
   readonly partitions?: number | undefined;
 }
 
@@ -62,7 +62,7 @@ export async function neededResources(
     topics.set(topic, needed);
     if (use.role === 'source' || use.role === 'output') needed.partitions = options.partitions;
     for (const action of actionsOf(use)) needed.actions.add(action);
-    if (use.subscription === undefined || !topic.startsWith('persistent:')) continue;
+    if (use.subscription === undefined || topic.startsWith('non-persistent:')) continue;
     needed.subscriptions.set(use.subscription, {
       position: use.spec?.initialPosition ?? 'earliest',
       isReplicated: use.spec?.replicateSubscriptionState === true,

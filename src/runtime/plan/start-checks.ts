@@ -16,6 +16,7 @@ import {
   type RuntimeOptions,
 } from './runtime-options.js';
 import { attachPlugins } from './handler-plugins.js';
+import { scalableTopicProblems } from './scalable-topic-checks.js';
 
 /** The validated startup configuration. */
 export interface StartPlan {
@@ -95,7 +96,7 @@ export function planHandlers(
     // Valid handlers are still checked for conflicts when another is invalid.
     if (own.length === 0) plans.push(planHandler(definition, { ...context, capabilities: transport.capabilities }));
   }
-  problems.push(...conflictsBetween(plans));
+  problems.push(...plans.flatMap(scalableTopicProblems), ...conflictsBetween(plans));
   return { plans: plans.map((plan) => ({ ...plan, peers: plans })), classes, problems };
 }
 

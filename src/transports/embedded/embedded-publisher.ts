@@ -129,6 +129,7 @@ export class EmbeddedPublisher implements Publisher {
     if (transaction === undefined) return this.publish(message, sequenceId);
     return transaction.run(async () => {
       transaction.checkMayChange();
+      transaction.checkTopic(this.topic);
       return this.#publishRouted(message, sequenceId, transaction);
     });
   }

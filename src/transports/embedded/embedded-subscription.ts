@@ -119,6 +119,7 @@ export class EmbeddedSubscription implements Subscription {
   /** Atomic per topic. A failure on one topic prevents the whole commit. */
   #acknowledgeIn(transaction: OpenTransaction, ids: readonly MessageId[]): Promise<void> {
     return acknowledgingIn(transaction, () => {
+      for (const { topic } of this.#byAttachment(ids).keys()) transaction.checkTopic(topic);
       const links = [...this.#byAttachment(ids)].map(([one, own]) => [one.connectedLink(), own] as const);
       return links.map(
         ([link, own]) =>
@@ -139,6 +140,7 @@ export class EmbeddedSubscription implements Subscription {
     };
     if (transaction === undefined) return checkedLink().acknowledgeCumulative(id);
     return acknowledgingIn(transaction, () => {
+      transaction.checkTopic(this.#attachmentOf(id).topic);
       const link = checkedLink();
       return [(sending) => link.acknowledgeCumulativeIn(transaction, id, sending)];
     });

@@ -1,11 +1,12 @@
 // The standalone client for Pulsar's binary protocol. `WireTransport` adapts it to the runtime.
 import { isSchemaRejection } from '../../core/client/message-copies.js';
 import { EarlyMessages } from './consumer/early-messages.js';
-import { fullTopicName } from '../../core/message/topic-name.js';
+import { fullTopicName, isScalableTopic, withDomain } from '../../core/message/topic-name.js';
 import { redeliversSingly } from '../../core/message/subscription-spec.js';
 import type { Transaction, TransactionOptions } from '../../ports/transaction.js';
 import type { TransportObserver } from '../../ports/transport.js';
 import { ClusterInspector } from './cluster/cluster-inspector.js';
+import { lookupName } from './cluster/scalable-brokers.js';
 import { findEquivalentSchema } from './cluster/equivalent-schema.js';
 import { isTopicMissing, topicExists } from './cluster/missing-topic.js';
 import { DEFAULT_MAX_MESSAGE_BYTES } from './network/connection.js';
@@ -194,7 +195,10 @@ export class WireClient {
 
   /** Whether the topic does not exist and the broker would not create it. Creates nothing. */
   async isTopicMissing(topic: string): Promise<boolean> {
-    return isTopicMissing(this.#context, this.#resolveTopic(topic));
+    const full = this.#resolveTopic(topic);
+    const classic = isScalableTopic(full) ? withDomain('persistent', full) : full;
+    // The broker's policy for automatic creation covers both kinds of topic.
+    return (await isTopicMissing(this.#context, classic)) && (await this.inspector.segmentsOf(full)) === undefined;
   }
 
   /** See `Transport.backlogOf`. The binary protocol reports a backlog only to a consumer. @internal */
@@ -221,14 +225,14 @@ export class WireClient {
    */
   async newTransaction(options: TransactionOptions = {}): Promise<Transaction> {
     this.#checkOpen();
-    const { timeoutMs } = resolveTransactionOptions(options);
+    const resolved = resolveTransactionOptions(options);
     this.#resolveTopic('pulsar/system/transaction_coordinator_assign');
-    return this.#track(await this.#transactions.begin(timeoutMs, (ended) => void this.#open.delete(ended)));
+    return this.#track(await this.#transactions.begin(resolved, (ended) => void this.#open.delete(ended)));
   }
 
   /** @internal */
   checkOutcomeRepeats(topic: string, subscription: string): void {
-    this.#transactions.checkRepeats({ topic, subscription });
+    if (!isScalableTopic(topic)) this.#transactions.checkRepeats({ topic, subscription });
   }
 
   /** Aborts open transactions and closes all consumers, publishers, readers and connections. Idempotent. */
@@ -301,7 +305,7 @@ export class WireClient {
   /** Returns the topic's full name, and records it for finding a broker through an HTTP service URL. */
   #resolveTopic(topic: string): string {
     const full = fullTopicName(topic);
-    this.#context.pool.discovery?.note(full);
+    this.#context.pool.discovery?.note(isScalableTopic(full) ? lookupName(full) : full);
     return full;
   }
 
@@ -313,7 +317,8 @@ export class WireClient {
   /** A proxy reports the limit only on a connection to a broker. After a failure, the next producer or consumer learns it. */
   async #learnSizeLimit(topic: string): Promise<void> {
     const { pool, lookup } = this.#context;
-    if (pool.maxMessageBytes === undefined) await lookup.connectionFor(topic).catch(() => undefined);
+    if (pool.maxMessageBytes === undefined)
+      await lookup.connectionFor(isScalableTopic(topic) ? lookupName(topic) : topic).catch(() => undefined);
   }
 
   /** Tracks a new resource, or closes it if `close()` was called while it was opening. */

@@ -99,6 +99,11 @@ export class WireTransport implements Transport {
     return this.client.reader({ topic, start });
   }
 
+  /** @internal */
+  async hasScalableTopic(topic: string): Promise<boolean> {
+    return (await this.client.inspector.segmentsOf(topic)) !== undefined;
+  }
+
   supportsSchema(): boolean {
     return true;
   }

@@ -132,6 +132,7 @@ function plainScript(url: string): Script {
       peer.send('PARTITIONED_METADATA_RESPONSE', { requestId, partitions: 0, response: 0 }),
     LOOKUP: ({ requestId }, peer) =>
       peer.send('LOOKUP_RESPONSE', { requestId, response: 1, brokerServiceUrl: url, brokerServiceUrlTls: url }),
+    SCALABLE_TOPIC_LOOKUP: ({ watchId }, peer) => peer.send('SCALABLE_TOPIC_UPDATE', { watchId, layout: { epoch: 0 } }),
     GET_SCHEMA: ({ requestId }, peer) => peer.send('GET_SCHEMA_RESPONSE', { requestId }),
     PRODUCER: ({ requestId }, peer) => peer.send('PRODUCER_SUCCESS', { requestId, producerName: 'scripted-1' }),
     SEND: ({ producerId, sequenceId }, peer) =>

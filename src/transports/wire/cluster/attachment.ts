@@ -15,6 +15,8 @@ export interface AttachmentParts {
   /** Whether a reconnect error is permanent. If so, `failed` is called. */
   givesUp(error: unknown): boolean;
   failed(error: unknown): void;
+  /** Whether a permanent error is part of normal operation, and needs no warning. */
+  isExpected?(error: unknown): boolean;
   /** Set while the broker is silent, and from a loss until the next successful attempt. */
   readonly stall?: StallSlot | undefined;
   /** The connection of the attempt that has just succeeded. */
@@ -133,7 +135,8 @@ export class Attachment {
       if (this.#closed) return;
       const givesUp = this.#parts.givesUp(error);
       const next = givesUp ? '; this producer is closed, and a runtime opens a new one for its next publish' : '';
-      this.#options.logger?.warn(`${this.#parts.subject}: reconnect failed${next}`, { error, givesUp });
+      if (this.#parts.isExpected?.(error) !== true)
+        this.#options.logger?.warn(`${this.#parts.subject}: reconnect failed${next}`, { error, givesUp });
       if (givesUp) {
         this.#parts.stall?.clear();
         this.#parts.failed(error);

@@ -1,9 +1,14 @@
 // Questions about a cluster that create no topic, subscription or transaction, and access to its admin API.
 import { TransportError, toError } from '../../../core/base/errors.js';
-import { partitionName } from '../../../core/message/topic-name.js';
+import { isScalableTopic, partitionName } from '../../../core/message/topic-name.js';
 import { getJson, type HttpWrite } from '../network/broker-http.js';
 import { retryTransient } from '../network/retry-transient.js';
 import { hostPortText } from '../network/service-url.js';
+import { fetchLayout } from './layout-watch.js';
+import { mayHaveSegments } from './layouts.js';
+import { lookupName } from './scalable-brokers.js';
+import { scalableCoordinatorCount } from './scalable-coordinators.js';
+import { segmentsOf, type Segment } from './segments.js';
 import { isNotFound } from './missing-topic.js';
 import { COORDINATOR_TOPIC } from './transaction-coordinators.js';
 import type { WireContext } from './wire-context.js';
@@ -34,28 +39,46 @@ export class ClusterInspector {
 
   /** Connects once, without retries. @param topics needed to find a broker through an HTTP service URL. */
   async connect(topics: Iterable<string>): Promise<void> {
-    for (const topic of topics) this.#context.pool.discovery?.note(topic);
+    for (const topic of topics) this.#context.pool.discovery?.note(classicLookupName(topic));
     await this.#context.pool.toService();
   }
 
   /** Connects to the address that the topic's broker advertises. */
   async connectToOwner(topic: string): Promise<void> {
-    await retryTransient(() => this.#context.lookup.connectionFor(topic), this.#context.options);
+    await retryTransient(() => this.#context.lookup.connectionFor(classicLookupName(topic)), this.#context.options);
   }
 
   /** Undefined if the broker is too old to answer without creating the topic. @throws TransportError NOT_ALLOWED */
   async exists(topic: string): Promise<boolean | undefined> {
     const { pool, options } = this.#context;
-    pool.discovery?.note(topic);
+    pool.discovery?.note(classicLookupName(topic));
     const { features } = await retryTransient(() => pool.toService(), options);
+    if ((await this.segmentsOf(topic)) !== undefined) return true;
+    if (isScalableTopic(topic)) return false;
     if (features.supportsGetPartitionedMetadataWithoutAutoCreation !== true) return undefined;
     return (await this.#partitions(topic)) !== undefined;
+  }
+
+  /**
+   * The segments of a scalable topic, also under its classic name. Undefined for a classic or missing topic.
+   * @throws TransportError NOT_SUPPORTED for a `topic://` name on a broker without scalable topics.
+   */
+  async segmentsOf(topic: string): Promise<readonly Segment[] | undefined> {
+    const { pool, options } = this.#context;
+    if (!isScalableTopic(topic) && !(pool.hasScalableBroker && mayHaveSegments(topic))) return undefined;
+    pool.discovery?.note(classicLookupName(topic));
+    const layout = await retryTransient(() => fetchLayout(this.#context, topic), options);
+    return layout && segmentsOf(topic, layout);
   }
 
   /** Whether the broker would not create the topic again after a deletion. Always true for a partitioned topic. */
   async isAutoCreationOff(topic: string): Promise<boolean> {
     // For the name of a partition, the broker applies its auto-creation policy to the answer but creates nothing.
-    return isNotFound(await this.#context.pool.toService(), partitionName(topic, UNUSED_PARTITION), true);
+    return isNotFound(
+      await this.#context.pool.toService(),
+      partitionName(classicLookupName(topic), UNUSED_PARTITION),
+      true,
+    );
   }
 
   /** True only if the broker says so. Only the text of its answer tells a missing namespace from a missing topic. */
@@ -66,7 +89,8 @@ export class ClusterInspector {
     );
   }
 
-  async transactionCoordinators(): Promise<number> {
+  async transactionCoordinators(isScalable = false): Promise<number> {
+    if (isScalable) return retryTransient(() => scalableCoordinatorCount(this.#context), this.#context.options);
     return (await this.#partitions(COORDINATOR_TOPIC)) ?? 0;
   }
 
@@ -92,4 +116,9 @@ export class ClusterInspector {
       throw error;
     });
   }
+}
+
+/** Classic commands must not name a scalable topic. */
+function classicLookupName(topic: string): string {
+  return isScalableTopic(topic) ? lookupName(topic) : topic;
 }

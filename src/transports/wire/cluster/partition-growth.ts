@@ -1,6 +1,7 @@
 // Polls a partitioned topic for new partitions, with jitter.
 import { toError } from '../../../core/base/errors.js';
 import type { Timer } from '../../../ports/clock.js';
+import { withJitter } from '../network/retry-transient.js';
 import type { WireContext } from './wire-context.js';
 
 export interface PartitionGrowthParts {
@@ -57,9 +58,4 @@ export class PartitionGrowth {
     }
     this.#schedule();
   }
-}
-
-/** Adds ±10%, so that clients that started together do not poll together. */
-export function withJitter(everyMs: number, random: () => number): number {
-  return everyMs * (0.9 + 0.2 * random());
 }

@@ -5,7 +5,7 @@ import type { Timer } from '../../../ports/clock.js';
 import { StallSlot } from '../../../ports/stall-slot.js';
 import { Attachment } from './attachment.js';
 import type { Connection, WatcherListener } from '../network/connection.js';
-import { withJitter } from './partition-growth.js';
+import { withJitter } from '../network/retry-transient.js';
 import type { CommandBody } from '../protocol/commands.js';
 import { alreadyClosed, connectionLost } from '../network/server-errors.js';
 import type { PatternDomain, TopicPattern } from '../../../core/message/topic-pattern.js';

@@ -15,6 +15,8 @@ export interface TopicSource {
    * @throws TransportError
    */
   open(changed: (topics: readonly string[]) => void): Promise<readonly string[]>;
+  /** Stops looking up a named topic, because it is scalable. */
+  exclude?(topic: string): void;
   /** Stops change notifications. */
   close(): void;
 }
@@ -33,9 +35,10 @@ export async function partitionsOf(context: WireContext, topic: string): Promise
 
 export class NamedTopics implements TopicSource {
   readonly #context: WireContext;
-  readonly #names: readonly string[];
+  readonly text: string;
+  #names: readonly string[];
   readonly #intervals: Intervals;
-  readonly #growth: PartitionGrowth[] = [];
+  readonly #growth = new Map<string, PartitionGrowth>();
   readonly #topics = new Set<string>();
   #closed = false;
 
@@ -44,10 +47,7 @@ export class NamedTopics implements TopicSource {
     this.#context = context;
     this.#names = [...new Set(names)];
     this.#intervals = intervals;
-  }
-
-  get text(): string {
-    return this.#names.join(', ');
+    this.text = this.#names.join(', ');
   }
 
   async open(changed: (topics: readonly string[]) => void): Promise<readonly string[]> {
@@ -56,14 +56,19 @@ export class NamedTopics implements TopicSource {
     if (this.#closed) return [...this.#topics];
     for (const [index, name] of this.#names.entries()) {
       const count = (found[index] ?? []).filter((topic) => topic !== name).length;
-      if (count > 0) this.#growth.push(this.#watch(name, count, changed));
+      if (count > 0) this.#growth.set(name, this.#watch(name, count, changed));
     }
     return [...this.#topics];
   }
 
+  exclude(topic: string): void {
+    this.#names = this.#names.filter((name) => name !== topic);
+    this.#growth.get(topic)?.close();
+  }
+
   close(): void {
     this.#closed = true;
-    for (const growth of this.#growth) growth.close();
+    for (const growth of this.#growth.values()) growth.close();
   }
 
   #watch(topic: string, count: number, changed: (topics: readonly string[]) => void): PartitionGrowth {

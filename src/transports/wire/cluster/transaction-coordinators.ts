@@ -8,22 +8,26 @@ import { connectionLost } from '../network/server-errors.js';
 import { TRANSACTION_ACTIONS, transactionBits, type TransactionAction } from '../protocol/transaction-commands.js';
 import type { CoordinatorCalls } from '../../../transactions/open-transaction.js';
 import { outcomeUnknown, transactionsUnavailable } from '../../../transactions/transaction-errors.js';
+import { connectToScalableCoordinator, scalableCoordinatorCount } from './scalable-coordinators.js';
 import type { WireContext } from './wire-context.js';
 
 /** The broker that owns partition N of this topic runs coordinator N. */
 export const COORDINATOR_TOPIC = 'persistent://pulsar/system/transaction_coordinator_assign';
 /** Part of the broker's InvalidTxnStatus message. COMMITTING and ABORTING are already irreversible. */
-const NAMED_STATUS = /but it is in (COMMIT|ABORT)\w+ status/;
+const NAMED_STATUS = /but it is in (COMMIT|ABORT)\w+ status|is (COMMIT|ABORT)\w+, cannot transition/;
 
 export class TransactionCoordinators implements CoordinatorCalls {
   readonly #context: WireContext;
+  /** Undefined for the classic coordinators, whose commands omit the field. */
+  readonly #scalable: true | undefined;
   #count: number | undefined;
   /** Round-robin counter for new transactions. */
   #next = 0;
   readonly #connections = new Map<number, Promise<Connection>>();
 
-  constructor(context: WireContext) {
+  constructor(context: WireContext, kind: 'classic' | 'scalable' = 'classic') {
     this.#context = context;
+    this.#scalable = kind === 'scalable' || undefined;
   }
 
   /** Returns the coordinator for the next transaction. @throws TransportError TRANSACTIONS_UNAVAILABLE */
@@ -39,7 +43,11 @@ export class TransactionCoordinators implements CoordinatorCalls {
     const answer = await this.#request(tcId, (connection) => {
       // Starting before the request ensures that the local deadline expires before the broker's.
       deadlineMs = clock.now() + timeoutMs;
-      return connection.request('NEW_TXN', { tcId, txnTtlSeconds: timeoutMs }, `coordinator ${tcId}`);
+      return connection.request(
+        'NEW_TXN',
+        { tcId, txnTtlSeconds: timeoutMs, scalable: this.#scalable },
+        `coordinator ${tcId}`,
+      );
     });
     if (answer.name !== 'NEW_TXN_RESPONSE') throw unexpected('NEW_TXN', answer);
     const { txnidMostBits: mostBits = 0n, txnidLeastBits: leastBits = 0n } = answer.body;
@@ -53,6 +61,8 @@ export class TransactionCoordinators implements CoordinatorCalls {
   }
 
   async addSubscription(id: TransactionId, topic: string, subscription: string): Promise<void> {
+    // A segment registers itself with the transaction.
+    if (this.#scalable) return;
     const body = { ...transactionBits(id), subscription: [{ topic, subscription }] };
     const about = `${subscription} on ${topic} to transaction ${transactionText(id)}`;
     await this.#request(coordinatorOf(id), (connection) => connection.request('ADD_SUBSCRIPTION_TO_TXN', body, about));
@@ -98,14 +108,17 @@ export class TransactionCoordinators implements CoordinatorCalls {
   }
 
   #requestEnd(connection: Connection, id: TransactionId, action: TransactionAction): Promise<Command> {
-    const body = { ...transactionBits(id), txnAction: TRANSACTION_ACTIONS[action] };
+    const body = { ...transactionBits(id), txnAction: TRANSACTION_ACTIONS[action], scalable: this.#scalable };
     return connection.request('END_TXN', body, `transaction ${transactionText(id)}, ${action}`);
   }
 
   async #coordinatorCount(): Promise<number> {
     if (this.#count !== undefined) return this.#count;
     const { lookup, options } = this.#context;
-    const count = await retryTransient(() => lookup.partitionsNow(COORDINATOR_TOPIC), options).catch(asUnavailable);
+    const count = await retryTransient(
+      () => (this.#scalable ? scalableCoordinatorCount(this.#context) : lookup.partitionsNow(COORDINATOR_TOPIC)),
+      options,
+    ).catch(asUnavailable);
     if (count === 0)
       throw transactionsUnavailable(
         'the cluster has no transaction coordinators; set transactionCoordinatorEnabled=true on the brokers',
@@ -147,14 +160,20 @@ export class TransactionCoordinators implements CoordinatorCalls {
 
   /** A broker may not load its coordinator until a client connects to it. */
   async #connect(tcId: number): Promise<Connection> {
-    const connection = await this.#context.lookup.connectionFor(`${COORDINATOR_TOPIC}-partition-${tcId}`);
-    await connection.request('TC_CLIENT_CONNECT_REQUEST', { tcId }, `coordinator ${tcId}`).catch(asUnavailable);
+    const scalable = this.#scalable;
+    const connection = await (scalable
+      ? connectToScalableCoordinator(this.#context, tcId)
+      : this.#context.lookup.connectionFor(`${COORDINATOR_TOPIC}-partition-${tcId}`));
+    await connection
+      .request('TC_CLIENT_CONNECT_REQUEST', { tcId, scalable }, `coordinator ${tcId}`)
+      .catch(asUnavailable);
     return connection;
   }
 }
 
 function namedOutcome({ message }: TransportError): TransactionAction | undefined {
-  return NAMED_STATUS.exec(message)?.[1]?.toLowerCase() as TransactionAction | undefined;
+  const [, classic, scalable] = NAMED_STATUS.exec(message) ?? [];
+  return (classic ?? scalable)?.toLowerCase() as TransactionAction | undefined;
 }
 
 function coordinatorOf({ mostBits }: TransactionId): number {

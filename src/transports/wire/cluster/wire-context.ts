@@ -1,6 +1,7 @@
 // State shared by all producers and consumers of a client.
 import { TransportReports } from '../../../system/transport-reports.js';
 import { ConnectionPool } from '../network/connection-pool.js';
+import { Layouts } from './layouts.js';
 import { Lookup } from './lookup.js';
 import { Migrations } from './migrations.js';
 import type { RetryOptions } from '../network/retry-transient.js';
@@ -24,6 +25,7 @@ export interface WireContext {
   readonly reports: TransportReports;
   readonly pool: ConnectionPool;
   readonly lookup: Lookup;
+  readonly layouts: Layouts;
   readonly migrations: Migrations;
   /** The byte budget for unconfirmed messages across all publishers. */
   readonly pendingBytes: PendingBytes;
@@ -37,13 +39,11 @@ export function createWireContext(given: ResolvedWireOptions): WireContext {
   const pool = new ConnectionPool({ ...given, logger });
   const options = { ...given, logger, closed: pool.closed };
   let lastId = 0;
+  const access = { options, reports, pool, lookup: new Lookup(pool, options), nextId: () => ++lastId };
   return {
-    options,
-    reports,
-    pool,
-    lookup: new Lookup(pool, options),
+    ...access,
+    layouts: new Layouts(access),
     migrations: new Migrations(),
     pendingBytes: new PendingBytes(options.maxPendingBytes),
-    nextId: () => ++lastId,
   };
 }

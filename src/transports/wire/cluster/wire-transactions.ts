@@ -7,6 +7,7 @@ import { minutes } from '../../../core/base/options.js';
 import { endsWithin } from '../../../core/base/waits.js';
 import type { TransactionId } from '../../../core/message/transaction-id.js';
 import { OpenTransaction, type CoordinatorCalls } from '../../../transactions/open-transaction.js';
+import type { ResolvedTransactionOptions } from '../../../transactions/transaction-options.js';
 import { isPermanent, retryTransient, type RetryOptions } from '../network/retry-transient.js';
 import { alreadyClosed } from '../network/server-errors.js';
 import type { TransactionAction } from '../protocol/transaction-commands.js';
@@ -34,6 +35,7 @@ export class WireTransactions {
   readonly #context: WireContext;
   readonly #retries: RetryOptions;
   readonly #coordinators: TransactionCoordinators;
+  readonly #scalableCoordinators: TransactionCoordinators;
   readonly #participants: TransactionParticipants;
   readonly #guards: TransactionGuards;
   readonly #unconfirmedCommits = new Set<Promise<void>>();
@@ -46,6 +48,7 @@ export class WireTransactions {
     this.#context = context;
     this.#retries = { ...options, operationTimeoutMs: REPEAT_MS, reconnectMaxMs };
     this.#coordinators = new TransactionCoordinators(context);
+    this.#scalableCoordinators = new TransactionCoordinators(context, 'scalable');
     this.#participants = new TransactionParticipants(context, this.#retries);
     this.#secondAborts = new SecondAborts(this.#participants, options.clock);
     this.#guards = new TransactionGuards(
@@ -60,16 +63,21 @@ export class WireTransactions {
   /**
    * @throws TransportError TRANSACTIONS_UNAVAILABLE; CALL_TIMED_OUT, also if the coordinator has too many transactions.
    */
-  async begin(timeoutMs: number, forget: (ended: OpenTransaction) => void): Promise<OpenTransaction> {
+  async begin(
+    { timeoutMs, scalable }: ResolvedTransactionOptions,
+    forget: (ended: OpenTransaction) => void,
+  ): Promise<OpenTransaction> {
     const { clock, repeatTransactionOutcomes } = this.#context.options;
-    const tcId = await this.#coordinators.choose();
+    const coordinators = scalable ? this.#scalableCoordinators : this.#coordinators;
+    const tcId = await coordinators.choose();
     if (this.#closed) throw alreadyClosed('the wire client');
-    const repeats = repeatTransactionOutcomes && this.#participants.isAllowed;
+    // Segments read the outcome from the metadata store, so none can be skipped.
+    const repeats = !scalable && repeatTransactionOutcomes && this.#participants.isAllowed;
     const release = repeats ? await this.#guards.hold(tcId, timeoutMs + REPEAT_MS) : undefined;
     try {
-      const opened = await this.#coordinators.open(tcId, timeoutMs);
-      const coordinator = release ? this.#repeating({ ...opened, participants: [], release }) : this.#coordinators;
-      return new OpenTransaction({ ...opened, coordinator, place: this.#context, clock, timeoutMs, forget });
+      const opened = await coordinators.open(tcId, timeoutMs);
+      const coordinator = release ? this.#repeating({ ...opened, participants: [], release }) : coordinators;
+      return new OpenTransaction({ ...opened, coordinator, place: this.#context, clock, timeoutMs, scalable, forget });
     } catch (error) {
       release?.();
       throw error;

@@ -159,7 +159,7 @@ export class EntryIntake {
     // can lose a rewind that follows a delivery this closely, and would then never resend the entry.
     const resubscribes = spec.type !== 'shared';
     const shouldRedeliver =
-      topic.startsWith('persistent:') && this.#corruptEntries.arrivedCorrupt(position, !resubscribes);
+      !topic.startsWith('non-persistent:') && this.#corruptEntries.arrivedCorrupt(position, !resubscribes);
     if (!shouldRedeliver) return this.#cannotRead(arrival, reason);
     logger?.error(`${this.#unreadable.nameOf(position)} is corrupt and is requested again: ${reason}`);
     return resubscribes ? { kind: 'resubscribe' } : { kind: 'redeliver', entries: [position] };

@@ -131,6 +131,7 @@ export class FlowControl implements PrefetchControl {
   }
 
   #grantOrWithhold(consumer: TopicConsumer, adapted = 0): void {
+    if (consumer.isWithheld) return;
     consumer.grantUpTo(this.#rationing.withholds(consumer) ? 0 : Math.max(this.#prefetchPerTopic, adapted));
   }
 

@@ -53,7 +53,7 @@ export class StandaloneSurplus implements PrefetchWorker {
     for (const consumer of consumers.all()) {
       const { queued } = consumer;
       const keep = isPaused() ? 0 : Math.max(prefetch, takenInInterval * INTERVALS_TO_KEEP);
-      if (queued === 0 || queue.length - queued < keep || !consumer.topic.startsWith('persistent:')) continue;
+      if (queued === 0 || queue.length - queued < keep || consumer.topic.startsWith('non-persistent:')) continue;
       const taken = takenCount();
       if ((await consumer.unacknowledgedAtBroker()) !== queued) continue;
       await replace(consumer, () => {

@@ -58,6 +58,9 @@ const ID_IN_USE = 'is already present on the connection';
 export class TopicConsumer implements ConsumerListener {
   /** Full name, with its partition. */
   readonly topic: string;
+  /** Whether older segments must be drained before this one may request messages. */
+  isWithheld = false;
+  readonly #brokerName: string;
   readonly #context: WireContext;
   readonly #spec: ConsumerSpec;
   readonly #owner: ConsumerOwner;
@@ -91,14 +94,16 @@ export class TopicConsumer implements ConsumerListener {
   #endReached = false;
   #closed = false;
 
-  constructor(context: WireContext, topic: string, spec: ConsumerSpec, owner: ConsumerOwner) {
+  /** @param brokerName the name in commands, which differs for a segment. */
+  constructor(context: WireContext, topic: string, spec: ConsumerSpec, owner: ConsumerOwner, brokerName = topic) {
     this.topic = topic;
+    this.#brokerName = brokerName;
     this.#context = context;
     this.#spec = spec;
     this.#owner = owner;
     this.#id = context.nextId();
     this.#partition = partitionOf(topic);
-    this.#location = new TopicLocation(context, topic);
+    this.#location = new TopicLocation(context, brokerName);
     const { clock, logger, maxDecompressedBytes, encryption } = context.options;
     this.#arrivals = new EntryArrivals({
       ...{ topic, partition: this.#partition, acks: this.#entryAcks, clock, logger },
@@ -162,6 +167,11 @@ export class TopicConsumer implements ConsumerListener {
     return this.#connection !== undefined && !this.#seeks.isInFlight;
   }
 
+  /** Whether every acknowledgement has its receipt, and its transaction has ended. */
+  get isSettled(): boolean {
+    return this.#acks.isIdle && this.#transactionalAcks.isIdle;
+  }
+
   get roundTripMs(): number {
     return this.#acks.roundTripMs;
   }
@@ -177,7 +187,7 @@ export class TopicConsumer implements ConsumerListener {
     if (connection === undefined || this.#seeks.isInFlight || !this.#transactionalAcks.isIdle) return false;
     const generation = this.#generation;
     const consumerId = this.#context.nextId();
-    const body = subscribeBody(this.#spec, { topic, consumerId, consumerEpoch: this.#epoch });
+    const body = subscribeBody(this.#spec, { topic: this.#brokerName, consumerId, consumerEpoch: this.#epoch });
     const accepted = await connection.request('SUBSCRIBE', body, topic).catch(() => undefined);
     const isUnchanged = this.#generation === generation && this.canSettle && this.#acks.isIdle;
     if (accepted === undefined || !isUnchanged || !isAllowed()) {
@@ -364,6 +374,7 @@ export class TopicConsumer implements ConsumerListener {
 
   endReached(): void {
     this.#endReached = true;
+    if (this.#brokerName !== this.topic) return;
     this.#context.options.logger?.info(
       `subscription "${this.#spec.subscription}" reached the end of the terminated topic ${this.topic}`,
     );
@@ -420,7 +431,7 @@ export class TopicConsumer implements ConsumerListener {
     this.#endReached = false;
     connection.consumers.set(this.#id, this);
     try {
-      const parts = { topic: this.topic, consumerId: this.#id, consumerEpoch: this.#epoch };
+      const parts = { topic: this.#brokerName, consumerId: this.#id, consumerEpoch: this.#epoch };
       const response = connection.request('SUBSCRIBE', subscribeBody(spec, parts), this.topic);
       await this.#location.rejectIfMoved(response);
     } catch (error) {
@@ -491,7 +502,7 @@ export class TopicConsumer implements ConsumerListener {
   #createDispatchWatch(): DispatchWatch | undefined {
     const { type, subscription, startOf, readCompacted = false } = this.#spec;
     const { topic } = this;
-    if (redeliversSingly(type) || startOf !== undefined || readCompacted || !topic.startsWith('persistent:'))
+    if (redeliversSingly(type) || startOf !== undefined || readCompacted || topic.startsWith('non-persistent:'))
       return undefined;
     return new DispatchWatch(this.#context, {
       topic,
@@ -506,7 +517,7 @@ export class TopicConsumer implements ConsumerListener {
   /** Brokers limit unacknowledged messages only on Shared and Key_Shared subscriptions of persistent topics. */
   #watchUnacked(connection: Connection): void {
     const { type, subscription } = this.#spec;
-    if (!redeliversSingly(type) || !this.topic.startsWith('persistent:')) return;
+    if (!redeliversSingly(type) || this.topic.startsWith('non-persistent:')) return;
     this.#unackedWatch = new UnackedWatch(this.#context, {
       ...{ topic: this.topic, partition: this.#partition, subscription, consumerId: this.#id, connection },
       isStarved: () => this.#permits.areAvailable && this.#permits.queued === 0,

@@ -23,7 +23,7 @@ export interface TopicConsumersParts {
   /** @param isNewPartition whether other partitions of the topic are already being consumed. */
   readonly create: (topic: string, isNewPartition: boolean) => TopicConsumer;
   /** Whether to skip a topic that was deleted after it was listed. */
-  readonly skipsMissing: boolean;
+  readonly skipsMissing: (topic: string) => boolean;
   /** Called when a consumer is added after the initial ones. */
   readonly onAdded: (consumer: TopicConsumer) => void;
   /** Called after the consumer of a removed topic has closed. */
@@ -136,7 +136,8 @@ export class TopicConsumers {
       } catch (error) {
         this.#byTopic.delete(topic);
         await consumer.close();
-        if (this.#parts.skipsMissing && error instanceof TransportError && error.code === 'TOPIC_NOT_FOUND') return;
+        if (this.#parts.skipsMissing(topic) && error instanceof TransportError && error.code === 'TOPIC_NOT_FOUND')
+          return;
         throw error;
       }
     });

@@ -14,6 +14,7 @@ import { isSubscriptionBlocked } from '../cluster/admin-stats.js';
 import type { Connection } from '../network/connection.js';
 import { requestLastMessage } from './last-message.js';
 import type { WireContext } from '../cluster/wire-context.js';
+import { isSegmentPart } from '../../../core/message/topic-name.js';
 
 /** Two intervals plus the runtime's grace period stay below 10 s. */
 const CHECK_INTERVAL_MS = 1_500;
@@ -155,11 +156,11 @@ export class UnackedWatch {
       this.#parts.permitsLost(permits);
   }
 
-  /** Undefined if the admin API is not configured or fails. */
+  /** Undefined if the admin API is not configured or fails, and for a segment. */
   async #queryAdminApi(): Promise<boolean | undefined> {
     const { options } = this.#context;
     const { adminUrl } = options;
-    if (adminUrl === undefined || this.#closed) return undefined;
+    if (adminUrl === undefined || this.#closed || isSegmentPart(this.#parts.topic)) return undefined;
     const request = (this.#adminRequest = new AbortController());
     const timeout = options.clock.setTimer(options.requestTimeoutMs, () => request.abort());
     try {

@@ -9,7 +9,7 @@ import type {
   SubscriptionSpec,
   SubscriptionType,
 } from '../../../core/message/subscription-spec.js';
-import { fullTopicName } from '../../../core/message/topic-name.js';
+import { fullTopicName, isScalableTopic } from '../../../core/message/topic-name.js';
 import { MIN_ACK_TIMEOUT_MS } from '../../../redelivery/ack-timeout-tracker.js';
 import { checkShownProperties, checkUpdateMs, shownProperties, updateMs } from '../cluster/attachment-options.js';
 import { DEFAULT_CHUNK_LIMITS, type ChunkLimits } from '../../../chunks/chunk.js';
@@ -26,6 +26,7 @@ import {
 import { checkSchema, schemaData, type WireSchema } from '../cluster/topic-schema.js';
 import type { Intervals } from '../cluster/topic-source.js';
 import type { SchemaInfo } from '../../../core/message/schema-info.js';
+import { checkScalableConsumer } from '../../../core/message/scalable-topic-options.js';
 
 export interface WireSubscribeOptions extends ConsumerOptions {
   /** One or more short or full topic names. Set either this or `pattern`. */
@@ -272,6 +273,8 @@ function resolve(options: WireSubscribeOptions, random: () => number, extra: Ext
   });
   const { subscription, type, initialPosition, prefetch, consumerName } = all;
   const topics = (options.topics ?? []).map((topic) => fullTopicName(topic));
+  if (topics.some(isScalableTopic)) checkScalableConsumer(options, objectCheck);
+  objectCheck.throwIfAny();
   const properties = shownProperties(options.properties);
   // A pattern subscription must not recreate a deleted topic.
   const createTopics = pattern === undefined ? undefined : false;

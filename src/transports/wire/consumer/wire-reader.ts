@@ -51,12 +51,18 @@ export class WireReader {
     if (typeof start === 'object' && !(start instanceof Date)) {
       positions.set(topic, { from: 'message', id: { ...start, topic }, inclusive });
     }
-    const spec: ConsumerSpec = { ...options.spec, startOf: (name) => startOf(positions.get(name), start) };
+    // Partitions and segments that appear later hold only new messages.
+    let isPositioned = false;
+    const spec: ConsumerSpec = {
+      ...options.spec,
+      startOf: (name) => startOf(positions.get(name), isPositioned ? 'earliest' : start),
+    };
     const source = new NamedTopics(context, [topic], options);
     const subscription = await WireSubscription.open(context, spec, { source, forget: () => undefined, paused: true });
     const reader = new WireReader(subscription, positions, forget);
     try {
       await reader.#begin(options);
+      isPositioned = true;
     } catch (error) {
       await reader.close();
       throw error;

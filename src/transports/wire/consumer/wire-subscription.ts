@@ -1,4 +1,4 @@
-// Implements the Subscription port with one consumer per topic or partition and a shared receive queue.
+// Implements the Subscription port with one consumer per topic, partition or segment and a shared receive queue.
 import type { PrefetchControl } from '../../../ports/prefetch-control.js';
 import { PulseworkError, TransportError, toError } from '../../../core/base/errors.js';
 import type { ReceivedMessage } from '../../../core/message/message.js';
@@ -30,6 +30,9 @@ import { acknowledgingIn } from '../../../transactions/acknowledging-in.js';
 import { transactionOf, type OpenTransaction } from '../../../transactions/open-transaction.js';
 import type { InTransaction } from '../../../ports/transaction.js';
 import type { WireContext } from '../cluster/wire-context.js';
+import { isSegmentPart } from '../../../core/message/topic-name.js';
+import { SegmentSource } from '../cluster/segment-source.js';
+import { SegmentGate } from './segment-gate.js';
 
 /** Dependencies and initial state of a subscription. */
 export interface WireSubscriptionParts {
@@ -59,6 +62,8 @@ export class WireSubscription implements Subscription {
   #watch: MessageWatch | undefined;
   readonly #flow: FlowControl;
   readonly #backlog: BacklogPoller;
+  readonly #source: SegmentSource;
+  readonly #gate: SegmentGate;
   #isOpen = false;
   #closed = false;
   /** Identifies the client whose transactions this subscription accepts. */
@@ -75,19 +80,33 @@ export class WireSubscription implements Subscription {
       stateChanged: ({ state }) => this.#stateChanged(state),
       isOpen: () => this.#isOpen,
     };
-    // A new partition holds only new messages, so read it from the start regardless of `initialPosition`.
-    const newPartitionSpec: ConsumerSpec = { ...spec, initialPosition: 'earliest' };
+    this.#source = new SegmentSource(context, parts.source, {
+      topics: spec.topics,
+      subscription: spec.subscription,
+      isDurable: spec.startOf === undefined,
+      isTransactional: spec.transactionalAcks === true,
+      createsTopics: spec.createTopics !== false,
+    });
     const consumers: TopicConsumersParts = {
       subject: `subscription "${spec.subscription}" on ${parts.source.text}`,
       stall: new StallSlot(context.reports, { kind: 'connection', subscription: spec.subscription }),
-      create: (topic, isNewPartition) =>
-        new TopicConsumer(context, topic, isNewPartition ? newPartitionSpec : spec, owner),
-      skipsMissing: spec.createTopics === false,
+      create: (topic, isNewPartition) => this.#createConsumer(topic, isNewPartition, owner),
+      skipsMissing: (topic) => {
+        const segment = this.#source.segment(topic);
+        // A sealed segment may have been removed just now. If it stays in the layout, a later attempt reports it.
+        return segment === undefined ? spec.createTopics === false : segment.isSealed && !this.#isOpen;
+      },
       onAdded: (consumer) => this.#flow.grant(consumer),
       onRemoved: (consumer) => this.#consumerRemoved(consumer),
     };
     this.#consumers = new TopicConsumers(consumers, context.options);
     this.#flow = new FlowControl(spec, this.#consumers, this.#queue, context.options.clock);
+    this.#gate = new SegmentGate(context, spec, {
+      source: this.#source,
+      consumers: this.#consumers,
+      onReleased: (consumer) => this.#flow.grant(consumer),
+      onFinished: () => this.#topicsChanged(),
+    });
     this.#backlog = new BacklogPoller(context.options.clock, () => this.#consumers.all());
     this.#flow.setPaused(parts.paused === true);
   }
@@ -105,15 +124,37 @@ export class WireSubscription implements Subscription {
   }
 
   async #open(): Promise<void> {
-    let latest: readonly string[] | undefined;
-    const topics = await this.#parts.source.open((changed) => {
-      if (this.#isOpen) this.#consumers.setTopics(changed);
-      else latest = changed;
-    });
+    const topics = await this.#source.open(() => this.#topicsChanged());
     await this.#consumers.open(topics);
+    await this.#source.register();
+    await this.#gate.checkTransactions();
     this.#isOpen = true;
     this.#flow.grantAll();
-    if (latest !== undefined) this.#consumers.setTopics(latest);
+    this.#topicsChanged();
+  }
+
+  #topicsChanged(): void {
+    if (!this.#isOpen || this.#closed) return;
+    this.#gate.update();
+    this.#consumers.setTopics(this.#source.topics().filter((topic) => !this.#gate.isFinished(topic)));
+  }
+
+  /** A new partition or segment holds only new messages, so it is read from the start regardless of `initialPosition`. */
+  #createConsumer(topic: string, isNewPartition: boolean, owner: ConsumerOwner): TopicConsumer {
+    const segment = this.#source.segment(topic);
+    // A migration gives the new segments no cursors, not even for existing subscriptions.
+    const followsMigration =
+      segment?.isLegacy === false && this.#source.layoutOf(topic).some(({ isLegacy }) => isLegacy);
+    const isNew = isNewPartition || followsMigration || (segment !== undefined && this.#isOpen);
+    const spec: ConsumerSpec = {
+      ...this.#spec,
+      ...(isNew && { initialPosition: 'earliest' }),
+      // The broker creates the storage of a listed segment on first use.
+      ...(segment !== undefined && { createTopics: !segment.isLegacy }),
+    };
+    const consumer = new TopicConsumer(this.#context, topic, spec, owner, segment?.brokerName);
+    consumer.isWithheld = this.#gate.withholds(topic);
+    return consumer;
   }
 
   receive(signal: AbortSignal): Promise<ReceivedMessage | undefined> {
@@ -140,7 +181,14 @@ export class WireSubscription implements Subscription {
       const receipts = [...byConsumer].map(([consumer, consumerIds]) => consumer.acknowledge(consumerIds));
       return Promise.all(receipts).then(() => undefined);
     } catch (error) {
-      return Promise.reject(toError(error));
+      const isRemoved = error instanceof TransportError && error.code === 'TOPIC_NOT_FOUND';
+      // A drained segment has no consumer, and all its messages are acknowledged already.
+      const remaining = isRemoved
+        ? ids.filter(({ topic }) => !isSegmentPart(topic) || !this.#consumers.wasRemoved(topic))
+        : ids;
+      return !isRemoved || remaining.length === ids.length
+        ? Promise.reject(toError(error))
+        : this.acknowledge(remaining);
     }
   }
 
@@ -273,7 +321,8 @@ export class WireSubscription implements Subscription {
   /** Whether all topics are terminated and fully acknowledged, so that no more messages will arrive. */
   hasReachedEnd(): boolean {
     const consumers = this.#consumers.all();
-    return consumers.length > 0 && consumers.every((consumer) => consumer.hasReachedEnd);
+    const isScalable = this.#source.layouts().length > 0;
+    return !isScalable && consumers.length > 0 && consumers.every((consumer) => consumer.hasReachedEnd);
   }
 
   /** The current state of each topic, as first reported by `onState`. */
@@ -305,7 +354,8 @@ export class WireSubscription implements Subscription {
     this.#flow.close();
     this.#backlog.close();
     this.#parts.forget(this);
-    this.#parts.source.close();
+    this.#source.close();
+    this.#gate.close();
     this.#suspensions.close();
     await this.#consumers.close();
   }
@@ -368,7 +418,8 @@ export class WireSubscription implements Subscription {
 
   #consumerRemoved(consumer: TopicConsumer): void {
     this.#dropQueued(consumer, () => true);
-    this.#listener.notify({ ...consumer.state, state: 'lost' });
+    const isSegment = this.#source.layoutOf(consumer.topic).length > 0;
+    this.#listener.notify({ ...consumer.state, state: 'lost', ...(isSegment && { isFinished: true }) });
     if (!this.#closed) this.#flow.grantAll();
   }
 
@@ -417,6 +468,11 @@ export class WireSubscription implements Subscription {
 
   #consumersToSeek(to: SeekTarget): readonly TopicConsumer[] {
     this.#checkOpen();
+    if (this.#spec.startOf === undefined && this.#source.layouts().length > 0) {
+      const remedy = 'stop the workers and move the subscription with the admin API';
+      const text = `subscription "${this.#spec.subscription}" cannot seek on a scalable topic; ${remedy}`;
+      throw new TransportError('NOT_SUPPORTED', text, { retriable: false });
+    }
     return seeksMessage(to) ? [this.#consumerOf(to)] : this.#consumers.all();
   }
 

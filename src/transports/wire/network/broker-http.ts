@@ -26,7 +26,9 @@ export interface HttpWrite {
 /** A full topic name as a part of a URL. */
 export function topicPath(topic: string): string {
   const [domain = '', tenant = '', namespace = '', ...name] = topic.replace('://', '/').split('/');
-  return [domain, tenant, namespace, name.join('/')].map(encodeURIComponent).join('/');
+  return [domain === 'topic' ? 'scalable' : domain, tenant, namespace, name.join('/')]
+    .map(encodeURIComponent)
+    .join('/');
 }
 
 /**

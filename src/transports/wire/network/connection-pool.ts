@@ -33,6 +33,9 @@ export class ConnectionPool {
   /** The connection to the broker that each HTTP host named, until it closes. */
   readonly #discovered = new Map<HostPort, Promise<Connection>>();
   #maxMessageBytes: number | undefined;
+  #hasScalableBroker = false;
+  /** Called when `hasScalableBroker` becomes true. */
+  onScalableBroker: (() => void) | undefined;
 
   constructor(options: ResolvedWireOptions) {
     this.#options = options;
@@ -45,6 +48,11 @@ export class ConnectionPool {
   /** The message size limit that a broker reported last, if any. */
   get maxMessageBytes(): number | undefined {
     return this.#maxMessageBytes;
+  }
+
+  /** Whether any broker so far has advertised scalable topics. */
+  get hasScalableBroker(): boolean {
+    return this.#hasScalableBroker;
   }
 
   /** A connection to one of the hosts of the service URL. @throws TransportError, see `HostRotation`. */
@@ -145,6 +153,10 @@ export class ConnectionPool {
       this.#opening.delete(abort);
     }
     this.#maxMessageBytes = connection.maxMessageBytes ?? this.#maxMessageBytes;
+    if (connection.features.supportsScalableTopics === true && !this.#hasScalableBroker) {
+      this.#hasScalableBroker = true;
+      this.onScalableBroker?.();
+    }
     return connection;
   }
 

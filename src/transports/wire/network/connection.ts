@@ -58,6 +58,13 @@ export interface WatcherListener {
   detached(reason: Error): void;
 }
 
+/** Broker events for a watch of a scalable topic's layout, or of its transaction coordinators. */
+export interface ScalableWatchListener {
+  updated(update: CommandBody<'SCALABLE_TOPIC_UPDATE'> & CommandBody<'WATCH_TC_ASSIGNMENTS_UPDATE'>): void;
+  /** The connection was lost, which ends the watch. */
+  detached(reason: Error): void;
+}
+
 type BodyWithoutRequestId<N extends CommandName> = Omit<CommandBody<N>, 'requestId'>;
 type RequestName = { [N in CommandName]: CommandBody<N> extends { requestId: RequestId } ? N : never }[CommandName];
 
@@ -87,7 +94,10 @@ export class Connection {
   readonly producers = new Map<number, ProducerListener>();
   readonly consumers = new Map<number, ConsumerListener>();
   readonly watchers = new Map<number, WatcherListener>();
+  readonly scalableWatches = new Map<number, ScalableWatchListener>();
   readonly silence: SilenceWatch;
+  /** Set by the handshake. */
+  serverVersion = '';
   #hasAnswered = false;
   #features: BrokerFeatures = {};
   #maxMessageBytes: number | undefined;
@@ -118,6 +128,8 @@ export class Connection {
     TOPIC_MIGRATED: (migration) => this.#migrated(migration),
     PRODUCER_SUCCESS: (answer) => this.#onProducerSuccess(answer),
     WATCH_TOPIC_UPDATE: (update) => this.watchers.get(update.watcherId)?.topicsChanged(update),
+    SCALABLE_TOPIC_UPDATE: (update) => this.scalableWatches.get(update.watchId)?.updated(update),
+    WATCH_TC_ASSIGNMENTS_UPDATE: (update) => this.scalableWatches.get(update.watchId)?.updated(update),
     REACHED_END_OF_TOPIC: ({ consumerId }) => this.consumers.get(consumerId)?.endReached(),
     ERROR: (error) => this.#onError(error),
   };
@@ -153,9 +165,10 @@ export class Connection {
     return this.#features;
   }
 
-  /** Whether both the broker and the client options allow NEGATIVE_ACK. */
+  /** Whether both the broker and the client options allow NEGATIVE_ACK. Scalable topics use its number for another command. */
   get supportsOrderedNegativeAck(): boolean {
-    return this.#options.experimentalOrderedNegativeAck && this.#features.supportsKeyOrderedNegativeAck === true;
+    const { supportsKeyOrderedNegativeAck = false, supportsScalableTopics = false } = this.#features;
+    return this.#options.experimentalOrderedNegativeAck && supportsKeyOrderedNegativeAck && !supportsScalableTopics;
   }
 
   /** @throws TransportError if the handshake is rejected or times out. The connection is then closed. */
@@ -247,10 +260,10 @@ export class Connection {
     this.#closing.abort();
     this.#socket.destroySoon();
     this.#requests.failAll(asTransient(reason));
-    const { producers, consumers, watchers } = this;
-    for (const listener of [...producers.values(), ...consumers.values(), ...watchers.values()])
+    const tables = [this.producers, this.consumers, this.watchers, this.scalableWatches];
+    for (const listener of tables.flatMap((table) => Array.from<Pick<WatcherListener, 'detached'>>(table.values())))
       listener.detached(reason);
-    for (const listeners of [producers, consumers, watchers]) listeners.clear();
+    for (const table of tables) table.clear();
     this.#resolveClosed(reason);
   }
 
@@ -266,6 +279,7 @@ export class Connection {
 
   #established(answer: CommandBody<'CONNECTED'>): void {
     this.#maxMessageBytes = answer.maxMessageSize;
+    this.serverVersion = answer.serverVersion;
     this.#features = answer.featureFlags ?? {};
     this.#reader.maxFrameBytes = (answer.maxMessageSize ?? DEFAULT_MAX_MESSAGE_BYTES) + FRAME_MARGIN_BYTES;
     if ((answer.protocolVersion ?? 0) < 1) return; // Version 0 has no PING.

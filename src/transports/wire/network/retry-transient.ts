@@ -18,6 +18,11 @@ export function reconnectWaits(options: ResolvedWireOptions): (failures: number)
   return (failures) => backoff(failures - 1, random);
 }
 
+/** Adds ±10%, so that clients that started together do not poll together. */
+export function withJitter(everyMs: number, random: () => number): number {
+  return everyMs * (0.9 + 0.2 * random());
+}
+
 export function isPermanent(error: unknown): boolean {
   return !(error instanceof TransportError && error.retriable);
 }

@@ -16,6 +16,8 @@ import type { Compression, KeyValue } from '../protocol/message-metadata.js';
 import type { SchemaData } from '../protocol/schema-commands.js';
 import { checkSchema, schemaData, type WireSchema } from '../cluster/topic-schema.js';
 import type { SchemaInfo } from '../../../core/message/schema-info.js';
+import { isScalableTopic } from '../../../core/message/topic-name.js';
+import { checkScalableProducer } from '../../../core/message/scalable-topic-options.js';
 
 /** Controls how messages published close together are combined into one entry. */
 export interface BatchingOptions {
@@ -185,6 +187,7 @@ export function resolvePublisherOptions(topic: string, options: WirePublisherOpt
   checkUpdateMs('partitionsUpdateMs', options.partitionsUpdateMs, check);
   if (options.batching !== false) checkBatching('batching', options.batching, check);
   checkChunking(topic, options, check);
+  if (isScalableTopic(topic)) checkScalable(options, check);
   if (options.chunking === true && options.batching !== false)
     check.problem('"chunking" needs "batching: false": a chunk is never part of a batch');
   check.throwIfAny();
@@ -205,6 +208,12 @@ export function resolvePublisherOptions(topic: string, options: WirePublisherOpt
     schema: schemaData(options.schema),
     partitionsUpdateMs: updateMs(options.partitionsUpdateMs),
   };
+}
+
+function checkScalable(options: WirePublisherOptions, check: OptionChecker): void {
+  checkScalableProducer(options, check);
+  if (typeof options.routing === 'function')
+    check.problem('a scalable topic routes keys by its own hash; remove "routing"');
 }
 
 function resolvedBatching(options: BatchingOptions): ResolvedBatching {

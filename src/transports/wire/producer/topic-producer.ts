@@ -62,6 +62,7 @@ export interface TopicProducerParts {
 export class TopicProducer implements ProducerListener {
   /** Full name, with its partition. */
   readonly topic: string;
+  readonly #brokerName: string;
   readonly #context: WireContext;
   readonly #parts: TopicProducerParts;
   readonly #id: number;
@@ -96,13 +97,15 @@ export class TopicProducer implements ProducerListener {
   /** The error that stopped this producer permanently. */
   #fatalError: Error | undefined;
 
-  constructor(context: WireContext, topic: string, parts: TopicProducerParts) {
+  /** @param brokerName the name in commands, which differs for a segment. */
+  constructor(context: WireContext, topic: string, parts: TopicProducerParts, brokerName = topic) {
     this.topic = topic;
+    this.#brokerName = brokerName;
     this.#context = context;
     this.#parts = parts;
     this.#id = context.nextId();
     this.#partition = partitionOf(topic);
-    this.#location = new TopicLocation(context, topic);
+    this.#location = new TopicLocation(context, brokerName);
     this.#stall = new StallSlot(context.reports, { kind: 'publish', topic });
     this.#name = parts.options.producerName;
     this.#byKey = parts.options.batching?.byKey === true;
@@ -115,6 +118,8 @@ export class TopicProducer implements ProducerListener {
       stall: this.#stall,
       connection: () => this.#connection,
       givesUp: (error: unknown) => error instanceof TransportError && !error.retriable,
+      isExpected: (error: unknown) =>
+        brokerName !== topic && error instanceof TransportError && error.code === 'TOPIC_TERMINATED',
       failed: (error: unknown) => this.#rejected(error as TransportError),
     };
     this.#attachment = new Attachment(attachmentParts, context.options);
@@ -171,6 +176,12 @@ export class TopicProducer implements ProducerListener {
   /** Sends the open batches. */
   flush(): void {
     this.#batcher.flush();
+  }
+
+  /** Sends the open batches, and resolves once every message is stored or has failed. */
+  drain(): Promise<void> {
+    this.flush();
+    return this.#pending.empty();
   }
 
   receipt({ sequenceId, messageId }: CommandBody<'SEND_RECEIPT'>): void {
@@ -332,7 +343,7 @@ export class TopicProducer implements ProducerListener {
   async #register(connection: Connection): Promise<void> {
     const { producerName: configuredName, initialSubscription, accessMode, properties, schema } = this.#parts.options;
     const body = {
-      topic: this.topic,
+      topic: this.#brokerName,
       producerId: this.#id,
       producerName: this.#name,
       userProvidedProducerName: configuredName !== undefined,

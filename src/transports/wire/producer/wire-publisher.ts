@@ -1,4 +1,4 @@
-// Implements the Publisher port with one producer per partition, routing and backpressure.
+// Implements the Publisher port with one producer per partition or segment, routing and backpressure.
 import { toError } from '../../../core/base/errors.js';
 import type { EncodedMessage } from '../../../core/message/message.js';
 import { publishProblem } from '../../../core/message/message-checks.js';
@@ -20,6 +20,9 @@ import { transactionOf, type OpenTransaction } from '../../../transactions/open-
 import type { InTransaction } from '../../../ports/transaction.js';
 import { TransactionGate } from './transaction-gate.js';
 import type { WireContext } from '../cluster/wire-context.js';
+import { mayHaveSegments, type LayoutHandle } from '../cluster/layouts.js';
+import { SubscriptionRegistration } from '../cluster/subscription-registration.js';
+import { SegmentRouter } from './segment-router.js';
 
 export interface WirePublisherParts {
   readonly options: ResolvedPublisherOptions;
@@ -39,6 +42,11 @@ export class WirePublisher implements Publisher {
   readonly #capacity: PublishCapacity;
   readonly #gates = new Map<TopicProducer, TransactionGate>();
   #growth: PartitionGrowth | undefined;
+  #layout: LayoutHandle | undefined;
+  /** Replaces `#producers` if the topic is scalable, or once it is migrated. */
+  #segments: SegmentRouter | undefined;
+  #registration: SubscriptionRegistration | undefined;
+  #isOpen = false;
   #lastSequenceId = -1;
   #closed = false;
 
@@ -59,11 +67,56 @@ export class WirePublisher implements Publisher {
 
   /** @param topic full name. @throws TransportError */
   static async open(context: WireContext, topic: string, parts: WirePublisherParts): Promise<WirePublisher> {
-    const count = partitionOf(topic) >= 0 ? 0 : await context.lookup.partitions(topic);
     const publisher = new WirePublisher(context, topic, await codecOf(parts.options.compression), parts);
-    await publisher.#take(partitionNames(topic, count));
-    publisher.#follow(count);
+    try {
+      await publisher.#open();
+    } catch (error) {
+      await publisher.close();
+      throw error;
+    }
     return publisher;
+  }
+
+  async #open(): Promise<void> {
+    const { topic } = this;
+    if (mayHaveSegments(topic)) this.#layout = this.#context.layouts.watch(topic, true, () => this.#layoutChanged());
+    await this.#layout?.opened;
+    const isScalable = this.#layout?.segments() !== undefined;
+    if (!isScalable) {
+      const count = partitionOf(topic) >= 0 ? 0 : await this.#context.lookup.partitions(topic);
+      await this.#take(partitionNames(topic, count));
+      this.#follow(count);
+    }
+    this.#isOpen = true;
+    this.#layoutChanged();
+    if (this.#segments === undefined) return;
+    await this.#segments.opened();
+    const { initialSubscription } = this.#parts.options;
+    if (initialSubscription !== undefined)
+      this.#registration = new SubscriptionRegistration(this.#context, topic, initialSubscription);
+    await this.#registration?.open();
+    this.#lastSequenceId = Math.max(
+      this.#lastSequenceId,
+      ...this.#segments.producers.map((producer) => producer.lastSequenceId),
+    );
+  }
+
+  #layoutChanged(): void {
+    if (this.#segments !== undefined) return this.#segments.layoutChanged();
+    if (!this.#isOpen || this.#closed || this.#layout?.segments() === undefined) return;
+    this.#growth?.close();
+    this.#segments = new SegmentRouter(this.#context, this.topic, this.#layout, this.#producerParts);
+    if (this.#producers.length > 0) void this.#segments.startAfter(this.#retireClassicProducers());
+  }
+
+  async #retireClassicProducers(): Promise<void> {
+    await Promise.all([...this.#gates.values()].map((gate) => gate.empty()));
+    await Promise.all(this.#producers.map((producer) => producer.drain()));
+    for (const producer of this.#producers) void producer.close();
+  }
+
+  get #currentProducers(): readonly TopicProducer[] {
+    return this.#segments?.producers ?? this.#producers;
   }
 
   /** Opens producers for new partitions. If one fails, all of them are closed. */
@@ -145,9 +198,9 @@ export class WirePublisher implements Publisher {
     return messageTooLarge(this.topic, payload.length, limit);
   }
 
-  /** Full names of the topics it publishes to: the topic itself, or its partitions. */
+  /** Full names of the topics it publishes to: the topic itself, its partitions, or its active segments. */
   topics(): readonly string[] {
-    return this.#producers.map(({ topic }) => topic);
+    return this.#currentProducers.map(({ topic }) => topic);
   }
 
   /**
@@ -155,12 +208,12 @@ export class WirePublisher implements Publisher {
    * partition's.
    */
   get producerName(): string {
-    return this.#producers[0]?.name ?? '';
+    return this.#currentProducers[0]?.name ?? '';
   }
 
   /** Sends all open batches immediately. */
   flush(): void {
-    for (const producer of this.#producers) producer.flush();
+    for (const producer of this.#currentProducers) producer.flush();
   }
 
   /**
@@ -173,13 +226,18 @@ export class WirePublisher implements Publisher {
     this.#growth?.close();
     this.#capacity.close(alreadyClosed(`publisher of "${this.topic}"`));
     await Promise.all([...this.#gates.values()].map((gate) => gate.empty()));
-    await Promise.all(this.#producers.map((producer) => producer.close()));
+    await Promise.all([this.#segments?.close(), ...this.#producers.map((producer) => producer.close())]);
+    this.#layout?.close();
+    this.#registration?.close();
     this.#parts.forget(this);
   }
 
   #admitted(message: PendingMessage): Promise<MessageId> {
     let producer: TopicProducer;
     try {
+      message.transaction?.checkTopic(this.#currentProducers[0]?.topic ?? this.topic);
+      // The coordinators of scalable topics need no registration, and therefore no gate.
+      if (this.#segments !== undefined) return this.#segments.publish(message);
       producer = this.#routing.partitionFor(message.message);
     } catch (error) {
       const failure = error as Error;

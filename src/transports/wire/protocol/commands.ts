@@ -1,7 +1,8 @@
-// The supported commands of Pulsar's binary protocol (4.0). A command's type is also the field number of its body.
+// The supported commands of Pulsar's binary protocol (5.0). A command's type is also the field number of its body.
 import { COMMANDS_ON_CONNECTION } from './connection-commands.js';
 import type { Decoded } from './message-type.js';
 import { COMMANDS_ON_NAMESPACE } from './namespace-commands.js';
+import { COMMANDS_ON_SCALABLE_TOPIC } from './scalable-commands.js';
 import { COMMANDS_ON_SCHEMA } from './schema-commands.js';
 import { COMMANDS_ON_TOPIC } from './topic-commands.js';
 import { COMMANDS_ON_TRANSACTIONS } from './transaction-commands.js';
@@ -11,6 +12,7 @@ export const COMMANDS = {
   ...COMMANDS_ON_TOPIC,
   ...COMMANDS_ON_NAMESPACE,
   ...COMMANDS_ON_SCHEMA,
+  ...COMMANDS_ON_SCALABLE_TOPIC,
   ...COMMANDS_ON_TRANSACTIONS,
 } as const;
 

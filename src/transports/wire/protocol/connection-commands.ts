@@ -3,12 +3,17 @@ import { bool, bytes, int32, messageType, optional, repeated, required, string, 
 import { KEY_VALUE } from './message-metadata.js';
 import { requestId } from './request-id.js';
 
+/** The `serverVersion` of `pulsework dev`. */
+export const DEVELOPMENT_SERVER_VERSION = 'Pulsework development broker';
+
 const FEATURE_FLAGS = messageType('FeatureFlags', {
   supportsAuthRefresh: optional(1, bool),
   supportsBrokerEntryMetadata: optional(2, bool),
   supportsPartialProducer: optional(3, bool),
   supportsTopicWatchers: optional(4, bool),
   supportsGetPartitionedMetadataWithoutAutoCreation: optional(5, bool),
+  supportsScalableTopics: optional(8, bool),
+  supportsTcMetadataDiscovery: optional(9, bool),
   /** From PIP-493, an open proposal that no released broker supports. */
   supportsKeyOrderedNegativeAck: optional(10, bool),
 });

@@ -189,7 +189,8 @@ const CONSUMER_COMMANDS = {
     }),
   },
   /**
-   * From PIP-493, an open proposal (K-21). Send it only if the broker advertises support; 4.0.7 closes the connection.
+   * From PIP-493, an open proposal (K-21). Send it only if `Connection.supportsOrderedNegativeAck`; 4.0.7 closes
+   * the connection, and 5.0 reads this number as a request to leave a consumer group.
    * Returned entries keep their redelivery count. An entry must not be in both lists. There is no response.
    */
   NEGATIVE_ACK: {

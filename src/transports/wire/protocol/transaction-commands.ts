@@ -1,6 +1,6 @@
 // Transaction commands.
 import type { TransactionId } from '../../../core/message/transaction-id.js';
-import { bits64, int32, long, messageType, optional, repeated, required, string } from './message-type.js';
+import { bits64, bool, int32, long, messageType, optional, repeated, required, string } from './message-type.js';
 import { requestId } from './request-id.js';
 
 /** A transaction id has 128 bits. The upper 64 identify its coordinator. */
@@ -29,7 +29,11 @@ export function transactionBits(id: TransactionId): Record<'txnidMostBits' | 'tx
 export const COMMANDS_ON_TRANSACTIONS = {
   TC_CLIENT_CONNECT_REQUEST: {
     number: 62,
-    body: messageType('TC_CLIENT_CONNECT_REQUEST', { requestId: required(1, requestId), tcId: required(2, long) }),
+    body: messageType('TC_CLIENT_CONNECT_REQUEST', {
+      requestId: required(1, requestId),
+      tcId: required(2, long),
+      scalable: optional(3, bool),
+    }),
   },
   TC_CLIENT_CONNECT_RESPONSE: {
     number: 63,
@@ -46,6 +50,7 @@ export const COMMANDS_ON_TRANSACTIONS = {
       /** In milliseconds, despite the name. */
       txnTtlSeconds: optional(2, long),
       tcId: optional(3, long),
+      scalable: optional(4, bool),
     }),
   },
   NEW_TXN_RESPONSE: { number: 51, body: messageType('NEW_TXN_RESPONSE', ANSWER_FIELDS) },
@@ -67,7 +72,7 @@ export const COMMANDS_ON_TRANSACTIONS = {
   },
   END_TXN: {
     number: 56,
-    body: messageType('END_TXN', { ...transactionFields, txnAction: optional(4, int32) }),
+    body: messageType('END_TXN', { ...transactionFields, txnAction: optional(4, int32), scalable: optional(5, bool) }),
   },
   END_TXN_RESPONSE: { number: 57, body: messageType('END_TXN_RESPONSE', ANSWER_FIELDS) },
   END_TXN_ON_PARTITION: {

@@ -1,10 +1,11 @@
 // Finds a Java runtime that is new enough for a Pulsar version.
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
+import { cacheFolder } from '../artifacts.js';
 import { runTool } from '../processes.js';
 
-/** Where Linux distributions and macOS install Java. */
-const INSTALL_FOLDERS = ['/usr/lib/jvm', '/Library/Java/JavaVirtualMachines'];
+/** Where Linux distributions, macOS and `.ci/run` install Java. */
+const INSTALL_FOLDERS = ['/usr/lib/jvm', '/Library/Java/JavaVirtualMachines', join(cacheFolder(), 'java', 'lib')];
 
 /** Returns the first executable of at least this major version, from PATH, JAVA_HOME or the usual install folders. */
 export async function findJava(minimumVersion: number): Promise<string | undefined> {

@@ -1,4 +1,4 @@
-// A Pulsar cluster on loopback: two brokers, ZooKeeper and one bookie. It ends with the process that started it.
+// A Pulsar cluster on loopback: two brokers by default, ZooKeeper and one bookie. It ends with the process that started it.
 import { removeLeftBehind } from '../broker-folder.js';
 import { freePorts } from '../free-ports.js';
 import { AdminCallError, type Json, type PulsarAdmin } from '../pulsar-admin.js';
@@ -19,14 +19,18 @@ export class PulsarCluster {
   }
 
   /** Takes about 20 s on an idle machine. The first start of a version also downloads it. */
-  static async start(version: PulsarVersion = '4.0.7'): Promise<PulsarCluster> {
+  static async start(version: PulsarVersion = '4.0.7', brokerCount = 2): Promise<PulsarCluster> {
     removeLeftBehind();
     const installation = await install(version);
-    const [zooKeeper = 0, ...ports] = await freePorts(5);
+    const [zooKeeper = 0, ...ports] = await freePorts(1 + 2 * brokerCount);
     const cluster = new PulsarCluster(
       version,
       new ClusterNode(installation, ['storage', String(zooKeeper)]),
-      [0, 2].map((at) => new ClusterBroker(installation, { zooKeeper, broker: ports[at]!, web: ports[at + 1]! })),
+      Array.from(
+        { length: brokerCount },
+        (_, index) =>
+          new ClusterBroker(installation, { zooKeeper, broker: ports[2 * index]!, web: ports[2 * index + 1]! }),
+      ),
     );
     try {
       await cluster.storage.start();
@@ -39,7 +43,7 @@ export class PulsarCluster {
     }
   }
 
-  /** Lists both brokers. */
+  /** Lists all brokers. */
   get serviceUrl(): string {
     return `pulsar://${this.brokers.map(({ address }) => address).join(',')}`;
   }

@@ -254,6 +254,12 @@ describe('K-40: ordered nack negotiation', () => {
   const withoutFeature = connectedWith({ supportsTopicWatchers: true });
   it.each<[string, Wanted, Partial<WireOptions>, NonNullable<Script['CONNECT']>]>([
     ['a broker without the feature', {}, {}, withoutFeature],
+    [
+      'a broker whose scalable topics use the same command number',
+      {},
+      {},
+      connectedWith({ supportsKeyOrderedNegativeAck: true, supportsScalableTopics: true }),
+    ],
     ['a client without the option', {}, { experimentalOrderedNegativeAck: false }, keepsOrder],
     ['the mode disabled', { orderedNegativeAck: 'disabled' }, {}, keepsOrder],
     ['no mode', { orderedNegativeAck: undefined }, {}, keepsOrder],

@@ -14,6 +14,7 @@ import org.apache.pulsar.metadata.api.MetadataStore;
 import org.apache.pulsar.metadata.api.MetadataStoreConfig;
 import org.apache.pulsar.metadata.api.MetadataStoreFactory;
 import org.apache.pulsar.metadata.bookkeeper.BKCluster;
+import org.apache.zookeeper.server.ContainerManager;
 import org.apache.zookeeper.server.ServerCnxnFactory;
 import org.apache.zookeeper.server.ZooKeeperServer;
 
@@ -37,8 +38,14 @@ public final class ClusterNode {
     private static void runStorage(int port) throws Exception {
         System.setProperty("zookeeper.forceSync", "no");
         File data = new File("zookeeper").getAbsoluteFile();
-        ServerCnxnFactory.createFactory(new InetSocketAddress("127.0.0.1", port), 100)
-            .startup(new ZooKeeperServer(data, data, 2000));
+        var zooKeeper = new ZooKeeperServer(data, data, 2000) {
+            // Like a production server, remove empty container nodes once a minute.
+            void removeEmptyContainers() {
+                new ContainerManager(getZKDatabase(), firstProcessor, 60_000, 10_000).start();
+            }
+        };
+        ServerCnxnFactory.createFactory(new InetSocketAddress("127.0.0.1", port), 100).startup(zooKeeper);
+        zooKeeper.removeEmptyContainers();
         String metadataUrl = "zk:127.0.0.1:" + port;
 
         ServerConfiguration bookie = new ServerConfiguration();

@@ -1,0 +1,103 @@
+// Reaches the brokers that answer commands for scalable topics, and opens watches on them.
+import { TransportError } from '../../../core/base/errors.js';
+import { deferred } from '../../../core/base/waits.js';
+import type { Connection } from '../network/connection.js';
+import type { CommandBody } from '../protocol/commands.js';
+import { alreadyClosed } from '../network/server-errors.js';
+import { hostPortText, type HostPort } from '../network/service-url.js';
+import type { ConnectionPool } from '../network/connection-pool.js';
+import type { RetryOptions } from '../network/retry-transient.js';
+import type { Lookup } from './lookup.js';
+
+/** The part of `WireContext` that requests to the cluster need. */
+export interface ClusterAccess {
+  readonly options: RetryOptions;
+  readonly pool: ConnectionPool;
+  readonly lookup: Lookup;
+  readonly nextId: () => number;
+}
+
+/**
+ * Runs `query` on a broker that has scalable topics.
+ * @param topic any full name in a namespace that the client may use.
+ * @throws TransportError NOT_SUPPORTED, or the error of `query`.
+ */
+export function askScalableBroker<T>(
+  { pool, lookup }: ClusterAccess,
+  topic: string,
+  query: (broker: Connection) => Promise<T>,
+): Promise<T> {
+  const ask = async (service: Connection): Promise<T> => {
+    // Only a broker reports a size limit. A proxy answers nothing but classic lookups itself.
+    const isProxy = service.maxMessageBytes === undefined;
+    const broker = isProxy ? await lookup.connectionFor(lookupName(topic)) : service;
+    if (broker.features.supportsScalableTopics === true) return query(broker);
+    const remedy = 'use Pulsar 5 with scalableTopicsEnabled=true, or a persistent:// topic';
+    const text = `${topic}: the broker at ${broker.target.address} has no scalable topics; ${remedy}`;
+    throw new TransportError('NOT_SUPPORTED', text, { retriable: false });
+  };
+  return pool.askService(ask, { hedge: false });
+}
+
+/** A classic name in the topic's namespace. Looking it up finds a broker and creates nothing. */
+export function lookupName(topic: string): string {
+  return `persistent://${topic.split('/').slice(2, 4).join('/')}/lookup`;
+}
+
+/** Connects to a broker that `source` named, through the proxy if `source` uses one. */
+export function connectToNamed({ pool }: ClusterAccess, source: Connection, broker: HostPort): Promise<Connection> {
+  const { physical, proxyToBroker } = source.target;
+  return proxyToBroker === undefined ? pool.to(broker) : pool.to(physical, hostPortText(broker));
+}
+
+const WATCH_COMMANDS = {
+  SCALABLE_TOPIC_LOOKUP: 'SCALABLE_TOPIC_CLOSE',
+  WATCH_TC_ASSIGNMENTS: 'WATCH_TC_ASSIGNMENTS_CLOSE',
+} as const;
+
+interface WatchUpdates {
+  SCALABLE_TOPIC_LOOKUP: CommandBody<'SCALABLE_TOPIC_UPDATE'>;
+  WATCH_TC_ASSIGNMENTS: CommandBody<'WATCH_TC_ASSIGNMENTS_UPDATE'>;
+}
+
+export interface BrokerWatch<Update> {
+  /** The first update. @throws TransportError CALL_TIMED_OUT, CONNECTION_LOST. */
+  readonly answer: Promise<Update>;
+  close(): void;
+}
+
+/** Opens a watch. The listener receives every update, the first included. */
+export function openWatch<N extends keyof WatchUpdates>(
+  { options, nextId }: ClusterAccess,
+  connection: Connection,
+  request: { readonly name: N; readonly body: Omit<CommandBody<N>, 'watchId'> },
+  listener?: { updated(update: WatchUpdates[N]): void; detached(reason: Error): void },
+): BrokerWatch<WatchUpdates[N]> {
+  const { name, body } = request;
+  const watchId = nextId();
+  const { promise, resolve, reject } = deferred<WatchUpdates[N]>();
+  const timer = options.clock.setTimer(options.requestTimeoutMs, () => {
+    const text = `${name}: timed out after ${options.requestTimeoutMs} ms`;
+    reject(new TransportError('CALL_TIMED_OUT', text, { retriable: true }));
+  });
+  if (!connection.isOpen) void connection.closed.then(reject);
+  connection.scalableWatches.set(watchId, {
+    updated: (update) => {
+      resolve(update);
+      listener?.updated(update);
+    },
+    detached: (reason) => {
+      reject(reason);
+      listener?.detached(reason);
+    },
+  });
+  connection.send(name, { ...body, watchId } as CommandBody<N>);
+  return {
+    answer: promise.finally(() => timer.cancel()),
+    close: () => {
+      const closeCommand: (typeof WATCH_COMMANDS)[keyof WatchUpdates] = WATCH_COMMANDS[name];
+      if (connection.scalableWatches.delete(watchId)) connection.send(closeCommand, { watchId });
+      reject(alreadyClosed(name));
+    },
+  };
+}

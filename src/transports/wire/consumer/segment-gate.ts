@@ -1,0 +1,185 @@
+// Finds out when sealed segments are drained. To keep key order, a segment gets no permits until the subscription has
+// acknowledged all older segments that share keys with it. Every worker decides this alone, from the broker's backlog.
+import { TransportError } from '../../../core/base/errors.js';
+import { seconds } from '../../../core/base/options.js';
+import type { Timer } from '../../../ports/clock.js';
+import { StallSlot } from '../../../ports/stall-slot.js';
+import type { SegmentSource } from '../cluster/segment-source.js';
+import { precedes, type Segment } from '../cluster/segments.js';
+import type { WireContext } from '../cluster/wire-context.js';
+import type { ConsumerSpec } from './subscribe-command.js';
+import type { TopicConsumer } from './topic-consumer.js';
+import type { TopicConsumers } from './topic-consumers.js';
+
+/** The broker announces a drained segment only to consumers that were attached before, so the backlog is polled. */
+const POLL_MS = { min: 50, max: seconds(2) } as const;
+/** A backlog that has not shrunk for this long is reported, if newer messages wait behind it. */
+const STUCK_MS = seconds(5);
+/** A migration seals the classic topic in the layout before it rejects publishes, so an empty backlog is not yet final. */
+const MIGRATION_MS = seconds(10);
+
+export interface SegmentGateParts {
+  readonly source: SegmentSource;
+  readonly consumers: TopicConsumers;
+  /** Called when a withheld consumer may request messages. */
+  readonly onReleased: (consumer: TopicConsumer) => void;
+  /** Called when `isFinished` has changed for a segment. */
+  readonly onFinished: () => void;
+}
+
+interface SealedSegment {
+  readonly stall: StallSlot;
+  readonly firstSeenMs: number;
+  /** The last backlog, and when it was first seen. */
+  progress: { readonly backlog: number | undefined; readonly atMs: number };
+  /** `finished` adds that this consumer expects no more receipts. */
+  state: 'draining' | 'drained' | 'finished';
+  timer: Timer | undefined;
+}
+
+export class SegmentGate {
+  readonly #context: WireContext;
+  readonly #spec: ConsumerSpec;
+  readonly #parts: SegmentGateParts;
+  /** By identity. */
+  readonly #sealed = new Map<string, SealedSegment>();
+  readonly #keepsOrder: boolean;
+
+  constructor(context: WireContext, spec: ConsumerSpec, parts: SegmentGateParts) {
+    this.#context = context;
+    this.#spec = spec;
+    this.#parts = parts;
+    // A reader acknowledges nothing, so its backlog never shrinks.
+    this.#keepsOrder = spec.type !== 'shared' && spec.startOf === undefined;
+  }
+
+  /** Whether the consumer of this topic must not request messages yet. */
+  withholds(topic: string): boolean {
+    const { source } = this.#parts;
+    const segment = this.#keepsOrder ? source.segment(topic) : undefined;
+    const isDraining = (older: Segment): boolean =>
+      (this.#sealed.get(older.identity)?.state ?? 'draining') === 'draining';
+    return (
+      segment !== undefined && source.layoutOf(topic).some((older) => precedes(older, segment) && isDraining(older))
+    );
+  }
+
+  /** Whether the topic is a segment that needs no consumer any more. */
+  isFinished(topic: string): boolean {
+    const segment = this.#parts.source.segment(topic);
+    return segment !== undefined && this.#sealed.get(segment.identity)?.state === 'finished';
+  }
+
+  /** @throws TransportError NOT_SUPPORTED if a transactional consumer would receive messages from before a migration. */
+  async checkTransactions(): Promise<void> {
+    if (this.#spec.transactionalAcks !== true) return;
+    for (const { name, brokerName, isLegacy } of this.#parts.source.layouts().flat()) {
+      if (!isLegacy || ((await this.#parts.consumers.get(name)?.backlogEntries()) ?? 0) === 0) continue;
+      const problem = `subscription "${this.#spec.subscription}" has a backlog in ${brokerName} from before the migration`;
+      const text = `${problem}, which a scalable transaction cannot acknowledge; run the handler without "transactional" until it is empty`;
+      throw new TransportError('NOT_SUPPORTED', text, { retriable: false });
+    }
+  }
+
+  /** Call after each change of a layout. */
+  update(): void {
+    if (this.#spec.startOf !== undefined) return;
+    const sealed = this.#parts.source
+      .layouts()
+      .flat()
+      .filter(({ isSealed }) => isSealed);
+    const current = new Set(sealed.map(({ identity }) => identity));
+    for (const identity of this.#sealed.keys()) if (!current.has(identity)) this.#forget(identity);
+    for (const segment of sealed) if (!this.#sealed.has(segment.identity)) this.#follow(segment);
+    this.#release();
+  }
+
+  close(): void {
+    for (const identity of this.#sealed.keys()) this.#forget(identity);
+  }
+
+  #follow(segment: Segment): void {
+    const { options, reports } = this.#context;
+    const nowMs = options.clock.now();
+    const sealed: SealedSegment = {
+      stall: new StallSlot(reports, {
+        kind: 'unacked-limit',
+        topic: segment.name,
+        subscription: this.#spec.subscription,
+      }),
+      firstSeenMs: nowMs,
+      progress: { backlog: undefined, atMs: nowMs },
+      state: 'draining',
+      timer: undefined,
+    };
+    this.#sealed.set(segment.identity, sealed);
+    void this.#poll(segment, sealed);
+  }
+
+  #forget(identity: string): void {
+    const sealed = this.#sealed.get(identity);
+    sealed?.timer?.cancel();
+    sealed?.stall.clear();
+    this.#sealed.delete(identity);
+  }
+
+  async #poll(segment: Segment, sealed: SealedSegment): Promise<void> {
+    const { clock } = this.#context.options;
+    const isCurrent = (): boolean => this.#sealed.get(segment.identity) === sealed;
+    const consumer = this.#parts.consumers.get(segment.name);
+    const isFinal = this.#isBacklogFinal(segment, sealed, consumer);
+    // A disconnected consumer reports its own stall.
+    const backlog = await consumer?.backlogEntries().catch(() => undefined);
+    if (backlog !== sealed.progress.backlog) sealed.progress = { backlog, atMs: clock.now() };
+    const idleMs = clock.now() - sealed.progress.atMs;
+    const isStuck = consumer !== undefined && (backlog ?? 0) > 0 && idleMs >= STUCK_MS;
+    const problem = isStuck ? await this.#stuckError(segment, consumer).catch(() => undefined) : undefined;
+    if (!isCurrent()) return;
+    if (problem === undefined) sealed.stall.clear();
+    else sealed.stall.set(problem);
+    if (backlog === 0 && isFinal) {
+      sealed.state = 'drained';
+      this.#release();
+      // A classic topic keeps its consumer until the broker removes it, in case a late publish still arrives.
+      if (segment.isLegacy) return;
+      if (consumer?.isSettled === true) {
+        sealed.state = 'finished';
+        this.#parts.onFinished();
+        return;
+      }
+    }
+    const waitMs = this.#keepsOrder ? Math.min(POLL_MS.max, Math.max(POLL_MS.min, idleMs / 4)) : POLL_MS.max;
+    sealed.timer = clock.setTimer(waitMs, () => void this.#poll(segment, sealed));
+  }
+
+  #isBacklogFinal(segment: Segment, { firstSeenMs }: SealedSegment, consumer: TopicConsumer | undefined): boolean {
+    if (!segment.isLegacy || consumer?.hasReachedEnd === true) return true;
+    return this.#context.options.clock.now() - Math.min(firstSeenMs, segment.sealedAtMs ?? Infinity) >= MIGRATION_MS;
+  }
+
+  #release(): void {
+    for (const consumer of this.#parts.consumers.values()) {
+      if (!consumer.isWithheld || this.withholds(consumer.topic)) continue;
+      consumer.isWithheld = false;
+      this.#parts.onReleased(consumer);
+    }
+  }
+
+  /** Undefined if the segment waits for an older one itself, or if no message waits for it. */
+  async #stuckError(segment: Segment, consumer: TopicConsumer): Promise<Error | undefined> {
+    if (!this.#keepsOrder || consumer.isWithheld) return undefined;
+    const { source, consumers } = this.#parts;
+    const successors = source.layoutOf(segment.name).filter((newer) => precedes(segment, newer));
+    const backlogs = await Promise.all(successors.map(async ({ name }) => consumers.get(name)?.backlogEntries()));
+    const waiting = backlogs.reduce<number>((sum, backlog) => sum + (backlog ?? 0), 0);
+    if (waiting === 0) return undefined;
+    const { last, markDeletePosition: acknowledged = { ledgerId: -1, entryId: -1 } } = await consumer.lastMessage();
+    const { ledgerId, entryId } = acknowledged;
+    // Only within the last ledger is the next entry certain to exist.
+    const message =
+      ledgerId === last?.ledgerId ? `message ${ledgerId}:${entryId + 1}` : `the message after ${ledgerId}:${entryId}`;
+    return new Error(
+      `${message} in the sealed segment ${segment.brokerName} is unacknowledged and holds up ${waiting} entries in newer segments; fix its failure or dead-letter it`,
+    );
+  }
+}

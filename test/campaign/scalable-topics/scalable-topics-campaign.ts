@@ -1,0 +1,50 @@
+// `scalable-topics`: three workers run through splits, merges and kills on a two-broker Pulsar 5 cluster.
+import { mkdirSync, mkdtempSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { PulsarCluster } from '../../support/servers/real-pulsar/cluster/pulsar-cluster.js';
+import { missingForCluster } from '../../support/servers/real-pulsar/cluster/versions.js';
+import type { Peer } from '../../support/servers/real-pulsar/peer.js';
+import type { Campaign } from '../campaign.js';
+import { startScalablePeer } from './java-peer.js';
+import { runSplitsAndMerges } from './run.js';
+
+const LOG_FOLDER = join(tmpdir(), 'pulsework-scalable-topics-campaign');
+const CHANGES = 30;
+
+class ScalableTopicsCampaign implements Campaign {
+  readonly name = 'scalable-topics';
+  readonly says = `three workers survive ${CHANGES} splits and merges with worker and broker kills: no loss, no key out of order`;
+  readonly defaultRuns = 2;
+  readonly runLimitMs = 1_800_000;
+  #sent = 0;
+  #duplicates = 0;
+
+  setUp(): Promise<string | undefined> {
+    mkdirSync(LOG_FOLDER, { recursive: true });
+    return missingForCluster('5.0.1');
+  }
+
+  async run(seed: number): Promise<readonly string[]> {
+    const folder = mkdtempSync(join(LOG_FOLDER, `seed-${seed}-`));
+    const cluster = await PulsarCluster.start('5.0.1');
+    let java: Peer | undefined;
+    try {
+      java = await startScalablePeer(cluster.serviceUrl, join(folder, 'java.log'));
+      const options = { cluster, java, seed, changes: CHANGES, brokersToKill: cluster.brokers, folder };
+      const { sent, duplicates, violations } = await runSplitsAndMerges(options);
+      this.#sent += sent;
+      this.#duplicates += duplicates;
+      return violations;
+    } finally {
+      await java?.close();
+      await cluster.stop();
+    }
+  }
+
+  summary(): string {
+    return `${this.#sent} inputs, ${this.#duplicates} duplicate outputs, logs in ${LOG_FOLDER}`;
+  }
+}
+
+export const scalableTopicsCampaign: Campaign = new ScalableTopicsCampaign();

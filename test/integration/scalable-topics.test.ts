@@ -1,0 +1,460 @@
+// Scalable topics on Pulsar 5.0.1 with one broker. `npm run campaign -- scalable-topics` adds broker kills.
+// Set PULSAR5_URL and PULSAR5_ADMIN_URL to use a running cluster.
+import { randomUUID } from 'node:crypto';
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import {
+  Runtime,
+  defineHandler,
+  fixedBackoff,
+  poison,
+  retry,
+  retryAfter,
+  success,
+  topic,
+  type HandlerDefinition,
+  type RuntimeOptions,
+} from 'pulsework';
+import { avroCodec } from 'pulsework/avro';
+import { dashboard } from 'pulsework/dashboard';
+import { DeadLetters } from 'pulsework/operations';
+import { sqliteOutbox } from 'pulsework/sqlite';
+import { WireClient, wire, type WireOptions } from 'pulsework/wire';
+import { Workflows, defineWorkflow, memoryWorkflowStore, startOn } from 'pulsework/workflow';
+import { afterAll, beforeEach, describe, expect, inject, test, type TestContext } from 'vitest';
+import { z } from 'zod';
+import type { HandlerDetail } from '../../src/operations/monitor/types.js';
+import { ROOT } from '../architecture/source-files.js';
+import { startScalablePeer } from '../campaign/scalable-topics/java-peer.js';
+import { runSplitsAndMerges } from '../campaign/scalable-topics/run.js';
+import { callApi } from '../support/dashboard-api.js';
+import { sqliteDrivers } from '../support/fixtures/metadata-places.js';
+import { runCli } from '../support/fixtures/run-cli.js';
+import { problemLog } from '../support/problem-log.js';
+import { runProgram } from '../support/process/run-node.js';
+import { PATIENCE_MS, receive, textOf, texts } from '../support/received.js';
+import { PulsarCluster } from '../support/servers/real-pulsar/cluster/pulsar-cluster.js';
+import { ScalableTopic } from '../support/servers/real-pulsar/cluster/scalable-topic.js';
+import { missingForCluster } from '../support/servers/real-pulsar/cluster/versions.js';
+import { PulsarAdmin } from '../support/servers/real-pulsar/pulsar-admin.js';
+import { requireBroker } from '../support/servers/real-pulsar/required-broker.js';
+
+const TIMEOUT_MS = 900_000;
+const KEYS = ['a', 'key-0', 'key-1', 'order-42', 'Zürich', '日本語', '😀', 'b'];
+const folder = mkdtempSync(join(tmpdir(), 'pulsework-scalable-'));
+
+let starting: Promise<PulsarCluster> | undefined;
+let missing: Promise<string | undefined> | undefined;
+let serviceUrl = process.env['PULSAR5_URL'] ?? '';
+let adminUrl = process.env['PULSAR5_ADMIN_URL'] ?? '';
+const admin = (): PulsarAdmin => new PulsarAdmin(adminUrl);
+
+beforeEach(async ({ skip }) => {
+  if (serviceUrl !== '') return;
+  const reason = await (missing ??= missingForCluster('5.0.1'));
+  requireBroker(reason);
+  skip(reason !== undefined, reason);
+  const cluster = await (starting ??= PulsarCluster.start('5.0.1', 1));
+  ({ serviceUrl } = cluster);
+  adminUrl = `http://${cluster.brokers[0]!.id}`;
+}, TIMEOUT_MS);
+
+afterAll(async () => {
+  await (await starting)?.stop();
+  rmSync(folder, { recursive: true, force: true });
+});
+
+const newTopic = (): ScalableTopic => new ScalableTopic(admin, `public/default/t-${randomUUID()}`);
+const classicName = ({ name }: ScalableTopic): string => name.replace('topic:', 'persistent:');
+const bytes = (text: string, key?: string) => ({ payload: Buffer.from(text), properties: {}, key });
+const upTo = (count: number): number[] => Array.from({ length: count }, (_, n) => n);
+
+function connect({ onTestFinished }: TestContext, options: Partial<WireOptions> = {}): WireClient {
+  const client = new WireClient({ serviceUrl, ...options });
+  onTestFinished(() => client.close());
+  return client;
+}
+
+async function start(
+  { onTestFinished }: TestContext,
+  handlers: readonly HandlerDefinition[],
+  options: Partial<RuntimeOptions> = {},
+) {
+  const { logger, problems } = problemLog();
+  const runtime = await Runtime.start({ transport: wire({ serviceUrl, adminUrl }), handlers, logger, ...options });
+  onTestFinished(async () => void (await runtime.close()));
+  return { runtime, problems };
+}
+
+/** An ordered handler that records the numbers of each key. The first message of each key fails while `isBlocked`. */
+function recorder(name: string) {
+  const source = topic<number>(name);
+  const state = { isBlocked: false, seen: {} as Record<string, number[]>, topics: new Set<string>() };
+  const handler = defineHandler({
+    ...{ name: 'record', source, subscription: 'record', type: 'key-shared', ordering: 'key' },
+    redelivery: { maxDeliveries: 10_000 },
+    handle: ({ payload, key = '', topic: from }) => {
+      if (state.isBlocked && payload === 0) return retryAfter(100);
+      (state.seen[key] ??= []).push(payload);
+      state.topics.add(from);
+      return success();
+    },
+  });
+  const publish = (runtime: Runtime, n: number) =>
+    Promise.all(KEYS.map((key) => runtime.publisher(source).publish(n, { key })));
+  return { handler, state, publish };
+}
+
+const eachKeyHas = (numbers: readonly number[]) => Object.fromEntries(KEYS.map((key) => [key, numbers]));
+
+describe.concurrent('a scalable topic', { timeout: TIMEOUT_MS }, () => {
+  test("passes Java's messages through three workers in key order, across splits, merges and a kill", async (context) => {
+    const java = await startScalablePeer(serviceUrl, join(folder, 'java.log'));
+    context.onTestFinished(() => java.close());
+    const fourSegments = await newTopic().create(4);
+    const client = connect(context);
+    const subscription = await client.openSubscription({ topics: [fourSegments.name], subscription: 'routes' });
+    const publisher = await client.publisher(fourSegments.name);
+    for (const key of KEYS) await java.request('send', { topic: fourSegments.name, key, value: key });
+    const javaRoutes = new Map((await receive(subscription, KEYS.length)).map(({ key, id }) => [key, id.topic]));
+    const ownRoutes = await Promise.all(
+      KEYS.map(async (key) => [key, (await publisher.publish(bytes('', key))).topic] as const),
+    );
+
+    const cluster = { serviceUrl, admin: admin() };
+    const { violations, sent } = await runSplitsAndMerges({
+      cluster,
+      java,
+      seed: 1,
+      changes: 4,
+      brokersToKill: [],
+      folder,
+    });
+
+    expect(new Map(ownRoutes)).toEqual(javaRoutes);
+    expect(violations).toEqual([]);
+    expect(sent).toBeGreaterThan(100);
+  });
+
+  test.for([
+    { name: 'single messages', options: { batching: false } },
+    { name: 'batches', options: {} },
+    { name: 'chunks', options: { batching: false, chunking: true, maxChunkBytes: 1_024 } },
+  ] as const)(
+    'stores unconfirmed $name once and in key order across a split and a merge',
+    async ({ options }, context) => {
+      const scalable = await newTopic().create();
+      const client = connect(context);
+      const subscription = await client.subscribe({
+        topics: [scalable.name],
+        subscription: 's',
+        type: 'exclusive',
+        initialPosition: 'latest',
+      });
+      const publisher = await client.publisher(scalable.name, options);
+      const padding = 'chunking' in options ? ' '.repeat(2_500) : '';
+      const changes = scalable
+        .split()
+        .then(() => scalable.merge())
+        .then(() => true);
+      const receipts = [];
+      let rounds = 0;
+      for (let isDone = false; !isDone; rounds++) {
+        isDone = await Promise.race([changes, new Promise<false>((resolve) => setTimeout(resolve, 20, false))]);
+        receipts.push(...KEYS.map((key) => publisher.publish(bytes(`${rounds}${padding}`, key))));
+      }
+      const ids = await Promise.all(receipts);
+
+      const seen: Record<string, number[]> = {};
+      for (let count = 0; count < ids.length; count++) {
+        const message = (await subscription.receive(AbortSignal.timeout(PATIENCE_MS)))!;
+        (seen[String(message.key)] ??= []).push(Number(textOf(message)));
+        subscription.acknowledge([message.id]).catch(() => undefined);
+      }
+      expect(seen).toEqual(eachKeyHas(upTo(rounds)));
+      await context.expect.poll(() => scalable.backlog('s')).toBe(0);
+    },
+  );
+
+  test('reports the message in a sealed segment that holds up its successors, and keeps key order', async (context) => {
+    const scalable = await newTopic().create();
+    const { handler, state, publish } = recorder(scalable.name);
+    state.isBlocked = true;
+    const { runtime, problems } = await start(context, [handler]);
+    const first = await runtime.publisher(topic<number>(scalable.name)).publish(0, { key: 'stuck' });
+    await scalable.split();
+    await publish(runtime, 1);
+    await scalable.merge();
+    await publish(runtime, 2);
+
+    const sealed = `${scalable.name.replace('topic:', 'segment:')}/0000-ffff-0`;
+    await context.expect
+      .poll(() => runtime.health()[0]?.reason)
+      .toContain(`message ${first.ledgerId}:${first.entryId} in the sealed segment ${sealed} is unacknowledged`);
+    expect(state.seen).toEqual({});
+    state.isBlocked = false;
+
+    await context.expect.poll(() => state.seen).toEqual({ stuck: [0], ...eachKeyHas([1, 2]) });
+    await context.expect.poll(() => runtime.health()[0]).toMatchObject({ state: 'running', topics: [scalable.name] });
+    expect([...state.topics]).toEqual([scalable.name]);
+    expect(problems()).not.toMatch(/disconnected|reconnect/);
+  });
+
+  test.for(['with', 'without'])(
+    'keeps what is published while no worker runs, %s the admin API',
+    async (access, context) => {
+      const scalable = await newTopic().create();
+      const { logger, problems } = problemLog();
+      const client = connect(context, { logger, ...(access === 'with' && { adminUrl }) });
+      const spec = { topics: [scalable.name], subscription: 's', initialPosition: 'latest' } as const;
+      const publisher = await client.publisher(scalable.name);
+      await publisher.publish(bytes('before the subscription'));
+      await (await client.openSubscription(spec)).close();
+      await scalable.split();
+      await Promise.all(KEYS.map((key) => publisher.publish(bytes(key, key))));
+
+      expect(texts(await receive(await client.openSubscription(spec), KEYS.length)).toSorted()).toEqual(
+        KEYS.toSorted(),
+      );
+      expect(problems().includes('is registered only while a worker runs')).toBe(access === 'without');
+    },
+  );
+
+  test.for([0, 2])(
+    'is followed by a running worker after the migration of a topic with %i partitions',
+    async (partitions, context) => {
+      const scalable = newTopic();
+      const name = classicName(scalable);
+      await (partitions === 0 ? admin().createTopic(name) : admin().createPartitionedTopic(name, partitions));
+      const { handler, state, publish } = recorder(name);
+      state.isBlocked = true;
+      const { runtime } = await start(context, [handler]);
+      const publisher = await connect(context).publisher(name);
+      await publish(runtime, 0);
+
+      await scalable.migrate();
+      await context.expect.poll(() => publisher.topics()[0]).toMatch(/\/0000-\w{4}-\d$/);
+      await Promise.all(KEYS.map((key) => publisher.publish(bytes('1', key))));
+      await publish(runtime, 2);
+      state.isBlocked = false;
+      await context.expect.poll(() => state.seen).toEqual(eachKeyHas([0, 1, 2]));
+      expect([...state.topics]).toEqual([name]);
+      await runtime.drain();
+
+      const renamed = recorder(scalable.name);
+      await renamed.publish((await start(context, [renamed.handler])).runtime, 3);
+      await context.expect.poll(() => renamed.state.seen).toEqual(eachKeyHas([3]));
+    },
+  );
+
+  test('stalls a transactional worker with the remedy when its classic topic is migrated', async (context) => {
+    const scalable = newTopic();
+    const handler = defineHandler({
+      name: 'h',
+      source: classicName(scalable),
+      subscription: 's',
+      transactional: true,
+      handle: () => success(),
+    });
+    const { runtime } = await start(context, [handler]);
+
+    await scalable.migrate();
+
+    await context.expect.poll(() => runtime.health()[0]?.reason).toContain(`name it ${scalable.name}`);
+    await expect(start(context, [handler])).rejects.toThrow(`name it ${scalable.name}`);
+  });
+
+  test('carries schemas, delays, retries, dead letters and redrives across a split', async (context) => {
+    const scalable = await newTopic().create();
+    const Job = z.object({ kind: z.string() });
+    const jobs = topic(scalable.name, { payload: Job, codec: avroCodec(Job, { name: 'Job' }) });
+    const done: string[] = [];
+    let isFixed = false;
+    const handler = defineHandler({
+      ...{ name: 'work', source: jobs, subscription: 'work', retryTopic: true },
+      redelivery: { backoff: fixedBackoff(1_500) },
+      handle: ({ payload: { kind }, attempt }) => {
+        if (kind === 'retried' && attempt === 1) return retry();
+        if (kind === 'redriven' && !isFixed) return poison('not yet');
+        done.push(kind);
+        return success();
+      },
+    });
+    const { runtime } = await start(context, [handler]);
+    await runtime.publisher(jobs).publish({ kind: 'delayed' }, { deliverAfterMs: 3_000 });
+    await scalable.split();
+    for (const kind of ['retried', 'redriven']) await runtime.publisher(jobs).publish({ kind }, { key: kind });
+    await context.expect.poll(() => done.toSorted()).toEqual(['delayed', 'retried']);
+
+    const transport = wire({ serviceUrl });
+    context.onTestFinished(() => transport.close());
+    const letters = new DeadLetters({ transport, handlers: [handler] });
+    const listed = [];
+    for await (const letter of letters.list()) listed.push(letter);
+    expect(listed).toMatchObject([
+      { topic: `${classicName(scalable)}-work-DLQ`, originTopic: scalable.name, payload: { kind: 'redriven' } },
+    ]);
+    isFixed = true;
+    await letters.redrive({ via: 'source' });
+    await context.expect.poll(() => done).toContain('redriven');
+  });
+
+  test('receives the messages of an outbox and starts workflows, across a split', async (context) => {
+    const scalable = await newTopic().create();
+    const orders = topic(scalable.name, { payload: z.string() });
+    const [Database] = Object.values(sqliteDrivers);
+    const database = new Database!(join(folder, 'outbox.db'));
+    context.onTestFinished(() => void database.close());
+    const outbox = sqliteOutbox({ database });
+    const started: string[] = [];
+    const order = defineWorkflow({
+      ...{ name: `order-${randomUUID()}`, version: 1, input: z.string() },
+      triggers: [startOn(orders, { id: ({ payload }) => payload })],
+      run: (flow, id) => flow.step('record', () => void started.push(id)),
+    });
+    const { runtime } = await start(context, [], { outbox });
+    await Workflows.start({ runtime, definitions: [order], store: memoryWorkflowStore() });
+
+    outbox.add(database, orders.message('first', { key: 'a' }));
+    await context.expect.poll(() => started).toEqual(['first']);
+    await scalable.split();
+    outbox.add(database, orders.message('second', { key: 'a' }));
+
+    await context.expect.poll(() => started).toEqual(['first', 'second']);
+  });
+
+  test.for(['commit', 'abort'] as const)(
+    'can %s a transaction after its input and output segments have split',
+    async (end, context) => {
+      const [input, output] = await Promise.all([newTopic().create(), newTopic().create()]);
+      const client = connect(context);
+      const inputs = await client.openSubscription({ topics: [input.name], subscription: 's' });
+      const outputs = await client.openSubscription({ topics: [output.name], subscription: 's', type: 'exclusive' });
+      const publisher = await client.publisher(output.name);
+      await (await client.publisher(input.name)).publish(bytes('input'));
+      const [message] = await receive(inputs, 1);
+      const transaction = await client.newTransaction({ scalable: true });
+      await publisher.publish(bytes('before', 'a'), undefined, { transaction });
+      await inputs.acknowledge([message!.id], { transaction });
+      await Promise.all([input.split(), output.split()]);
+      await context.expect.poll(() => publisher.topics()).toHaveLength(2);
+      await publisher.publish(bytes('after', 'a'), undefined, { transaction });
+
+      await transaction[end]();
+      await publisher.publish(bytes('last', 'a'));
+
+      const expected = end === 'commit' ? ['before', 'after', 'last'] : ['last'];
+      for (const text of expected) {
+        const received = await receive(outputs, 1);
+        expect(texts(received)).toEqual([text]);
+        await outputs.acknowledge(received.map(({ id }) => id));
+      }
+      if (end === 'abort') expect(texts(await receive(inputs, 1))).toEqual(['input']);
+      else await context.expect.poll(() => input.backlog('s')).toBe(0);
+    },
+  );
+
+  test.for([{ group: false }, { group: true }])(
+    'gets each output of a transactional handler once across splits, with %o',
+    async (transactional, context) => {
+      const [input, output] = await Promise.all([newTopic().create(), newTopic().create()]);
+      const [inputs, outputs] = [topic<number>(input.name), topic<number>(output.name)];
+      const copies: number[] = [];
+      const failed = new Set<number>();
+      const copy = defineHandler({
+        ...{ name: 'copy', source: inputs, subscription: 'copy', publishes: [outputs] },
+        transactional: { ...transactional, timeoutMs: 60_000 },
+        redelivery: { backoff: fixedBackoff(50) },
+        handle: ({ payload }) => success(outputs.message(payload), outputs.message(-payload - 1)),
+      });
+      const collect = defineHandler({
+        name: 'collect',
+        source: outputs,
+        subscription: 'collect',
+        handle: ({ payload }) => (copies.push(payload), success()),
+      });
+      // Failing the second publish aborts a transaction that already holds the first.
+      const aborter: NonNullable<RuntimeOptions['plugins']>[number] = {
+        name: 'aborter',
+        aroundPublish: async (request, next) => {
+          const n = Number(textOf(request.message));
+          if (n >= 0 || n % 4 !== 0 || failed.has(n)) return next(request);
+          failed.add(n);
+          throw new Error('the first attempt fails');
+        },
+      };
+      const { runtime } = await start(context, [copy, collect], { plugins: [aborter] });
+
+      for (const n of upTo(24)) {
+        await runtime.publisher(inputs).publish(n);
+        if (n % 12 === 6) await Promise.all([input.split(), output.split()]);
+      }
+
+      await context.expect.poll(() => input.backlog('copy')).toBe(0);
+      await context.expect.poll(() => output.backlog('collect')).toBe(0);
+      expect(copies.toSorted((a, b) => a - b)).toEqual(upTo(48).map((n) => n - 24));
+      expect(failed.size).toBe(6);
+    },
+  );
+
+  test('works with doctor, provision, publish, tail and the dashboard', async (context) => {
+    const scalable = newTopic();
+    const handlers = [
+      defineHandler({
+        name: 'h',
+        source: scalable.name,
+        subscription: 's',
+        transactional: true,
+        handle: () => retryAfter(60_000),
+      }),
+    ];
+    const env = { PULSAR_URL: serviceUrl, PULSAR_ADMIN_URL: adminUrl };
+    const cli = (args: string[], stdin = '') => runCli(args, { env, config: { handlers }, stdin });
+
+    expect((await cli(['doctor'])).stdout).toContain(`the source topic ${scalable.name} does not exist yet`);
+    expect((await cli(['tail', scalable.name])).stderr).toContain('does not exist');
+    await scalable.create(2);
+    expect((await cli(['doctor'])).stdout).toContain('"s" is not permanently registered');
+    expect((await cli(['provision'])).stdout).toMatch(/created +subscription/);
+    expect((await cli(['provision'])).stdout).not.toMatch(/created +(topic|subscription)/);
+    expect((await cli(['doctor'])).stdout).not.toMatch(/not permanently|error /);
+    await cli(['publish', scalable.name], '"first"');
+    await scalable.merge();
+    await cli(['publish', scalable.name], '"second"');
+    const { stdout } = await cli(['tail', scalable.name, '--from', 'earliest', '--no-follow']);
+    expect(stdout).toContain('first');
+    expect(stdout).toContain('second');
+
+    const plugin = dashboard({ port: 0 });
+    await start(context, handlers, { plugins: [plugin] });
+    const figures = async () => (await callApi<HandlerDetail>(plugin, 'handler?handler=h')).body.subscription;
+    await context.expect.poll(figures).toMatchObject({ backlog: 2, consumers: [{ unacked: 2 }], isMissing: false });
+  });
+
+  test('gives the example the same output as the embedded broker', async () => {
+    const run = await runProgram('examples/16-scalable-topics/main.ts', {
+      env: { PULSAR_URL: serviceUrl, PULSAR_ADMIN_URL: adminUrl },
+    });
+
+    expect(run).toMatchObject({
+      stdout: readFileSync(join(ROOT, 'examples/16-scalable-topics/expected-output.txt'), 'utf8'),
+      exit: 0,
+    });
+  });
+});
+
+test('a handler on a scalable topic fails at start on an older broker', async (context) => {
+  const { address, origin } = inject('pulsar');
+  context.skip(address === undefined, origin);
+  const name = 'topic://public/default/orders';
+  const base = { name: 'h', subscription: 's', handle: () => success() };
+
+  for (const handler of [
+    defineHandler({ ...base, source: name }),
+    defineHandler({ ...base, source: 'orders', publishes: [topic(name)] }),
+  ])
+    await expect(start(context, [handler], { transport: wire({ serviceUrl: address!.serviceUrl }) })).rejects.toThrow(
+      'use Pulsar 5',
+    );
+});

@@ -1,0 +1,141 @@
+// Splits and merges in the orders of events that a real broker does not produce on demand.
+import { expect, it } from 'vitest';
+import { segmentHash } from '../../../../src/transports/wire/cluster/segments.js';
+import type { CommandBody } from '../../../../src/transports/wire/protocol/commands.js';
+import { WireClient } from '../../../../src/wire.js';
+import { closedAfterTest } from '../../../support/closed-after-test.js';
+import { SocketClock, WireServer, connectedWith, type Script } from '../../../support/fakes/wire-server.js';
+
+const TOPIC = 'topic://public/default/orders';
+const TERMINATED = 15;
+/** Keys in the lower and the upper half of the hashes. */
+const [LOW, HIGH] = ['a', 'key-0'];
+
+const segment = (segmentId: number, hashStart: number, hashEnd: number, state = 0) => ({
+  segmentId,
+  hashStart,
+  hashEnd,
+  state,
+});
+const sealed = (each: ReturnType<typeof segment>) => ({ ...each, state: 1 });
+const HALVES = [segment(0, 0, 0x7fff), segment(1, 0x8000, 0xffff)];
+const MERGED = [...HALVES.map(sealed), segment(2, 0, 0xffff)];
+const message = (key: string) => ({ payload: null, properties: {}, key });
+
+async function start(segments: readonly ReturnType<typeof segment>[], script: Script = {}) {
+  const broker = { layout: { epoch: 0, segments } };
+  const server = closedAfterTest(
+    await WireServer.start({
+      CONNECT: connectedWith({ supportsScalableTopics: true }),
+      SCALABLE_TOPIC_LOOKUP: ({ watchId }, peer) =>
+        peer.send('SCALABLE_TOPIC_UPDATE', { watchId, layout: broker.layout }),
+      SCALABLE_TOPIC_SUBSCRIBE: ({ requestId }, peer) => peer.send('SCALABLE_TOPIC_SUBSCRIBE_RESPONSE', { requestId }),
+      SEND: () => undefined,
+      ...script,
+    }),
+  );
+  const clock = new SocketClock();
+  const client = new WireClient({ serviceUrl: server.url, clock });
+  closedAfterTest({ close: () => client.destroy() });
+  const push = async (next: typeof segments): Promise<void> => {
+    broker.layout = { epoch: broker.layout.epoch + 1, segments: next };
+    const { watchId } = await server.command('SCALABLE_TOPIC_LOOKUP');
+    server.peers[0]!.send('SCALABLE_TOPIC_UPDATE', { watchId, layout: broker.layout });
+  };
+  const confirm = ({ producerId, sequenceId }: CommandBody<'SEND'>): void =>
+    server.peers[0]!.send('SEND_RECEIPT', { producerId, sequenceId, messageId: { ledgerId: 1, entryId: sequenceId } });
+  const terminate = ({ producerId, sequenceId }: CommandBody<'SEND'>): void =>
+    server.peers[0]!.send('SEND_ERROR', { producerId, sequenceId, error: TERMINATED, message: 'terminated' });
+  /** Resolves once the server has received everything that the client sent before. */
+  const roundTrip = (): Promise<unknown> => client.topicSchema(TOPIC);
+  const count = (name: string): number => server.received.filter((command) => command.name === name).length;
+  return { broker, server, clock, client, push, confirm, terminate, roundTrip, count };
+}
+
+it.each([
+  ['', 0x0000],
+  ['a', 0x3c25],
+  ['key-0', 0xe337],
+  ['key-1', 0x98b1],
+  ['Zürich', 0x2969],
+  ['日本語', 0xa5a4],
+  ['😀', 0xbeb4],
+])("the key %j has the segment hash of Java's V5 client", (key, hash) => {
+  expect(segmentHash(key)).toBe(hash);
+});
+
+it('a merged segment receives the rejected messages of both parents in call order, before later ones', async () => {
+  const { server, client, push, confirm, terminate, roundTrip, count } = await start(HALVES);
+  const publisher = await client.publisher(TOPIC, { batching: false });
+  const receipts = [LOW, HIGH, LOW, HIGH].map((key) => publisher.publish(message(key)));
+  const sends = await Promise.all([1, 2, 3, 4].map((n) => server.command('SEND', n)));
+
+  await push(MERGED);
+  await server.command('PRODUCER', 3);
+  receipts.push(publisher.publish(message(LOW)));
+  terminate(sends[1]!);
+  await roundTrip();
+  await roundTrip();
+  expect(count('SEND')).toBe(4);
+  confirm(sends[0]!);
+  terminate(sends[2]!);
+
+  const resent = await Promise.all([5, 6, 7, 8].map((n) => server.command('SEND', n)));
+  resent.forEach(confirm);
+  expect(resent.map(({ sequenceId }) => sequenceId)).toEqual([1, 2, 3, 4]);
+  expect((await Promise.all(receipts)).map(({ topic }) => topic.slice(-1))).toEqual(['0', '2', '2', '2', '2']);
+});
+
+it('a publisher fetches the layout again if the update after a seal is lost', async () => {
+  const { broker, server, clock, client, confirm, terminate, roundTrip } = await start([segment(0, 0, 0xffff)]);
+  const receipt = (await client.publisher(TOPIC, { batching: false })).publish(message(HIGH));
+  terminate(await server.command('SEND'));
+  broker.layout = { epoch: 1, segments: [segment(0, 0, 0xffff, 1), segment(1, 0, 0x7fff), segment(2, 0x8000, 0xffff)] };
+  await roundTrip();
+
+  await clock.advanceBy(1_000);
+  confirm(await server.command('SEND', 2));
+
+  expect((await receipt).topic).toBe(`${TOPIC}/8000-ffff-2`);
+});
+
+it('a publish times out with the cause if a sealed segment gets no successor', async () => {
+  const { server, clock, client, terminate, roundTrip } = await start([segment(0, 0, 0xffff)]);
+  const publisher = await client.publisher(TOPIC, { batching: false, sendTimeoutMs: 2_000 });
+  const failure = publisher.publish(message(LOW)).catch((error: unknown) => error);
+  terminate(await server.command('SEND'));
+  await roundTrip();
+
+  await clock.advanceBy(2_000);
+
+  expect(await failure).toMatchObject({
+    code: 'CALL_TIMED_OUT',
+    message: expect.stringContaining('is sealed') as string,
+  });
+});
+
+it('a segment waits for an undrained grandparent after the broker has removed its parent', async () => {
+  const stats = { msgBacklog: 1 };
+  const { server, clock, client, roundTrip, count } = await start([segment(0, 0, 0xffff, 1), segment(3, 0, 0xffff)], {
+    CONSUMER_STATS: ({ requestId }, peer) => peer.send('CONSUMER_STATS_RESPONSE', { requestId, ...stats }),
+  });
+  const subscription = await client.openSubscription({ topics: [TOPIC], subscription: 's', type: 'key-shared' });
+  const [grandparent, child] = await Promise.all([1, 2].map((n) => server.command('SUBSCRIBE', n)));
+  await roundTrip();
+  expect([count('FLOW'), (await server.command('FLOW')).consumerId]).toEqual([1, grandparent!.consumerId]);
+
+  stats.msgBacklog = 0;
+  await clock.advanceBy(100);
+
+  expect((await server.command('FLOW', 2)).consumerId).toBe(child!.consumerId);
+  await expect.poll(() => subscription.topics()).toEqual([`${TOPIC}/0000-ffff-3`]);
+});
+
+it('a consumer without the admin API stays in the consumer group, which keeps its subscription registered', async () => {
+  const { server, clock, client } = await start([segment(0, 0, 0xffff)]);
+  await client.openSubscription({ topics: [TOPIC], subscription: 's' });
+
+  await clock.advanceBy(15_000);
+
+  expect(await server.command('SCALABLE_TOPIC_SUBSCRIBE', 2)).toMatchObject({ topic: TOPIC, subscription: 's' });
+});
