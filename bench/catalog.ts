@@ -20,6 +20,7 @@ import { dashboardBenchmarks } from './worker/dashboard-benchmark.js';
 import { latencyBenchmarks } from './worker/latency-benchmark.js';
 import { memoryBenchmark } from './worker/memory-benchmark.js';
 import { publishBenchmark } from './worker/publish-benchmark.js';
+import { segmentsBenchmark } from './worker/segments-benchmark.js';
 import { shareBenchmark } from './worker/share-benchmark.js';
 import { throughputBenchmarks } from './worker/throughput-benchmark.js';
 import { chainBenchmarks } from './workflow/chain-benchmarks.js';
@@ -31,6 +32,7 @@ export const BENCHMARKS: readonly Benchmark[] = [
   avroBenchmark,
   ...dashboardBenchmarks,
   shareBenchmark,
+  segmentsBenchmark,
   publishBenchmark,
   ...latencyBenchmarks,
   memoryBenchmark,

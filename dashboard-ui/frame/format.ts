@@ -67,5 +67,5 @@ export function formatAge(ageMs: number): string {
 
 /** The name without its tenant and namespace. */
 export function shortTopic(name: string): string {
-  return name.replace(/^(non-)?persistent:\/\/[^/]+\/[^/]+\//, '');
+  return name.replace(/^(topic|(non-)?persistent):\/\/[^/]+\/[^/]+\//, '');
 }

@@ -162,6 +162,11 @@ export class EmbeddedBroker {
     return this.#topics.names();
   }
 
+  /** Creates a topic without partitions, unless it exists. @internal */
+  createTopic(name: string): void {
+    this.#topics.open(this.fullName(name));
+  }
+
   /** Whether a topic or partition exists. False for the base name of a partitioned topic. */
   hasTopic(name: string): boolean {
     return this.#topics.has(this.fullName(name));

@@ -73,6 +73,12 @@ export interface Transport {
    * @internal
    */
   reader?(topic: string, start: 'earliest' | Date): Promise<TopicReader>;
+  /**
+   * Whether a scalable topic exists, under its `topic://` name or its name from before a migration. Creates nothing.
+   * @throws TransportError NOT_SUPPORTED for a `topic://` name if the client or the broker has no scalable topics.
+   * @internal
+   */
+  hasScalableTopic?(topic: string): Promise<boolean>;
   /** Whether producers and consumers can declare this schema. A transport without this method supports none. */
   supportsSchema?(schema: SchemaInfo): boolean;
   /**
@@ -110,7 +116,8 @@ export interface Stall {
   /**
    * - `connection`: a broker is unreachable or silent, or rejects the consumer.
    * - `publish`: a topic does not accept messages, for example because it is missing or its backlog quota is exceeded.
-   * - `unacked-limit`: the broker delivers nothing because too many messages are unacknowledged.
+   * - `unacked-limit`: the broker delivers nothing because too many messages are unacknowledged, or an unacknowledged
+   *   message in a sealed segment holds up the newer segments.
    * - `unreadable-entry`: an entry cannot be read and remains unacknowledged.
    * - `storage`: a disk or a store fails.
    */
@@ -210,6 +217,8 @@ export interface SubscriptionState {
    * `orderedNegativeAck` is 'required' and the broker does not support it.
    */
   readonly state: 'connected' | 'lost' | 'active' | 'standby' | 'suspended';
+  /** With `lost`: the topic is a drained segment of a scalable topic, and needs no consumer any more. @default false */
+  readonly isFinished?: boolean | undefined;
   /** Whether this broker preserves key order after a failure. @default false */
   readonly orderedNegativeAck?: boolean | undefined;
 }

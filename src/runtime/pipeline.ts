@@ -4,7 +4,8 @@ import { PrefetchLimiter } from './prefetch-limiter.js';
 import { isClosed } from '../core/base/errors.js';
 import type { MessageId } from '../core/message/message-id.js';
 import type { Clock } from '../ports/clock.js';
-import type { Subscription } from '../ports/transport.js';
+import { isScalableTopic } from '../core/message/topic-name.js';
+import type { Subscription, Transport } from '../ports/transport.js';
 import type { StallRegistry } from '../system/stall-registry.js';
 import type { PortCalls } from './base/port-calls.js';
 import { BatchDrain } from './batch-drain.js';
@@ -302,7 +303,7 @@ function createSettler(state: SharedState, context: RunnerContext, { limits }: S
       new TransactionalSettlement({
         plan,
         transactional: plan.transactional,
-        transport,
+        transport: transactionsFor(plan, transport),
         subscription,
         registry,
         orderedNegativeAcks,
@@ -313,6 +314,13 @@ function createSettler(state: SharedState, context: RunnerContext, { limits }: S
       }),
     retryLetters: plan.retry && new RetryLetterPublisher(plan.retry, publishers, clock),
   });
+}
+
+/** The input of a handler decides whether its transactions are scalable. */
+function transactionsFor({ spec }: HandlerPlan, transport: Transport): Pick<Transport, 'newTransaction'> {
+  const begin = transport.newTransaction?.bind(transport);
+  if (begin === undefined || !spec.topics.some(isScalableTopic)) return transport;
+  return { newTransaction: (options) => begin({ ...options, scalable: true }) };
 }
 
 async function requestRedelivery(

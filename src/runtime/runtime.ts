@@ -4,7 +4,7 @@ import { ConfigurationError, PulseworkError, toError } from '../core/base/errors
 import { OptionChecker } from '../core/base/options.js';
 import { sourceText } from '../core/message/subscription-spec.js';
 import type { Topic } from '../core/message/topic.js';
-import type { TransactionalOptions } from '../core/handler/transactional-options.js';
+import { isScalableTopic } from '../core/message/topic-name.js';
 import { subscribesTo } from '../core/message/topic-pattern.js';
 import { redactedError } from '../core/outcome/redacted-error.js';
 import type { OutboxHealth, RuntimeControl, StallHealth, SubscriptionHealth } from '../ports/runtime-view.js';
@@ -23,7 +23,11 @@ import { OutboxRelay } from './publish/outbox-relay.js';
 import { PortCalls } from './base/port-calls.js';
 import { Publishers } from './publish/publishers.js';
 import type { RuntimeOptions } from './plan/runtime-options.js';
-import { RuntimeTransactions, type TransactionWork } from './publish/runtime-transactions.js';
+import {
+  RuntimeTransactions,
+  type RuntimeTransactionOptions,
+  type TransactionWork,
+} from './publish/runtime-transactions.js';
 import { Shutdown } from './base/shutdown.js';
 import { planMore, planStart, type StartPlan } from './plan/start-checks.js';
 import { StatusReporter } from './status/status-reporter.js';
@@ -243,7 +247,7 @@ export class Runtime {
    *   await tx.publisher(invoices).publish(invoice);
    * });
    */
-  async transaction<T>(work: TransactionWork<T>, options?: Pick<TransactionalOptions, 'timeoutMs'>): Promise<T> {
+  async transaction<T>(work: TransactionWork<T>, options?: RuntimeTransactionOptions): Promise<T> {
     this.#lifecycle.require('transaction()', 'running', 'draining');
     return this.#transactions.run(work, options);
   }
@@ -286,8 +290,7 @@ export class Runtime {
       await this.#bindClasses();
       await this.#openAttemptStore();
       await this.#openTables();
-      const transactional = this.#plan.plans.find((plan) => plan.transactional !== undefined);
-      if (transactional !== undefined) await this.#transactions.check(transactional.name);
+      await this.#checkTransactions();
       for (const plan of this.#plan.plans) this.#runners.push(await this.#open(plan, { isInternal: false }));
       if (this.#status !== undefined) await this.#status.commands.ready;
       this.#observeNewRunners();
@@ -404,6 +407,16 @@ export class Runtime {
   }
 
   /** Must precede subscribing, so that earlier attempts are known when messages arrive. */
+  /** Classic and scalable topics have separate transaction coordinators. */
+  async #checkTransactions(): Promise<void> {
+    for (const scalable of [false, true]) {
+      const first = this.#plan.plans.find(
+        ({ transactional, spec }) => transactional !== undefined && spec.topics.some(isScalableTopic) === scalable,
+      );
+      if (first !== undefined) await this.#transactions.check(first.name, scalable);
+    }
+  }
+
   async #openAttemptStore(): Promise<void> {
     const { attemptStore: store, logger } = this.#plan.options;
     if (store === undefined) return;
@@ -447,6 +460,9 @@ export class Runtime {
     const what = `subscription ${JSON.stringify(plan.spec.subscription)} on ${sourceText(plan.spec)}`;
     let opening: Promise<Subscription> | undefined;
     try {
+      // Fails if the client or the broker does not support an output.
+      for (const topic of [...(plan.publishes ?? [])].filter(isScalableTopic))
+        await options.transport.hasScalableTopic?.(topic);
       const subscription = await new Promise<Subscription>((resolve, reject) => {
         this.#cancelOpen = reject;
         this.#calls.run(`opening ${what}`, () => (opening = openSubscription(plan, options))).then(resolve, reject);

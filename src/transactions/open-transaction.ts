@@ -2,10 +2,11 @@
 // transaction ends would block its topic.
 import { ConfigurationError, TransportError, containRejection, describeValue } from '../core/base/errors.js';
 import { OptionChecker } from '../core/base/options.js';
+import { isScalableTopic, isSegmentPart, withoutPartition } from '../core/message/topic-name.js';
 import type { TransactionId } from '../core/message/transaction-id.js';
 import type { Clock, Timer } from '../ports/clock.js';
 import type { InTransaction, Transaction, TransactionState } from '../ports/transaction.js';
-import { transactionAborted, transactionEnded } from './transaction-errors.js';
+import { mixedTopicKinds, transactionAborted, transactionEnded } from './transaction-errors.js';
 
 /** A consumer with acknowledgements in the transaction. */
 export interface TransactionMember {
@@ -31,6 +32,8 @@ export interface TransactionParts {
   readonly place: object;
   readonly clock: Clock;
   readonly timeoutMs: number;
+  /** See `TransactionOptions`. */
+  readonly scalable?: boolean | undefined;
   /** The earliest time at which the broker may abort the transaction. */
   readonly deadlineMs: number;
   /** Called once when the transaction ends. */
@@ -80,6 +83,16 @@ export class OpenTransaction implements Transaction {
   }
 
   /**
+   * Pulsar commits a transaction of scalable and classic topics, and then blocks the classic topic.
+   * @throws TransportError NOT_ALLOWED for a topic of the other kind.
+   */
+  checkTopic(topic: string): void {
+    const { scalable = false } = this.#parts;
+    const isAllowed = scalable ? isScalableTopic(topic) : !isScalableTopic(topic) && !isSegmentPart(topic);
+    if (!isAllowed) throw mixedTopicKinds(withoutPartition(topic), scalable);
+  }
+
+  /**
    * Runs a publish or acknowledgement. Ending the transaction waits for it, and a commit requires it to succeed.
    * @throws TransportError TRANSACTION_ENDED, and what `work` throws.
    */
@@ -122,6 +135,7 @@ export class OpenTransaction implements Transaction {
 
   /** Registers a subscription with the coordinator once. @throws TransportError */
   addSubscription(topic: string, subscription: string): Promise<void> {
+    this.checkTopic(topic);
     const key = `${topic} ${subscription}`;
     const known = this.#subscriptions.get(key);
     if (known !== undefined) return known;

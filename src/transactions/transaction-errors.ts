@@ -20,7 +20,17 @@ export function transactionsUnavailable(why: string, cause?: unknown): Transport
   return final('TRANSACTIONS_UNAVAILABLE', `transactions: ${why}`, cause);
 }
 
+export function mixedTopicKinds(topic: string, isScalableTransaction: boolean): TransportError {
+  const kinds = isScalableTransaction
+    ? 'is not named "topic://", but the transaction is scalable'
+    : 'is scalable, but the transaction is not';
+  const remedy =
+    'use "topic://" names for all of its topics or for none, and set "scalable: true" if you begin it yourself';
+  return final('NOT_ALLOWED', `${topic} ${kinds}; ${remedy}`);
+}
+
 type TransactionCode =
+  | 'NOT_ALLOWED'
   | 'TRANSACTION_ENDED'
   | 'TRANSACTION_ABORTED'
   | 'TRANSACTION_OUTCOME_UNKNOWN'

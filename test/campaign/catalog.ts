@@ -29,6 +29,7 @@ import { outageCampaign } from './outage/outage-campaign.js';
 import { redeliveryDelayCampaign } from './redelivery-delay/redelivery-delay-campaign.js';
 import { retryRulesCampaign } from './retry-rules/retry-rules-campaign.js';
 import { consumersCampaign } from './consumers/consumers-campaign.js';
+import { scalableTopicsCampaign } from './scalable-topics/scalable-topics-campaign.js';
 import { soakCampaign } from './soak/soak-campaign.js';
 import { transactionKillsCampaign } from './transaction-kills/transaction-kills-campaign.js';
 import { transactionsCampaign } from './transactions/transactions-campaign.js';
@@ -54,6 +55,7 @@ export const CAMPAIGNS: readonly Campaign[] = [
   exactlyOnceCampaign,
   wireCutsCampaign,
   clusterCampaign,
+  scalableTopicsCampaign,
   deploymentsCampaign,
   transactionUnloadsCampaign,
   batchedRetriesCampaign,

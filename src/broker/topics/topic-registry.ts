@@ -1,7 +1,13 @@
 // Tracks topics and partition counts, and notifies watchers when topics are created or deleted.
 import type { EncodedMessage } from '../../core/message/message.js';
 import type { BrokerChange, StoredBroker } from '../../ports/broker-store.js';
-import { fullTopicOrSegmentName, partitionName, partitionOf, withoutPartition } from '../../core/message/topic-name.js';
+import {
+  fullTopicOrSegmentName,
+  isScalableTopic,
+  partitionName,
+  partitionOf,
+  withoutPartition,
+} from '../../core/message/topic-name.js';
 import { checkWatcher } from './broker-requests.js';
 import { notSupported, inUseError, topicNotFound } from '../base/broker-errors.js';
 import type { BrokerTopic } from './broker-topic.js';
@@ -89,6 +95,7 @@ export class TopicRegistry {
   /** @throws TransportError NOT_SUPPORTED when the topic exists. */
   createPartitioned(full: string, partitions: number): void {
     if (isSegmentTopic(full)) throw notSupported(`"${full}" is a segment and cannot be partitioned`);
+    if (isScalableTopic(full)) throw notSupported(`"${full}" is a scalable topic and cannot be partitioned`);
     if (partitionOf(full) >= 0) throw notSupported(`"${full}" is a partition and cannot itself be partitioned`);
     if (this.#partitioned.has(full)) throw notSupported(`topic "${full}" already exists`);
     if (this.#topics.has(full))

@@ -1,4 +1,4 @@
-// Selects the pending acknowledgement store: the metadata store for segments, and a log for other topics (T-43). Both
+// Selects the pending acknowledgement store: the metadata store for segments and scalable topics, and a log for other topics (T-43). Both
 // register their participation in the metadata store.
 import { LoggedPendingAckStore } from './logged-pending-ack-store.js';
 import { MetadataPendingAckStore } from './metadata-pending-ack-store.js';
@@ -6,6 +6,7 @@ import type { PendingAckLogs } from './pending-ack-log.js';
 import type { PendingAckOwner, PendingAckStore, PendingAckStoreProvider } from './pending-ack-store.js';
 import { RegisteredPendingAckStore } from './registered-pending-ack-store.js';
 import { isSegmentTopic } from '../../core/message/segment-topic-name.js';
+import { isScalableTopic } from '../../core/message/topic-name.js';
 import type { TxnMetadataStore } from './txn-metadata-store.js';
 
 export interface PendingAckBackends {
@@ -24,7 +25,8 @@ export class DispatchingPendingAckStoreProvider implements PendingAckStoreProvid
 
   async open(owner: PendingAckOwner): Promise<PendingAckStore> {
     const { records, logs, report } = this.#backends;
-    if (isSegmentTopic(owner.topic)) return new MetadataPendingAckStore(records, owner, report);
+    if (isSegmentTopic(owner.topic) || isScalableTopic(owner.topic))
+      return new MetadataPendingAckStore(records, owner, report);
     const logged = new LoggedPendingAckStore(await logs.open(owner));
     return new RegisteredPendingAckStore(logged, records, owner, report);
   }

@@ -87,7 +87,7 @@ async function warnIfUnknown(
   const isConsumed = plans.some(({ spec, retry }) =>
     [spec, retry?.spec ?? spec].some((each) => subscribesTo(each, topic)),
   );
-  if (isConsumed || !topic.startsWith('persistent:') || (await transport.client.inspector.exists(topic)) !== false)
+  if (isConsumed || topic.startsWith('non-persistent:') || (await transport.client.inspector.exists(topic)) !== false)
     return;
   // The role may be allowed to publish but not to list.
   const existing = await transport.listTopics(topic.split('/').slice(2, 4).join('/')).catch(() => []);

@@ -24,8 +24,13 @@ export function javaStringHash(text: string): number {
 
 /** Murmur3 x86 32-bit with seed 0, cut to 31 bits as Pulsar cuts it. @returns 0 to 2^31-1; text is hashed as UTF-8. */
 export function murmur3(key: string | Uint8Array): number {
+  return murmur3Unsigned(key) & 0x7fffffff;
+}
+
+/** Like `murmur3`, with all 32 bits. */
+export function murmur3Unsigned(key: string | Uint8Array): number {
   if (typeof key !== 'string') return hashBytes(key, key.length);
-  if (key.length * 3 > scratch.length) return murmur3(encoder.encode(key));
+  if (key.length * 3 > scratch.length) return murmur3Unsigned(encoder.encode(key));
   return hashBytes(scratch, encoder.encodeInto(key, scratch).written);
 }
 
@@ -41,7 +46,7 @@ function hashBytes(bytes: Uint8Array, length: number): number {
   hash ^= length;
   hash = Math.imul(hash ^ (hash >>> 16), 0x85ebca6b);
   hash = Math.imul(hash ^ (hash >>> 13), 0xc2b2ae35);
-  return (hash ^ (hash >>> 16)) & 0x7fffffff;
+  return (hash ^ (hash >>> 16)) >>> 0;
 }
 
 function littleEndian(bytes: Uint8Array, from: number, count: number): number {

@@ -23,8 +23,12 @@ export function isSegmentTopic(name: string): boolean {
 
 /** Formats the hashes as four hexadecimal digits and the segment id without padding. */
 export function formatSegmentTopicName(name: SegmentTopicName): string {
-  const { tenant, namespace, topic, hashStart, hashEnd, segmentId } = name;
-  return `${DOMAIN}${tenant}/${namespace}/${topic}/${hexadecimal(hashStart)}-${hexadecimal(hashEnd)}-${segmentId}`;
+  return `${DOMAIN}${name.tenant}/${name.namespace}/${name.topic}/${segmentDescriptor(name)}`;
+}
+
+/** The last part of a segment's name, such as `0000-7fff-3`. */
+export function segmentDescriptor(segment: Pick<SegmentTopicName, 'hashStart' | 'hashEnd' | 'segmentId'>): string {
+  return `${hexadecimal(segment.hashStart)}-${hexadecimal(segment.hashEnd)}-${segment.segmentId}`;
 }
 
 /** @throws PulseworkError TOPIC_NAME_INVALID */

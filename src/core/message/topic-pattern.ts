@@ -89,6 +89,7 @@ export function qualifiedPattern(pattern: RegExp, namespace: string): RegExp {
 
 function partsOf(pattern: string | RegExp, ownNamespace: string): PatternParts | string {
   const [source, flags] = typeof pattern === 'string' ? [pattern, ''] : [plainSource(pattern), pattern.flags];
+  if (withoutAnchors(source).startsWith('topic://')) return 'cannot match scalable topics; name each of them instead';
   const [, domain, tenant, space, regex = ''] = PATTERN_FORMAT.exec(withoutAnchors(source)) ?? [];
   const namesSpace = tenant !== undefined && space !== undefined;
   // A domain or a slash is valid only together with a namespace.

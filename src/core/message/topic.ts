@@ -6,6 +6,8 @@ import type { MessageOptions } from './message.js';
 import { checkOptions, option, withDefaults, type OptionTable } from '../base/option-table.js';
 import { OptionChecker } from '../base/options.js';
 import { producerOption, type ProducerOptions } from './producer-options.js';
+import { checkScalableProducer } from './scalable-topic-options.js';
+import { isScalableTopic } from './topic-name.js';
 
 /** A message to publish, created by `topic(...).message(payload, options)`. */
 export interface OutgoingMessage {
@@ -71,7 +73,8 @@ export function topic<S extends StandardSchemaV1>(
 /**
  * Declares a topic. The payload type is inferred from the schema, or else from the codec: `Uint8Array` for
  * `bytesCodec`, `string` for `textCodec`, otherwise `unknown`.
- * @param name `orders`, `tenant/namespace/orders` or `persistent://tenant/namespace/orders`. Validated at startup.
+ * @param name `orders`, `tenant/namespace/orders` or `persistent://tenant/namespace/orders`, or
+ *   `topic://tenant/namespace/orders` for a scalable topic. Validated at startup.
  * @throws ConfigurationError if an option is unknown or `payload` is not a Standard Schema.
  * @example
  * const orders = topic('orders', { payload: z.object({ id: z.string() }) });
@@ -100,6 +103,8 @@ function checkTopicOptions(name: string, options: TopicOptions): void {
   if (typeof (name as unknown) !== 'string') check.problem(`the name must be a string, got ${describeValue(name)}`);
   if (isSchema(options)) check.problem('pass the schema as an option: topic(name, { payload: schema })');
   else if (check.object('options', options, '{ payload: schema }')) checkOptions(TOPIC_OPTIONS, options, check);
+  check.throwIfAny();
+  if (isScalableTopic(name)) checkScalableProducer(options.producer ?? {}, check);
   check.throwIfAny();
 }
 

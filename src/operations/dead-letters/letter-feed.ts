@@ -3,6 +3,7 @@ import { TransportError } from '../../core/base/errors.js';
 import { formatMessageId, type MessageId } from '../../core/message/message-id.js';
 import type { ReceivedMessage } from '../../core/message/message.js';
 import { ReceiveQueue } from '../../core/client/receive-queue.js';
+import { isScalableTopic } from '../../core/message/topic-name.js';
 import type { RetryLetter } from '../../core/outcome/retry-letter.js';
 import type { SettlementReport } from '../../ports/telemetry.js';
 import type { InTransaction } from '../../ports/transaction.js';
@@ -14,7 +15,8 @@ import type { LetterOutcome } from './sweep.js';
 const CONNECTION = 1;
 
 interface Running {
-  readonly source: Subscription;
+  /** Undefined if the handler's transactions are scalable, and therefore cannot acknowledge a dead letter. */
+  readonly source: Subscription | undefined;
   readonly end: (fate: LetterOutcome) => void;
 }
 
@@ -49,7 +51,10 @@ export class LetterFeed implements Subscription {
     const letter = { ...origin, attempts: 0, republished: 0, dueMs: 0, firstFailureMs: undefined };
     const arrived: ArrivedMessage = { ...message, letter, connection: CONNECTION, redeliveryCount: 0 };
     return new Promise((end) => {
-      this.#running.set(formatMessageId(message.id), { source, end });
+      this.#running.set(formatMessageId(message.id), {
+        source: isScalableTopic(origin.originTopic ?? '') ? undefined : source,
+        end,
+      });
       if (this.#queue.hasWaiter) this.#queue.resolveWaiter(arrived);
       else this.#queue.push(arrived);
     });
@@ -71,7 +76,7 @@ export class LetterFeed implements Subscription {
   /** The sweep acknowledges letters. Only a transactional handler has to do so itself, together with its messages. */
   async acknowledge(ids: readonly MessageId[], options?: InTransaction): Promise<void> {
     if (options?.transaction === undefined) return;
-    for (const id of ids) await this.#running.get(formatMessageId(id))?.source.acknowledge([id], options);
+    for (const id of ids) await this.#running.get(formatMessageId(id))?.source?.acknowledge([id], options);
   }
 
   /** Retries wait in memory, so the runtime requests a redelivery only after a failed transaction. */

@@ -22,6 +22,7 @@ export interface Queue {
 /** Lists each namespace once. */
 export class TopicDirectory {
   readonly #transport: BrowsingTransport;
+  readonly #scalable: Map<string, Promise<boolean>> = new Map();
   readonly #namespaces: Map<string, Promise<ReadonlySet<string>>> = new Map();
 
   constructor(transport: BrowsingTransport) {
@@ -37,7 +38,11 @@ export class TopicDirectory {
   }
 
   async has(topic: string): Promise<boolean> {
-    return (await this.list(topic.split('/').slice(2, 4).join('/'))).has(withoutPartition(topic));
+    if ((await this.list(topic.split('/').slice(2, 4).join('/'))).has(withoutPartition(topic))) return true;
+    // The broker's list omits scalable topics.
+    const isScalable = this.#scalable.get(topic) ?? this.#transport.hasScalableTopic?.(topic) ?? Promise.resolve(false);
+    this.#scalable.set(topic, isScalable);
+    return isScalable;
   }
 }
 

@@ -28,7 +28,7 @@ export interface AttentionFacts {
 const STALL_TITLES: Readonly<Record<StallHealth['kind'], string>> = {
   connection: 'The broker connection is down',
   publish: 'Publishing is stalled',
-  'unacked-limit': 'Too many messages are unacknowledged',
+  'unacked-limit': 'Unacknowledged messages are blocking delivery',
   'unreadable-entry': 'An entry cannot be read',
   storage: 'A store is failing',
   paused: 'A subscription is paused',

@@ -74,7 +74,10 @@ export class BrokerSurvey {
     const own = sources.flatMap(({ parts }) => subscriptionsOf(parts, name));
     const delivered = sources.map(({ topic, parts, elapsedMs }) => {
       const value = sum(subscriptionsOf(parts, name).map(({ msgOutCounter }) => msgOutCounter));
-      return this.#rate(`${parts.length} ${topic} ${name}`, { value, elapsedMs });
+      return (
+        parts[0]?.subscriptions[name]?.deliveredPerSecond ??
+        this.#rate(`${parts.length} ${topic} ${name}`, { value, elapsedMs })
+      );
     });
     return {
       atMs: this.#clock.now(),
@@ -124,7 +127,10 @@ export class BrokerSurvey {
     const elapsedMs = this.#clock.elapsedMs();
     const value = sum(parts.map(({ msgInCounter }) => msgInCounter));
     this.size += Math.max(1, parts.length);
-    this.publishedPerSecond.set(topic, this.#rate(`${parts.length} ${topic}`, { value, elapsedMs }));
+    this.publishedPerSecond.set(
+      topic,
+      parts[0]?.publishedPerSecond ?? this.#rate(`${parts.length} ${topic}`, { value, elapsedMs }),
+    );
     return { topic, parts, elapsedMs };
   }
 

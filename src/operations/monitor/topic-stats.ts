@@ -1,15 +1,19 @@
 // Reads topic statistics from Pulsar's admin API or the embedded broker, without subscribing.
 import { PulseworkError, toError } from '../../core/base/errors.js';
-import { partitionName } from '../../core/message/topic-name.js';
+import { isScalableTopic, partitionName, withDomain } from '../../core/message/topic-name.js';
 import type { Transport } from '../../ports/transport.js';
 import type { ClusterInspector } from '../../transports/wire/cluster/cluster-inspector.js';
 import { ConcurrencyLimit } from '../../transports/wire/cluster/concurrency-limit.js';
 import { HttpStatusError, topicPath } from '../../transports/wire/network/broker-http.js';
 import type { Coverage } from './types.js';
+import type { ScalableStats } from '../../transports/wire/cluster/scalable-stats.js';
+import { REGISTRATION_MEMBER } from '../../transports/wire/protocol/scalable-commands.js';
 
 /** The fields of Pulsar's statistics that the monitor uses. The counters restart when a topic is unloaded. */
 export interface PartitionStats {
   readonly msgInCounter: number;
+  /** Replaces the counter for a scalable topic, whose statistics have only rates. */
+  readonly publishedPerSecond?: number | undefined;
   readonly subscriptions: Readonly<Record<string, SubscriptionStats>>;
 }
 
@@ -19,6 +23,8 @@ export interface SubscriptionStats {
   readonly msgOutCounter: number;
   /** Only a change is meaningful. The embedded broker provides a count instead of a time. */
   readonly lastAckedTimestamp?: number;
+  /** See `publishedPerSecond`. */
+  readonly deliveredPerSecond?: number | undefined;
   readonly blockedSubscriptionOnUnackedMsgs: boolean;
   readonly consumers: readonly {
     readonly consumerName: string;
@@ -79,6 +85,9 @@ function adminReader(inspector: ClusterInspector, signal: AbortSignal): ReadStat
         });
       });
   return async (topic) => {
+    if ((await limit.run(() => inspector.segmentsOf(topic))) !== undefined)
+      return [scalablePart((await get(withDomain('topic', topic), 'stats')) as ScalableStats)];
+    if (isScalableTopic(topic)) return [];
     const single = partitioned.has(topic) ? undefined : await get(topic, 'stats');
     if (single !== undefined) return [single as PartitionStats];
     // The broker's own totals merge consumers by position, so use the figures of each partition.
@@ -87,6 +96,25 @@ function adminReader(inspector: ClusterInspector, signal: AbortSignal): ReadStat
     else partitioned.add(topic);
     return Object.values(all?.partitions ?? {});
   };
+}
+
+/** The broker does not count the delayed messages of a scalable topic. */
+function scalablePart({ msgRateIn, subscriptions }: ScalableStats): PartitionStats {
+  const converted = Object.entries(subscriptions).map(([name, each]): [string, SubscriptionStats] => [
+    name,
+    {
+      ...{ msgBacklog: each.msgBacklog, msgDelayed: 0, msgOutCounter: 0, deliveredPerSecond: each.msgRateOut },
+      blockedSubscriptionOnUnackedMsgs: Object.values(each.segments).some(({ blocked }) => blocked),
+      consumers: each.consumers
+        .filter(({ consumerName }) => consumerName !== REGISTRATION_MEMBER)
+        .map(({ consumerName, unackedMessages }) => ({
+          consumerName,
+          unackedMessages,
+          blockedConsumerOnUnackedMsgs: false,
+        })),
+    },
+  ]);
+  return { msgInCounter: 0, publishedPerSecond: msgRateIn, subscriptions: Object.fromEntries(converted) };
 }
 
 function localStats(broker: LocalBroker, topic: string): PartitionStats[] {

@@ -158,7 +158,7 @@ export class Publishers {
   /** A dead letter or retry letter can exceed the broker's limit if its message arrived compressed or in chunks. */
   #producerOptions({ kind, topic, message }: PendingPublish): ProducerOptions | undefined {
     const { producer } = message;
-    if (kind === 'message' || !topic.startsWith('persistent:')) return producer;
+    if (kind === 'message' || topic.startsWith('non-persistent:')) return producer;
     if (messageBytes(message) > this.#transport.maxMessageBytes)
       return { ...producer, chunking: true, compression: 'zlib' };
     // Encryption adds bytes that `messageBytes` does not count.

@@ -6,7 +6,7 @@ import { deferred, sleep, type Deferred } from '../../core/base/waits.js';
 import type { Topic } from '../../core/message/topic.js';
 import { DEFAULT_TRANSACTIONAL, type TransactionalOptions } from '../../core/handler/transactional-options.js';
 import type { Clock } from '../../ports/clock.js';
-import type { Transaction } from '../../ports/transaction.js';
+import type { Transaction, TransactionOptions } from '../../ports/transaction.js';
 import type { Transport } from '../../ports/transport.js';
 import { startFailed } from '../base/lifecycle.js';
 import type { PortCalls } from '../base/port-calls.js';
@@ -26,6 +26,8 @@ export interface RuntimeTransaction {
 
 /** The callback of `runtime.transaction()`, which returns its result. Publish before the callback resolves. */
 export type TransactionWork<T> = (transaction: RuntimeTransaction) => T | Promise<T>;
+
+export type RuntimeTransactionOptions = Pick<TransactionalOptions, 'timeoutMs'> & Pick<TransactionOptions, 'scalable'>;
 
 export interface RuntimeTransactionsParts {
   readonly transport: Transport;
@@ -53,9 +55,9 @@ export class RuntimeTransactions {
   }
 
   /** Opens and aborts a trial transaction for `handler`. @throws PulseworkError START_FAILED if that fails. */
-  async check(handler: string): Promise<void> {
+  async check(handler: string, scalable: boolean): Promise<void> {
     try {
-      const transaction = await this.#begin(DEFAULT_TRANSACTIONAL.timeoutMs);
+      const transaction = await this.#begin(DEFAULT_TRANSACTIONAL.timeoutMs, scalable);
       await this.#parts.calls.run('aborting a transaction', () => transaction.abort());
     } catch (error) {
       const what = `handler ${JSON.stringify(handler)} cannot start: it is "transactional", but opening a transaction failed`;
@@ -63,16 +65,21 @@ export class RuntimeTransactions {
     }
   }
 
-  async run<T>(work: TransactionWork<T>, options: Pick<TransactionalOptions, 'timeoutMs'> = {}): Promise<T> {
+  async run<T>(work: TransactionWork<T>, options: RuntimeTransactionOptions = {}): Promise<T> {
     const check = new OptionChecker('transaction');
     check.required({ work }, { work: 'a function that publishes' });
     check.function('work', work);
-    check.options(options, ['timeoutMs']);
+    check.options(options, ['timeoutMs', 'scalable']);
+    check.boolean('scalable', options.scalable);
     check.durationMs('timeoutMs', options.timeoutMs, { minMs: 1 });
     check.throwIfAny();
-    const { timeoutMs = DEFAULT_TRANSACTIONAL.timeoutMs } = options;
+    const { timeoutMs = DEFAULT_TRANSACTIONAL.timeoutMs, scalable = false } = options;
     const deadlineMs = this.#parts.clock.now() + timeoutMs;
-    const open = new TransactionScope(await this.#begin(timeoutMs), { ...this.#parts, deadlineMs, timeoutMs });
+    const open = new TransactionScope(await this.#begin(timeoutMs, scalable), {
+      ...this.#parts,
+      deadlineMs,
+      timeoutMs,
+    });
     this.#open.add(open);
     try {
       return await open.run(work);
@@ -91,7 +98,7 @@ export class RuntimeTransactions {
     for (const open of this.#open) open.end(reason);
   }
 
-  async #begin(timeoutMs: number): Promise<Transaction> {
+  async #begin(timeoutMs: number, scalable: boolean): Promise<Transaction> {
     const { transport, calls } = this.#parts;
     const begin = transport.newTransaction?.bind(transport);
     if (begin === undefined || !transport.capabilities.has('transactions'))
@@ -100,7 +107,10 @@ export class RuntimeTransactions {
       });
     let begun: Promise<Transaction> | undefined;
     try {
-      return await calls.run('beginning a transaction', () => (begun = begin({ timeoutMs })));
+      return await calls.run(
+        'beginning a transaction',
+        () => (begun = begin({ timeoutMs, ...(scalable && { scalable }) })),
+      );
     } catch (error) {
       // Abort a transaction that begins after the timeout, so that consumers do not wait for it.
       containRejection(begun?.then((late) => late.abort()));

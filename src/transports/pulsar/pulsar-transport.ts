@@ -10,7 +10,7 @@ import {
   checkSubscriptionFields,
   type SubscriptionSpec,
 } from '../../core/message/subscription-spec.js';
-import { fullTopicName } from '../../core/message/topic-name.js';
+import { fullTopicName, isScalableTopic } from '../../core/message/topic-name.js';
 import type {
   Capability,
   Publisher,
@@ -102,6 +102,11 @@ export class PulsarTransport implements Transport {
     return unsupportedByAddon(options);
   }
 
+  /** @internal */
+  async hasScalableTopic(topic: string): Promise<boolean> {
+    return isScalableTopic(checkedTopic(topic));
+  }
+
   supportsSchema(schema: SchemaInfo): boolean {
     return isOfficialSchema(schema);
   }
@@ -176,6 +181,10 @@ function checkName(name: string, value: unknown, check: OptionChecker): void {
 
 function checkedTopic(topic: string): string {
   const full = fullTopicName(topic);
+  if (isScalableTopic(full))
+    throw notSupported(
+      `${full} is a scalable topic, which pulsar-client does not support; use wire() from "pulsework/wire"`,
+    );
   if (full.includes('\0')) throw notSupported(`topic name ${JSON.stringify(full)} must not contain a NUL character`);
   return full;
 }
