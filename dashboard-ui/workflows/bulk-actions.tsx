@@ -7,7 +7,6 @@ import { Action, Dialog, toast } from '../frame/actions.js';
 import { get, post } from '../frame/api.js';
 import { formatCount, plural } from '../frame/format.js';
 import { Notice } from '../frame/layout.js';
-import type { Query } from '../frame/router.js';
 import { Table } from '../frame/table.js';
 import { StateBadge } from './labels.js';
 
@@ -32,7 +31,7 @@ const TEXTS = {
 interface Props {
   /** If it is empty, the buttons apply to all matches of `filters`. */
   readonly selected: readonly WorkflowRow[];
-  readonly filters: Query;
+  readonly filters: Readonly<Record<string, string>>;
   readonly onDone: () => void;
 }
 

@@ -82,7 +82,7 @@ async function start(
   if (status === undefined) return { handle: await client.start(name, { id, input, attributes }), outcome: 'started' };
   throw wrongState(
     { name, id },
-    `already exists and is ${status}; use another id${canRetry(status) ? ', or retry it' : ''}`,
+    `already exists and is ${status}; use another id${canRetry(status) ? ', or retry it with "pulsework workflows retry"' : ''}`,
   );
 }
 
