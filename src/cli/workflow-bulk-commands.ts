@@ -58,7 +58,10 @@ async function changeAll(cli: Cli, action: BulkAction, name: string, flags: Flag
       workflows.map(({ id, status, detail }) => [id, status, detail]),
     );
   if (hasMore) out.note(`More than ${MAX_SELECTED} workflows match. Run the command again for the others.`);
-  if (flags.dryRun === true) return cli.report({ workflows, hasMore }, () => undefined);
+  if (flags.dryRun === true) {
+    if (cli.json) out.json({ workflows, hasMore });
+    return;
+  }
   if (workflows.length > 0) await cli.confirm(`${verb} ${countText(workflows.length)}?`);
   const { signal } = cli;
   const result = await performOnAll(operations, action, workflows, (done) => {

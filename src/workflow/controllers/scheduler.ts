@@ -1,8 +1,6 @@
 // The controller of one schedule. A workflow's id contains its tick, so repeating a start has no effect.
-import type { Redact } from '../../core/outcome/redaction.js';
-import { journalError } from '../../core/records/workflow-journal.js';
 import { minutes } from '../../core/base/options.js';
-import { hasEnded } from '../../core/records/workflow-journal.js';
+import { hasEnded, journalError } from '../../core/records/workflow-journal.js';
 import type { LogFields } from '../../ports/logger.js';
 import type { WorkflowKey } from '../../ports/workflow-store.js';
 import { nextPollMs, type Controller, type ControllerTurn } from '../events/controller-record.js';
@@ -27,7 +25,7 @@ const LISTED_STATUSES = ['running', 'blocked', 'stuck', 'running'] as const;
 /** Further workflows are found once these have ended. */
 const MAX_LISTED = 100;
 
-type Parts = IntakeParts & { readonly leaseMs: number; readonly redact?: Redact | undefined };
+type Parts = IntakeParts & { readonly leaseMs: number };
 
 export function scheduler(key: WorkflowKey, parts: Parts): Controller<ScheduleState, ScheduleCommand> {
   const own = new Scheduler(key, parts);

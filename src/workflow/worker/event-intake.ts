@@ -35,6 +35,8 @@ export interface IntakeParts extends Pick<
   'store' | 'storeOnce' | 'clock' | 'logger' | 'newSeed' | 'feed' | 'telemetry'
 > {
   readonly storeName: string;
+  /** Only a worker has redaction rules. */
+  readonly redact?: ActivationParts['redact'];
   /** Returns the registered versions of a workflow, newest first. */
   versions(name: string): readonly DeclaredWorkflow[];
   /** Queues the workflow on this worker. */
@@ -223,7 +225,7 @@ function failedResult(event: EventMessage, error: Error): InboxMessage | undefin
 }
 
 /** A rejected child start is reported to the waiting parent. */
-function rejectEvent(key: WorkflowKey, event: EventMessage, error: Error, { logger }: IntakeParts): Intake {
+function rejectEvent(key: WorkflowKey, event: EventMessage, error: Error, { logger, redact }: IntakeParts): Intake {
   if (event.kind !== 'start' || event.parent === undefined) return { kind: 'invalid', error };
   const { name, id, run, at } = event.parent;
   logger.error('child workflow could not be started', {
@@ -233,7 +235,7 @@ function rejectEvent(key: WorkflowKey, event: EventMessage, error: Error, { logg
     error,
   });
   const eventId = `workflow/${key.name}/${key.id}/refused/${name}/${id}/${run}/${at}`;
-  return replyTo(event.parent, eventId, { error: journalError(error) });
+  return replyTo(event.parent, eventId, { error: journalError(error, redact) });
 }
 
 /** Usually a duplicate start. If this parent did not start the workflow, fail the child: it would never report back. */
