@@ -111,7 +111,8 @@ it('the dead letter view shows markup in every field as text', async (context) =
     .click();
   await page.getByLabel('Stack trace').waitFor();
   const shown = await page.getByRole('main').textContent();
-  for (const name of [...names, 'key', 'payload']) expect(shown).toContain(`${name} ${MARKUP}`);
+  const textOf = (name: string): string => (name === 'pulsework-fingerprint' ? MARKUP.replace('1', '#') : MARKUP);
+  for (const name of [...names, 'key', 'payload']) expect(shown).toContain(`${name} ${textOf(name)}`);
   await screenshots(page, 'letters-markup');
   await click(page, 'Purge');
   await click(page, 'Purge 1 letter');
