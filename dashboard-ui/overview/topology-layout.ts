@@ -41,8 +41,8 @@ const SIZES = {
   dead: { width: 150, height: 24 },
 } as const;
 
-/** A generous estimate, so that a name is shown whole. */
-const CHARACTER_WIDTH = 7.6;
+/** A generous estimate for bold text, so that a name is shown whole. */
+const CHARACTER_WIDTH = 8.6;
 const PADDING = 24;
 const MAX_WIDTH = 640;
 

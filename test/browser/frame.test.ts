@@ -39,7 +39,7 @@ it('the dashboard signs in from a link under a path prefix, removes the token fr
   await heading(page, 'Overview');
   expect(page.url()).toBe(`${plugin.url!}ops/#/`);
 
-  for (const key of ['Tab', 'Tab', 'Tab', 'Tab', 'Enter']) await page.keyboard.press(key);
+  for (const key of ['Tab', 'Tab', 'Tab', 'Tab', 'Tab', 'Enter']) await page.keyboard.press(key);
   await page.locator('main:focus').waitFor();
   expect(await page.locator('header [aria-current]').textContent()).toBe('Dead letters');
   await page.goBack();
@@ -78,7 +78,7 @@ it('`pulsework dashboard` starts while the broker is down, and shows when it com
 
   const command = await startCommand(['dashboard', '--port', '0'], setup);
   const page = await browser.open(context, command);
-  const outage = page.getByText(/Cannot count dead letters|Cannot read statistics/).first();
+  const outage = page.getByText('The broker is unreachable');
   await outage.waitFor();
   await screenshots(page, 'broker-down');
 

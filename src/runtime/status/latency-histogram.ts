@@ -14,7 +14,10 @@ export class LatencyHistogram {
   static combine(parts: readonly LatencyBuckets[]): LatencyHistogram {
     const combined = new LatencyHistogram();
     for (const { maxMs, counts } of parts) {
-      for (const { 0: bucket, 1: count } of counts) combined.#counts[bucket] = (combined.#counts[bucket] ?? 0) + count;
+      for (let at = 0; at < counts.length; at += 2) {
+        const bucket = counts[at] ?? 0;
+        combined.#counts[bucket] = (combined.#counts[bucket] ?? 0) + (counts[at + 1] ?? 0);
+      }
       combined.#maxMs = Math.max(combined.#maxMs, maxMs);
     }
     return combined;
@@ -28,8 +31,8 @@ export class LatencyHistogram {
   }
 
   buckets(): LatencyBuckets {
-    const counts: [number, number][] = [];
-    this.#counts.forEach((count, bucket) => count > 0 && counts.push([bucket, count]));
+    const counts: number[] = [];
+    this.#counts.forEach((count, bucket) => count > 0 && counts.push(bucket, count));
     return { maxMs: this.#maxMs, counts };
   }
 

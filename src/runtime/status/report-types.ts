@@ -11,8 +11,8 @@ export interface Latency {
 /** Unlike percentiles, the histograms of several workers can be added up. */
 export interface LatencyBuckets {
   readonly maxMs: number;
-  /** Pairs of a bucket index and a count. */
-  readonly counts: readonly (readonly [number, number])[];
+  /** Bucket indexes, each followed by its count. A flat list parses several times faster than pairs. */
+  readonly counts: readonly number[];
 }
 
 export interface MessageReference {

@@ -64,7 +64,7 @@ const isHandlerReport = shape({
   totals: outcomeCounts,
   lastMinute: outcomeCounts,
   perSecond: outcomeCounts,
-  latency: shape({ maxMs: number, counts: listOf(shape({ 0: number, 1: number, length: oneOf(2) })) }),
+  latency: shape({ maxMs: number, counts: listOf(number) }),
   outputs: listOf(text),
   finalFailure: optional(text),
   recentFailures: listOf(
