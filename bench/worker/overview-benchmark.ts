@@ -2,17 +2,17 @@
 // new report since the previous request. The workers are simulated by copies of a real report.
 import { dashboard } from '../../src/dashboard.js';
 import { embedded } from '../../src/embedded.js';
-import { Runtime, defineHandler, success } from '../../src/index.js';
+import { Runtime, consoleLogger, defineHandler, success } from '../../src/index.js';
 import type { Overview } from '../../src/operations/monitor/types.js';
 import { internalsOf } from '../../src/runtime/runtime.js';
 import { STATUS_TOPIC, encodeReport } from '../../src/runtime/status/status-messages.js';
 import { Stopwatch } from '../harness/stopwatch.js';
 import type { Benchmark, Measurement } from '../harness/variant.js';
-import { QUIET } from './setup.js';
 
 const WORKERS = 200;
 const HANDLERS = 30;
-const LATENCY = { maxMs: 500, counts: Array.from({ length: 50 }, (_, n) => [200 + n, 7] as const) };
+const SILENT = consoleLogger({ level: 'silent' });
+const LATENCY = { maxMs: 500, counts: Array.from({ length: 50 }, (_, n) => [200 + n, 7]).flat() };
 
 export const overviewBenchmark: Benchmark = {
   name: 'worker/overview',
@@ -26,7 +26,7 @@ async function measure(): Promise<Measurement> {
     defineHandler({ name: `handler-${n}`, source: 'orders', subscription: `s-${n}`, handle: () => success() }),
   );
   const [transport, plugin] = [embedded(), dashboard({ port: 0, token: false })];
-  const runtime = await Runtime.start({ transport, handlers, plugins: [plugin], status: true, logger: QUIET });
+  const runtime = await Runtime.start({ transport, handlers, plugins: [plugin], status: true, logger: SILENT });
   const countWorkers = async (): Promise<number | undefined> =>
     ((await (await fetch(`${plugin.url}api/overview`)).json()) as Overview).handlers[0]?.worker?.workers;
   const own = internalsOf(runtime).statusReporter()?.report({ failures: 3, retries: 3, blockedKeys: 10 });
