@@ -148,6 +148,22 @@ inVirtualTime('a retry and a fork repeat nothing of a scope whose timeout was ha
   expect((await fork.describe())?.status).toBe('completed');
 });
 
+inVirtualTime(
+  'a fork keeps the winner of a race whose timed-out loser was still waiting for its step',
+  async (fleet) => {
+    const { after, handle } = await startWithLedger(fleet, async (flow, work) => {
+      const slow = flow.scope('slow', () => work('slow', 900), { timeoutMs: 100 });
+      const { winner } = await flow.race({ slow, quick: flow.scope('quick', () => work('quick', 300)) });
+      return flow.step('report', () => winner);
+    });
+    const done = await after(seconds(1));
+    const fork = await handle.fork({ id: '2', from: 'report' });
+
+    expect(await after(seconds(1))).toEqual(done);
+    expect(await fork.describe()).toMatchObject({ status: 'completed', result: 'quick' });
+  },
+);
+
 inVirtualTime('a workflow timeout spans continueAsNew, compensates, and restarts with a retry', async (fleet) => {
   const { after, handle } = await startWithLedger(
     fleet,

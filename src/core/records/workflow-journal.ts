@@ -223,6 +223,8 @@ export interface RunOrigin {
   readonly published: readonly EarlierCommand[];
   /** Children that failed or had no result. They are retried with their parent. */
   readonly children: readonly (EarlierCommand & { readonly id: string })[];
+  /** Steps and children that were running at the point where the new run takes over. */
+  readonly running?: readonly EarlierCommand[] | undefined;
   readonly patches: readonly string[];
   /** The seeds of the random values that are drawn before command `upTo`. The first match applies. */
   readonly seeds: readonly { readonly upTo: number; readonly seed: string }[];

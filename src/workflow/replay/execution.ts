@@ -639,7 +639,7 @@ export class Execution {
     if (inDoubt) this.stopped.push(command);
     this.#cancelChild(command);
     // A retry or fork waits for each result that the earlier run waited for, so that it issues the same commands.
-    const action = stoppingAction(command, this.reused?.hasResultFor(command) === true);
+    const action = stoppingAction(command, this.reused?.wasRunning(command) === true);
     if (action === 'abandon') command.abandon(reason);
     else if (action === 'reject') this.#fail(command, reason);
   }

@@ -45,11 +45,11 @@ export class ReusedResults {
     if (command.place !== undefined) this.#commands.set(command.place, command);
   }
 
-  /** Whether the command will receive a result of the earlier run. */
-  hasResultFor(command: Command): boolean {
-    return this.#pending.some(
-      (next) => 'place' in next && next.entry !== undefined && this.#commandFor(next) === command,
-    );
+  /** Whether the earlier run was still waiting for the command. A stopped scope then waits too, or a race could flip. */
+  wasRunning(command: Command): boolean {
+    const isCommand = (earlier: EarlierCommand): boolean => this.#commandFor(earlier) === command;
+    if (this.#pending.some((next) => 'place' in next && isCommand(next))) return true;
+    return this.isActive && this.origin.running?.some(isCommand) === true;
   }
 
   wasPublished(command: Command): boolean {

@@ -104,7 +104,7 @@ function newRecord({ record, journal }: Source, { seed, nowMs }: NextRun): Resto
 function plannedOrigin(source: Source, from: NextRun['from']): RunOrigin {
   const { record, journal } = source;
   const plan = new ReusePlan(journal, from === undefined ? pointOfFailure(source) : pointOfCommand(source, from));
-  const { results, published, children, patches, certain, lastReusedAt, issues } = plan;
+  const { results, published, children, patches, certain, lastReusedAt, issues, running } = plan;
   const earlier = originOf(journal);
   const nextPlace = (earlier?.nextPlace ?? 0) + journal.length;
   const about = { kind: 'origin', id: record.id, run: record.run, nextPlace } as const;
@@ -114,7 +114,18 @@ function plannedOrigin(source: Source, from: NextRun['from']): RunOrigin {
     .map(({ upTo, seed }) => ({ upTo: Math.min(upTo, lastReusedAt), seed }))
     .filter(({ upTo }, index, all) => upTo > (all[index - 1]?.upTo ?? -1));
   const startedMs = lastReusedAt < 0 ? undefined : (earlier?.startedMs ?? record.runStartedMs);
-  return { ...about, startedMs, issues, results, certain, published, children, patches, seeds };
+  return {
+    ...about,
+    startedMs,
+    issues,
+    results,
+    certain,
+    published,
+    children,
+    patches,
+    seeds,
+    ...(running.length > 0 && { running }),
+  };
 }
 
 /** Whether the run ended before it had received all results of its own origin. They remain valid. */
@@ -159,6 +170,7 @@ class ReusePlan {
   readonly results: RunOrigin['results'][number][] = [];
   readonly published: EarlierCommand[] = [];
   readonly children: RunOrigin['children'][number][] = [];
+  readonly running: EarlierCommand[] = [];
   readonly patches: string[] = [];
   readonly issues: number[] = [];
   certain = 0;
@@ -180,16 +192,27 @@ class ReusePlan {
     this.#all = journal.filter(isCommand);
     this.#compensated = compensatedSteps(journal);
     for (const [index, entry] of journal.entries()) {
-      const note = noteOf(entry);
-      const isBeforePoint = index < point.index;
-      if (isCommand(entry) && entry.at < point.fromAt) this.#command(entry);
-      else if (isSettlement(entry)) this.#settlement(entry, isBeforePoint && !point.failures.has(entry));
-      else if (entry.kind === 'cancelled') this.#isCauseReused = false;
-      else if (isHandled(note)) this.#handled(note, entry.atMs, isBeforePoint || outlastsPoint(note, point));
-      this.#isCertain &&= this.#isCauseReused && isBeforePoint;
-      if (this.#isCertain) this.certain = this.results.length;
+      if (index === point.index) this.#noteRunning(journal.slice(0, index));
+      this.#addEntry(entry, index < point.index, point);
     }
+    if (point.index >= journal.length) this.#noteRunning(journal);
     this.#addOpenChildren();
+  }
+
+  #addEntry(entry: JournalEntry, isBeforePoint: boolean, point: ResumePoint): void {
+    const note = noteOf(entry);
+    if (isCommand(entry) && entry.at < point.fromAt) this.#command(entry);
+    else if (isSettlement(entry)) this.#settlement(entry, isBeforePoint && !point.failures.has(entry));
+    else if (entry.kind === 'cancelled') this.#isCauseReused = false;
+    else if (isHandled(note)) this.#handled(note, entry.atMs, isBeforePoint || outlastsPoint(note, point));
+    this.#isCertain &&= this.#isCauseReused && isBeforePoint;
+    if (this.#isCertain) this.certain = this.results.length;
+  }
+
+  #noteRunning(entries: Source['journal']): void {
+    const latest = new Map(entries.flatMap((entry) => ('at' in entry ? [[entry.at, entry.kind] as const] : [])));
+    for (const [at, { id, ...command }] of this.#commands)
+      if (id !== undefined || latest.get(at) === 'attempt') this.running.push(command);
   }
 
   /** These children were cancelled, or outlived the run. */

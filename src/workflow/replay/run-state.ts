@@ -37,7 +37,7 @@ export function closingAction(command: Command, ending: Ending, rules: Rules): '
 /**
  * Decides what a cancelled or failed scope does with an open command. It awaits only a result that it may have to undo.
  * `abandon` rejects the promise, but keeps the command open until its result is recorded.
- * @param isReused a retry or fork has a result for the command
+ * @param isReused the run that this one retries or forks was waiting for the command
  */
 export function stoppingAction(command: Command, isReused: boolean): 'await' | 'abandon' | 'reject' {
   const { kind, inDoubt, isSent, compensate, step } = command;

@@ -13,6 +13,7 @@ import type { ActivationParts } from './activation-parts.js';
 import { checkedStored } from '../define/planned-workflow.js';
 import type { Command } from '../replay/command.js';
 import type { Execution } from '../replay/execution.js';
+import type { ReusedResults } from '../replay/reused-results.js';
 import type { OutgoingRows } from './outgoing-rows.js';
 import { nextAttemptMs, replyTimeoutEntry } from './remote-steps.js';
 import type { StepEnvironment } from '../replay/step-end.js';
@@ -72,12 +73,9 @@ function newNotes({ attributes, updates, scopes, ending }: Execution, nowMs: num
 
 /** Returns an entry that needs no event or timer: a reused result, or the end of a `flow.condition`. */
 export function readyEntry(execution: Execution, atMs: number): JournalEntry | undefined {
-  if (execution.reused?.isActive === true)
-    return execution.reused.nextEntry(
-      atMs,
-      (problem) => execution.block(problem),
-      ({ kind, name }) => (kind === 'update' ? execution.updates : execution.signalHandlers).handlers.has(name),
-    );
+  const { reused } = execution;
+  const entry = reused && (reusedEntry(execution, reused, atMs) ?? skippedEntry(execution, atMs));
+  if (entry !== undefined || reused?.isActive === true) return entry;
   try {
     const met = execution.open.find(({ work }) => work.command === 'signal' && !work.drainsInbox && work.condition?.());
     return met && { kind: 'completed', at: met.at, atMs, value: true };
@@ -85,6 +83,23 @@ export function readyEntry(execution: Execution, atMs: number): JournalEntry | u
     execution.block(`the function given to flow.condition() threw: ${toError(error).message}`);
     return undefined;
   }
+}
+
+function reusedEntry(execution: Execution, reused: ReusedResults, atMs: number): JournalEntry | undefined {
+  return reused.nextEntry(
+    atMs,
+    (problem) => execution.block(problem),
+    ({ kind, name }) => (kind === 'update' ? execution.updates : execution.signalHandlers).handlers.has(name),
+  );
+}
+
+/** A retry or fork does not start a step or child whose scope has already stopped it. */
+function skippedEntry({ runnable, nowMs }: Execution, atMs: number): JournalEntry | undefined {
+  const skipped = runnable.find(
+    ({ stopReason, kind, attempts, hasStartedChild }) =>
+      stopReason !== undefined && kind !== 'publish' && attempts === 0 && !hasStartedChild,
+  );
+  return skipped && { kind: 'failed', at: skipped.at, atMs, keptMs: nowMs, error: journalError(skipped.stopReason) };
 }
 
 /** Returns the end of a `flow.handlersFinished` call. Call it once no event in the inbox can be applied. */
