@@ -247,6 +247,7 @@ class OpenTelemetry implements Telemetry {
 function withEnd(span: ActivationObserver | undefined, ended: () => void): ActivationObserver {
   return {
     propertiesOf: (properties) => span?.propertiesOf(properties) ?? properties,
+    event: (what, name) => span?.event?.(what, name),
     startStep: (start) => span?.startStep(start),
     ended: (end) => {
       ended();
