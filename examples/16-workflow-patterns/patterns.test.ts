@@ -106,7 +106,10 @@ it('concurrent withdrawals never overdraw the account, also across continueAsNew
   const answers = (await withdrawing).map((answer) => (answer.status === 'fulfilled' ? answer.value : 'refused'));
   expect(answers).toEqual([85, 70, 55, 40, 25, 10, 'refused', 'refused']);
   expect(await test.describe(Account, 'ann')).toMatchObject({ run: 2 });
-  expect([await test.query(Account, 'ann', 'covers', 10), await test.query(Account, 'ann', 'covers', 11)]).toEqual([true, false]);
+  expect([await test.query(Account, 'ann', 'covers', 10), await test.query(Account, 'ann', 'covers', 11)]).toEqual([
+    true,
+    false,
+  ]);
   expect(await test.update(Account, 'ann', 'withdraw', 4)).toBe(6);
   await test.signal(Account, 'ann', 'close');
   expect(await test.result(Account, 'ann')).toBe(6);

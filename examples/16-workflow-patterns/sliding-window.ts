@@ -40,7 +40,10 @@ export class Import {
     const running = new Map<string, Promise<{ id: string; rows: number }>>();
     const watch = (id: string): void => {
       const result = flow.handle(ImportPage, id).result();
-      running.set(id, result.then((rows) => ({ id, rows })));
+      running.set(
+        id,
+        result.then((rows) => ({ id, rows })),
+      );
     };
     const finishOne = async (): Promise<void> => {
       const { id, rows } = await Promise.race(running.values());
@@ -51,7 +54,10 @@ export class Import {
     for (const id of carried?.running ?? []) watch(id);
     for (let page = firstPage; page < pages; page++) {
       if (page === firstPage + STARTS_PER_RUN)
-        return flow.continueAsNew({ pages, carried: { nextPage: page, rows: this.#rows, running: [...running.keys()] } });
+        return flow.continueAsNew({
+          pages,
+          carried: { nextPage: page, rows: this.#rows, running: [...running.keys()] },
+        });
       if (running.size === WINDOW) await finishOne();
       watch((await flow.startChild(ImportPage, page, { id: `${flow.id}/${page}` })).id);
     }

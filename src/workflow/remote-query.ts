@@ -40,6 +40,7 @@ export async function queryWorker(host: ClientHost, call: QueryCall): Promise<un
   const { key } = call;
   const record = await host.storeOnce('reading a workflow', (store) => store.get(key));
   if (record === undefined) throw notFound(key);
+  host.telemetry.contextOf({}, { workflow: key.name, id: key.id, kind: 'query' });
   const { version } = record;
   const announced = { name: key.name, id: PREFIX + host.newSeed() };
   const requestKey = requestKeyOf(announced);

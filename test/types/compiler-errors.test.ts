@@ -1,0 +1,53 @@
+// The compiler's error for a common mistake names the cause within three lines, in both decorator modes.
+import { spawnSync } from 'node:child_process';
+import { mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, it, onTestFinished } from 'vitest';
+import { ROOT } from '../architecture/source-files.js';
+
+const NO_OUTCOME = 'a handler must return an outcome';
+const WRONG_PAYLOAD = 'ParameterMustAccept<Delivery<string>>';
+const TYPO = "Did you mean to write 'concurrency'?";
+
+const PRELUDE = `
+import { defineHandler, success, topic, type Delivery } from 'pulsework';
+import { Subscribe } from 'pulsework/decorators';
+import { Query, Signal, Workflow, type Flow } from 'pulsework/workflow';
+import { z } from 'zod';
+const source = topic('orders', { payload: z.string() });
+const named = { name: 'a', subscription: 'a', source };
+`;
+
+/** Each line of code, with the text that its error must contain. */
+const MISTAKES = Object.entries({
+  'export class A { @Subscribe(source) async a() {} }': NO_OUTCOME,
+  'export class B { @Subscribe(source) a(_: Delivery<number>) { return success(); } }': WRONG_PAYLOAD,
+  'export class C { @Subscribe(source, { concurency: 2 }) a() { return success(); } }': TYPO,
+  'export class D { @Subscribe(source, { batch: {}, concurency: 2 }) a() { return success(); } }': TYPO,
+  'defineHandler({ ...named, handle: async ({ payload }) => void payload });': NO_OUTCOME,
+  'defineHandler({ ...named, handle: (_: Delivery<number>) => success() });': WRONG_PAYLOAD,
+  'defineHandler({ ...named, batch: {}, concurency: 2, handle: (all) => all.map(() => success()) });': TYPO,
+  'export class E { @Signal(z.string()) a(_: number) {} }': 'ParameterMustAccept<string>',
+  "export class F { @Query({ result: z.number() }) a() { return ''; } }": 'MethodMustReturn<number>',
+  "@Workflow('g', { version: 1, input: z.string() }) export class G { async run(_: Flow, _n: number) {} }":
+    'ParameterMustAccept<string>',
+});
+
+it.each([true, false])('a compiler error names its cause first (experimentalDecorators: %s)', (mode) => {
+  const folder = mkdtempSync(join(tmpdir(), 'pulsework-mistakes-'));
+  onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
+  symlinkSync(join(ROOT, 'node_modules'), join(folder, 'node_modules'), 'junction');
+  const compilerOptions = { experimentalDecorators: mode };
+  const tsconfig = { extends: join(ROOT, 'tsconfig.json'), include: ['main.mts'], compilerOptions };
+  writeFileSync(join(folder, 'tsconfig.json'), JSON.stringify(tsconfig));
+  writeFileSync(join(folder, 'main.mts'), PRELUDE + MISTAKES.map(([code]) => code).join('\n'));
+
+  const tsc = [join(ROOT, 'node_modules/typescript/bin/tsc'), '--pretty', 'false'];
+  const errors = spawnSync(process.execPath, tsc, { cwd: folder, encoding: 'utf8' })
+    .stdout.trim()
+    .split(/\n(?=\S)/);
+
+  expect(errors).toEqual(MISTAKES.map(([, cause]) => expect.stringContaining(cause) as unknown));
+  expect(errors.filter((error) => error.split('\n').length > 3)).toEqual([]);
+});
