@@ -42,13 +42,14 @@ export async function queryWorker(host: ClientHost, call: QueryCall): Promise<un
   if (record === undefined) throw notFound(key);
   host.telemetry.contextOf({}, { workflow: key.name, id: key.id, kind: 'query' });
   const { version } = record;
-  const announced = { name: key.name, id: PREFIX + host.newSeed() };
-  const requestKey = requestKeyOf(announced);
   const nowMs = host.clock.now();
   const input: QueryRequest = { ...question, expiresMs: nowMs + timeoutMs };
-  await host.storeOnce('storing a query', (store) =>
-    store.start(requestKey, { version, input, seed: 'query', attributes: {} }, nowMs),
-  );
+  const request = { version, input, seed: 'query', attributes: {} };
+  const announced = { name: key.name, id: PREFIX + host.newSeed() };
+  // Clients with the same seeded `random` create the same ids, and must not read each other's answers.
+  while (!(await host.storeOnce('storing a query', (store) => store.start(requestKeyOf(announced), request, nowMs))))
+    announced.id = PREFIX + host.newSeed();
+  const requestKey = requestKeyOf(announced);
   host.wake(announced, false);
   const text = await resultOf(host, requestKey, { timeoutMs }).catch((cause: unknown) => {
     if (cause instanceof PulseworkError && cause.code !== 'CALL_TIMED_OUT' && cause.code !== 'WORKFLOW_NOT_FOUND')

@@ -112,7 +112,9 @@ export abstract class Outbox<Tx = never> {
         outboxRecord(topic.name, withContext(encoded, context), replyTo, this.#clock.now());
       const provenance = origin?.provenanceOf(message) ?? {};
       if (message instanceof PreparedMessage) return recordOf(withProvenance(message.message, provenance));
-      const encoded = encodeMessageNow(message, this.#clock, provenance, outboxAudiences.get(this));
+      // A step's reply needs the handler's workflow codec, even if another process relays the outbox.
+      const audience = (replyTo === undefined ? undefined : origin?.audience) ?? outboxAudiences.get(this);
+      const encoded = encodeMessageNow(message, this.#clock, provenance, audience);
       if (!(encoded instanceof Promise)) return recordOf(encoded);
       // If a later message throws, this promise is never awaited.
       containRejection(encoded);

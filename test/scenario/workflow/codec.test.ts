@@ -1,6 +1,13 @@
 // Turning the workflow codec on, rotating its keys, and workers that cannot decode.
-import { aesGcmCodec, consoleLogger, defineHandler, minutes, type Plugin } from 'pulsework';
-import { replayHistory, testWorkflow, type TestWorkflowOptions } from 'pulsework/testing';
+import { Runtime, aesGcmCodec, consoleLogger, defineHandler, effects, minutes, success, type Plugin } from 'pulsework';
+import { embedded } from 'pulsework/embedded';
+import {
+  memoryOutbox,
+  replayHistory,
+  testWorkflow,
+  type MemoryOutboxTransaction,
+  type TestWorkflowOptions,
+} from 'pulsework/testing';
 import { defineWorkflow, stepResult, workflowEvents } from 'pulsework/workflow';
 import { expect, it } from 'vitest';
 import { z } from 'zod';
@@ -128,6 +135,37 @@ it('publish plugins, remote steps and children work under a codec', async () => 
   await using test = await testWorkflow([outer, inner], { workflowCodec: testCodec(), plugins, handlers: [doubles] });
   await test.start(outer, { id: 'a', input: 21 });
   expect(await test.result(outer, 'a')).toBe(42);
+});
+
+it("a step's reply is encoded in an outbox that another process relays", async () => {
+  const outbox = memoryOutbox();
+  const inbox = effects<MemoryOutboxTransaction>({ store: outbox.effects(), ttlMs: minutes(60) });
+  const handler = defineHandler({
+    name: 'jobs',
+    source: 'jobs',
+    subscription: 'jobs',
+    effects: inbox,
+    handle(delivery) {
+      outbox.add(inbox.transaction(delivery), ...stepResult(delivery, 'SECRET').messages);
+      return success();
+    },
+  });
+  const job = defineWorkflow({
+    name: 'job',
+    version: 1,
+    input: z.null(),
+    run: (flow) => flow.step('job', { topic: 'jobs', input: 1 }),
+  });
+  await outbox.open();
+  await using test = await testWorkflow(job, { workflowCodec: testCodec(), handlers: [handler] });
+  test.broker.createSubscription('pulsework-workflow-job', 'search');
+  await test.start(job, { id: 'a', input: null });
+  const transport = embedded({ broker: test.broker });
+  const starting = Runtime.start({ transport, handlers: [], outbox, logger: logging().logger });
+  await test.advanceBy(minutes(1));
+  expect(await test.result(job, 'a')).toBe('SECRET');
+  expect(await test.published('pulsework-workflow-job')).toMatchObject([{ v: 2, kind: 'step-done' }]);
+  await Promise.all([(await starting).close(), test.advanceBy(minutes(1))]);
 });
 
 it('an event that imitates encoded data is dead-lettered and does not block its workflow', async () => {
