@@ -229,7 +229,7 @@ function createSharedState(
 
 function createInvoker(
   state: SharedState,
-  { options, plugins, telemetry, isInternal }: RunnerContext,
+  { options, plugins, telemetry, publishers, isInternal }: RunnerContext,
   { orderedBatches }: Scheduler,
 ): HandlerInvoker {
   const { plan, followUps, registry, pauses, outage, gate, clock, calls, logger, stalls, wake } = state;
@@ -272,6 +272,7 @@ function createInvoker(
     idempotency: (record) => ({
       ...services,
       redact: plan.redact,
+      audience: publishers.audience,
       prepare: (message, index) => followUps.prepare(record, message, index),
       provenanceOf: (message, index) => followUps.provenanceOf(record, message, index),
     }),

@@ -202,7 +202,10 @@ export class Effects<Tx extends object = object, P = unknown> {
     context: GuardContext,
   ): Promise<Outcome> {
     let messages = 0;
-    setTransactionOrigin(tx, { provenanceOf: (message) => context.provenanceOf(message, messages++) });
+    setTransactionOrigin(tx, {
+      audience: context.audience,
+      provenanceOf: (message) => context.provenanceOf(message, messages++),
+    });
     this.#running.set(delivery, tx);
     try {
       // The run may have been interrupted while it waited for the transaction.

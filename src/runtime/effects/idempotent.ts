@@ -27,6 +27,7 @@ import type { Clock, Timer } from '../../ports/clock.js';
 import type { ClaimAnswer, IdempotencyStore } from '../../ports/idempotency-store.js';
 import type { Logger } from '../../ports/logger.js';
 import type { Provenance } from '../base/message-encoder.js';
+import type { Audience } from '../base/payload-encoder.js';
 import type { OperationStalls } from '../base/operation-stalls.js';
 import type { PortCalls } from '../base/port-calls.js';
 import { idempotencyKey } from './idempotency-key.js';
@@ -67,6 +68,8 @@ export interface IdempotencyContext {
   readonly logger: Logger;
   /** Applied to a failure before it is stored. */
   readonly redact?: Redact | undefined;
+  /** The runtime of the handler. */
+  readonly audience?: Audience | undefined;
   /** Names this process among others, e.g. host and process id. */
   readonly processName: string;
   /** A number in [0, 1). */

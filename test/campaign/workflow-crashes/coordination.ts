@@ -1,7 +1,7 @@
-// Schedules, triggers, limits and heartbeats on several workers that crash, stall and lose calls. The seed selects the
+// Schedules, triggers, limits, heartbeats and queries on several workers that crash, stall and lose calls. The seed selects the
 // limits and the faults.
 import { isDeepStrictEqual } from 'node:util';
-import { Runtime, consoleLogger, minutes, seconds, topic } from 'pulsework';
+import { Runtime, consoleLogger, minutes, seconds, topic, type WorkflowCodec } from 'pulsework';
 import { EmbeddedBroker, embedded } from 'pulsework/embedded';
 import { FakeClock } from 'pulsework/testing';
 import {
@@ -17,12 +17,15 @@ import {
   type WorkflowStore,
 } from 'pulsework/workflow';
 import { z } from 'zod';
+import { decodeValue } from '../../../src/core/records/workflow-codec.js';
 import type { Clock } from '../../../src/ports/clock.js';
 import type { Transport } from '../../../src/ports/transport.js';
 import { FAULTS } from '../../../src/testing/faults/faulty-transport.js';
+import { encodedStore } from '../../../src/workflow/encoded-store.js';
 import type { LimiterCommand } from '../../../src/workflow/limits/limiter-state.js';
 import { scattered } from '../../support/seeded.js';
 import { storeWith } from '../../support/workflow/store-with.js';
+import { testCodec } from '../../support/workflow/test-codec.js';
 import { Worker, type FaultStep, type WorkerPlace } from './worker.js';
 
 const JOBS = ['a1', 'a2', 'b1', 'a3', 'b2'];
@@ -45,6 +48,8 @@ class Coordination implements WorkerPlace {
   readonly broker = new EmbeddedBroker({ clock: this.clock });
   readonly store: WorkflowStore;
   readonly #random: () => number;
+  readonly #codec: WorkflowCodec | undefined;
+  #client: WorkflowClient | undefined;
   readonly #typeLimit: WorkflowLimit;
   readonly #keyLimit: WorkflowLimit;
   readonly #violations: string[] = [];
@@ -55,6 +60,7 @@ class Coordination implements WorkerPlace {
 
   constructor(seed: number, store: WorkflowStore) {
     this.#random = scattered(seed);
+    this.#codec = seed % 3 === 0 ? testCodec() : undefined;
     const limit = (): WorkflowLimit => {
       const concurrency = this.#pick([1, 2]);
       const rate = { limit: this.#pick([1, 2]), perMs: seconds(20) };
@@ -66,12 +72,13 @@ class Coordination implements WorkerPlace {
       close: async () => undefined,
       write: async (key, write) => {
         const answer = await store.write(key, write);
-        const progress = 'waits' in write.change ? write.change.waits[0]?.heartbeat?.progress : undefined;
+        const stored = 'waits' in write.change ? write.change.waits[0]?.heartbeat?.progress : undefined;
+        const progress = decodeValue(stored, this.#codec);
         if (typeof progress === 'number') this.#storedProgress.set(key.id, progress);
         return answer;
       },
       append: (key, event, times) => {
-        const command = event.payload as LimiterCommand | undefined;
+        const command = decodeValue(event.payload, this.#codec) as LimiterCommand | undefined;
         const place = `${key.id === 'type' ? 'type' : 'key'} ${command?.id}`;
         if (command?.kind === 'begun' && !this.#begunMs.has(place)) this.#begunMs.set(place, command.atMs);
         return store.append(key, event, times);
@@ -92,11 +99,15 @@ class Coordination implements WorkerPlace {
       const message = { payload: Buffer.from(JSON.stringify(id)), key: id, properties: {} };
       this.clock.setTimer(this.#below(seconds(10)), () => void this.broker.publish('jobs', message));
     }
+    const queries = JOBS.map((id) => this.#queryLater(id));
     const expected = [...JOBS, ...tickIds].toSorted();
     const completed = () => this.store.list({ name: 'job', status: 'completed', limit: 100 });
     for (let minute = 0; minute < 60 && (await completed()).length < expected.length; minute++)
       await this.clock.advanceBy(minutes(1));
-    const records = await this.store.list({ name: 'job', limit: 100 });
+    let isAnswered = false;
+    void Promise.all(queries).then(() => (isAnswered = true));
+    await this.clock.advanceUntil(() => isAnswered, { stepMs: minutes(1), maxMs: minutes(70) });
+    const records = await encodedStore(this.store, this.#codec).list({ name: 'job', limit: 100 });
     const ends = records.map(({ id, status, result }) => `${id} ${status} ${String(result)}`).toSorted();
     if (
       !isDeepStrictEqual(
@@ -127,7 +138,13 @@ class Coordination implements WorkerPlace {
   }
 
   async serve(transport: Transport, store: WorkflowStore, clock: Clock): Promise<void> {
-    const runtime = await Runtime.start({ transport, handlers: [], logger, random: this.#random });
+    const runtime = await Runtime.start({
+      transport,
+      handlers: [],
+      logger,
+      random: this.#random,
+      workflowCodec: this.#codec,
+    });
     await Workflows.start({ runtime, store, definitions: [this.#definition(clock)], scanIntervalMs: seconds(20) });
   }
 
@@ -141,13 +158,23 @@ class Coordination implements WorkerPlace {
         handlers: [],
         logger,
         random: this.#random,
+        workflowCodec: this.#codec,
       });
       const client = await WorkflowClient.connect({ runtime, store, contracts: [this.#definition(clock)] });
+      this.#client = client;
       const overlap = this.#pick(['allow', 'queue'] as const);
       await client.schedules.set('job', 's', { cron: `${TICKS.join()} * * * *`, input: 's', catchUp: 'all', overlap });
     };
     await Promise.all([set(), clock.advanceBy(0)]);
     return TICKS.map((minute) => `s@${new Date(clock.now() + minutes(minute)).toISOString()}`);
+  }
+
+  /** A query for an existing workflow must get its own answer, whichever worker crashes meanwhile. */
+  async #queryLater(id: string): Promise<void> {
+    await new Promise<void>((resolve) => this.clock.setTimer(this.#below(minutes(3)), resolve));
+    if ((await this.store.get({ name: 'job', id })) === undefined) return;
+    const answer = await this.#client?.query('job', id, 'echo', id, { timeoutMs: minutes(60) }).catch(String);
+    if (answer !== `${id} ${id}`) this.#violations.push(`the query of ${id} returned ${String(answer)}`);
   }
 
   #definition(clock: Clock) {
@@ -161,6 +188,7 @@ class Coordination implements WorkerPlace {
         startOn(jobs, { id: ({ payload }) => payload }),
       ],
       run: async (flow) => {
+        flow.query('echo', (input) => `${flow.id} ${String(input)}`);
         await flow.step('copy', (step) => this.#copy(flow.id, step, clock), { heartbeatTimeoutMs: seconds(10) });
         let signals = 0;
         while ((await flow.signal('seen', { timeoutMs: seconds(5) })) !== undefined) signals += 1;

@@ -18,6 +18,8 @@ import {
   type WorkflowsOptions,
 } from '../../../src/workflow/workflows-options.js';
 import { Workflows } from '../../../src/workflow/workflows.js';
+import { encodedStore } from '../../../src/workflow/encoded-store.js';
+import { testCodec } from '../../support/workflow/test-codec.js';
 import { scattered } from '../../support/seeded.js';
 import { Ledger, type Effect } from './ledger.js';
 import type { ProcessClock } from './process-clock.js';
@@ -101,7 +103,13 @@ export class Office implements WorkerPlace {
 
   async serve(transport: Transport, store: WorkflowStore, clock: ProcessClock): Promise<void> {
     const random = scattered(this.#program.setting.seed * 100 + this.#processes);
-    const runtime = await Runtime.start({ transport, handlers: [], logger: LOGGER, random });
+    const runtime = await Runtime.start({
+      transport,
+      handlers: [],
+      logger: LOGGER,
+      random,
+      workflowCodec: this.#codec,
+    });
     const given = this.#story.definitions(this.#ledger, this.#mistake);
     const stubs: StepStubs = (key, command) => (context) => this.#attempt(key, command, context, clock);
     const minCachedEntries = this.#program.setting.keeps ? 1 : Infinity;
@@ -109,6 +117,10 @@ export class Office implements WorkerPlace {
     const own = { runtime, store, scanIntervalMs: SCAN_MS, retentionMs: days(365), ...forTests };
     const options: WorkflowsOptions = { ...own, ...given };
     await Workflows.start(options);
+  }
+
+  get #codec() {
+    return this.#program.setting.seed % 3 === 0 ? testCodec() : undefined;
   }
 
   get #story() {
@@ -181,7 +193,7 @@ export class Office implements WorkerPlace {
   async #look(): Promise<Seen> {
     const { topic } = this.#story;
     const records = await this.#kept.list({ limit: 1_000 });
-    const workflows = await Promise.all(records.map((key) => this.#kept.read(key)));
+    const workflows = await Promise.all(records.map((key) => encodedStore(this.#kept, this.#codec).read(key)));
     const isThere = (name: string): boolean => this.broker.topics().includes(this.broker.fullName(name));
     const messages =
       topic !== undefined && isThere(topic) ? await readTopic(this.broker, this.clock, topic, 'end') : [];

@@ -5,8 +5,16 @@ import { deepStrictEqual } from 'node:assert';
 import { Runtime, consoleLogger, days, defer, poison } from 'pulsework';
 import { EmbeddedBroker, embedded } from 'pulsework/embedded';
 import { FakeClock } from 'pulsework/testing';
-import { Workflows, defineWorkflow, memoryWorkflowStore, type Flow, type RunningStep } from 'pulsework/workflow';
+import {
+  WorkflowClient,
+  Workflows,
+  defineWorkflow,
+  memoryWorkflowStore,
+  type Flow,
+  type RunningStep,
+} from 'pulsework/workflow';
 import { z } from 'zod';
+import { testCodec } from '../../support/workflow/test-codec.js';
 import { interpret, type ChildPlan, type Operations, type StepPlan, type Value } from './interpreter.js';
 import { launch, launchOptions } from './launch.js';
 import type { Program } from './program.js';
@@ -35,18 +43,27 @@ export async function durableRun(program: Program, times: readonly number[]): Pr
   const run = (flow: Flow, input: Value) => interpret(program, operationsOf(flow, clock, observed.effects), input);
   const main = defineWorkflow({ ...launchOptions(program), name: 'main', version: 1, input: anyValue, run });
   const transport = embedded({ broker: new EmbeddedBroker({ clock }) });
-  const runtime = await settled(Runtime.start({ transport, handlers: [], logger: consoleLogger({ level: 'silent' }) }));
+  const logger = consoleLogger({ level: 'silent' });
+  const workflowCodec = program.timing % 2 === 0 ? testCodec() : undefined;
+  const runtime = await settled(Runtime.start({ transport, handlers: [], logger, workflowCodec }));
   try {
     const options = { runtime, store: memoryWorkflowStore(), leaseMs: days(1), scanIntervalMs: days(1) };
     const workflows = await settled(Workflows.start({ ...options, definitions: [main, child] }));
     const handle = workflows.handle(main, await settled(launch(program, runtime, workflows)));
+    const client = await settled(WorkflowClient.connect({ runtime, store: options.store, contracts: [main] }));
+    const traceAt = async (atMs: number): Promise<unknown> => {
+      const caller = program.timing % 7 < 2 ? client : workflows;
+      const [input, trace] = (await caller.query(main, handle.id, 'trace', atMs)) as unknown[];
+      deepStrictEqual(input, atMs);
+      return trace;
+    };
     const startMs = clock.now();
     for (const atMs of times) {
       await clock.advanceBy(startMs + atMs - clock.now());
       const name = program.events.find((event) => event.atMs === atMs)?.name;
       if (name !== undefined)
         await settled(name === 'cancel' ? handle.cancel() : handle.signal(name, { items: [atMs] }));
-      observed.states.push({ atMs, trace: await settled(handle.query('trace').catch(String)) });
+      observed.states.push({ atMs, trace: await settled(traceAt(atMs).catch(String)) });
     }
     const { status = 'missing', result } = (await handle.describe()) ?? {};
     if (status === 'completed' && !program.events.some(({ name }) => name === 'cancel')) {
@@ -75,6 +92,7 @@ function operationsOf(flow: Flow, clock: FakeClock, effects: string[]): Operatio
   };
   return {
     ...flow,
+    query: (name, answer) => flow.query(name, (input: unknown) => [input, answer()]),
     step: (plan) =>
       flow.step(plan.name, (context) => work(plan, context), {
         compensate: ({ items }) => effects.push(`undo ${plan.name} ${items.join()}`),
