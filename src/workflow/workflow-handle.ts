@@ -130,8 +130,7 @@ export async function resultOf(host: ClientHost, key: WorkflowKey, options: Resu
       cause = undefined;
       const record = await host
         .storeOnce('reading a workflow', (store) => store.get(key))
-        .catch((error: unknown) => void (cause = error));
-      if (cause instanceof PulseworkError && cause.code === 'STORE_FORMAT_UNKNOWN') throw cause;
+        .catch((error: unknown) => void (cause = transientOrThrow(error)));
       if (record !== undefined && hasEnded(record.status)) return await ended(host, record, record.status);
       if (record !== undefined) hasExisted = true;
       else if (hasExisted && cause === undefined) throw purged(key);
@@ -158,6 +157,12 @@ export async function resultOf(host: ClientHost, key: WorkflowKey, options: Resu
     'ALREADY_CLOSED',
     `stopped waiting for workflow ${describeKey(key)}: the runtime is closed; the workflow can continue on another worker`,
   );
+}
+
+/** Waiting does not help if this process cannot decode the workflow. */
+function transientOrThrow(error: unknown): unknown {
+  if (error instanceof PulseworkError && error.code === 'STORE_FORMAT_UNKNOWN') throw error;
+  return error;
 }
 
 function timeoutReason(record: WorkflowRecord | undefined): string {
