@@ -61,8 +61,14 @@ export async function runSplitsAndMerges(options: RunOptions): Promise<RunResult
     await changeSegments(options, { input, output, workers });
     stop.abort();
     const sent = (await sending).reduce((sum, count) => sum + count, 0);
-    log(folder, `waiting for ${sent} results`);
-    await eventually(async () => (await poll()) >= sent);
+    await eventually(async () => {
+      const arrived = await poll();
+      // The backlogs tell a stalled worker from Java's consumer, which can wait minutes for its next segment.
+      const backlogs = await Promise.allSettled([input.backlog('copy'), output.backlog('audit')]);
+      const [inputs, outputs] = backlogs.map((backlog) => (backlog.status === 'fulfilled' ? backlog.value : 'unknown'));
+      log(folder, `${arrived} of ${sent} results arrived; input backlog ${inputs}, output backlog ${outputs}`);
+      return arrived >= sent;
+    });
     const distinct = await poll();
     writeFileSync(join(folder, 'received.json'), JSON.stringify(received));
     const lost = distinct === sent ? [] : [`${distinct} of ${sent} messages arrived`];
