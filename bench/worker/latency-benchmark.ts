@@ -11,14 +11,14 @@ import { QUIET, prepareLink, serviceUrlOf } from './setup.js';
 
 type Transactional = HandlerOptions['transactional'];
 
-const MESSAGES = 150;
+const MESSAGES = 100;
 const INTERVAL_MS = 10;
 
 export const latencyBenchmarks: readonly Benchmark[] = [
   {
     name: 'worker/latency/plain',
     processes: 1,
-    rounds: 7,
+    rounds: 5,
     prepare: () => prepareLink(0),
     variants: [variant('other build', 'other build', false), variant('this build', 'this build', false)],
   },

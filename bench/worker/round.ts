@@ -2,10 +2,10 @@
 import { Stopwatch } from '../harness/stopwatch.js';
 import type { Measurement } from '../harness/variant.js';
 
-/** Timing starts after this many messages, so that it excludes subscribing and the first fill of the receiver queue. */
-export const LEAD_IN_MESSAGES = 1_000;
+/** Timing starts this long after the first message, when prefetch and the settlement window have reached their size. */
+export const LEAD_IN_MS = 200;
 /** A round ends after this time, or with the backlog. */
-export const ROUND_MS = 600;
+export const ROUND_MS = 700;
 const MESSAGES_PER_TIME_CHECK = 50;
 
 export class Round {
@@ -14,16 +14,16 @@ export class Round {
   readonly started: Promise<void>;
   readonly #backlog: number;
   readonly #durationMs: number;
-  readonly #leadInMessages: number;
   readonly #stopwatch = new Stopwatch();
   #finish!: (measurement: Measurement) => void;
   #start!: () => void;
   #seen = 0;
-  #endMs = Infinity;
+  #startMs: number | undefined;
+  /** Set when timing starts. */
+  #untimedMessages: number | undefined;
   #isOver = false;
 
-  constructor(backlog: number, durationMs = ROUND_MS, leadInMessages = LEAD_IN_MESSAGES) {
-    this.#leadInMessages = leadInMessages;
+  constructor(backlog: number, durationMs = ROUND_MS) {
     this.#backlog = backlog;
     this.#durationMs = durationMs;
     this.started = new Promise((resolve) => (this.#start = resolve));
@@ -38,13 +38,17 @@ export class Round {
   count(): void {
     this.#seen += 1;
     if (this.#isOver || this.#seen % MESSAGES_PER_TIME_CHECK !== 0) return;
-    if (this.#seen === this.#leadInMessages) {
+    const nowMs = performance.now();
+    this.#startMs ??= nowMs + LEAD_IN_MS;
+    if (this.#untimedMessages === undefined) {
+      if (nowMs < this.#startMs && this.#seen < this.#backlog / 2) return;
+      this.#untimedMessages = this.#seen;
+      this.#startMs = nowMs;
       this.#stopwatch.restart();
-      this.#endMs = performance.now() + this.#durationMs;
       this.#start();
-    } else if (this.#seen >= this.#backlog || performance.now() >= this.#endMs) {
+    } else if (this.#seen >= this.#backlog || nowMs >= this.#startMs + this.#durationMs) {
       this.#isOver = true;
-      this.#finish(this.#stopwatch.perMessage(this.#seen - this.#leadInMessages));
+      this.#finish(this.#stopwatch.perMessage(this.#seen - this.#untimedMessages));
     }
   }
 }

@@ -10,7 +10,7 @@ import {
   publishingOfficialLoop,
   tracedOfficialLoop,
 } from './official-loops.js';
-import { LEAD_IN_MESSAGES, ROUND_MS, Round } from './round.js';
+import { LEAD_IN_MS, ROUND_MS, Round } from './round.js';
 import { prepareBacklog, prepareLink, serviceUrlOf, topicOf, type Backlog } from './setup.js';
 import { acknowledgingWireLoop, publishingWireLoop, tracedWireLoop, transactionalWireLoop } from './wire-loops.js';
 
@@ -19,8 +19,6 @@ const OFFICIAL_LOOP = 'official client loop';
 const JAVA_LOOP = 'Java client loop';
 const SHARED_HANDLER = 'handler, Shared';
 const WARM_UP_ROUNDS = 3;
-/** One transaction per input is so slow that the usual lead-in would take seconds. */
-const UNGROUPED_LEAD_IN_MESSAGES = 100;
 
 const BATCHED: Backlog = { messages: 200_000, batched: true, keyed: false };
 const UNBATCHED: Backlog = { messages: 50_000, batched: false, keyed: false };
@@ -95,7 +93,7 @@ function transactional(source: Source): Benchmark {
     variant(source, WIRE_LOOP, transactionalWireLoop),
     variant(source, 'handler, group', handler(grouped, { publishes: 'default' })),
     variant(source, 'handler, group and batching', handler(grouped, { publishes: 'batched' })),
-    variant(source, 'handler, one transaction per input', ungrouped, UNGROUPED_LEAD_IN_MESSAGES),
+    variant(source, 'handler, one transaction per input', ungrouped),
     javaLoop(source, 'transactional'),
   ]);
 }
@@ -109,20 +107,20 @@ function benchmark(name: string, { backlog, eachWayMs }: Source, variants: reado
     name,
     processes: 1,
     // A delay of 1 ms gives the headline ratios. Fewer rounds elsewhere keep the whole run short.
-    rounds: eachWayMs === 1 ? 7 : 3,
+    rounds: eachWayMs === 1 ? 5 : 3,
     prepare: async () => (await prepareLink(eachWayMs, backlog)) ?? prepareBacklog(backlog),
     variants,
   };
 }
 
-function variant({ backlog, eachWayMs }: Source, name: string, consume: Consume, leadInMessages?: number): Variant {
+function variant({ backlog, eachWayMs }: Source, name: string, consume: Consume): Variant {
   return {
     name,
     warmUpRounds: WARM_UP_ROUNDS,
     baseline: name === WIRE_LOOP ? undefined : WIRE_LOOP,
     otherBaselines: name.startsWith('handler') ? [OFFICIAL_LOOP, JAVA_LOOP] : [],
     measure: async () => {
-      const round = new Round(backlog.messages, ROUND_MS, leadInMessages);
+      const round = new Round(backlog.messages);
       await consume(serviceUrlOf(eachWayMs, backlog), topicOf(backlog), round);
       return round.result;
     },
@@ -141,7 +139,7 @@ function javaLoop({ backlog, eachWayMs }: Source, job: 'acknowledge' | 'publish'
     baseline: WIRE_LOOP,
     measure: () => {
       const topics = [topicOf(backlog), outputOf(topicOf(backlog))];
-      const limits = [LEAD_IN_MESSAGES, ROUND_MS, MAX_PUBLISHES, TRANSACTION_SIZE, MAX_TRANSACTIONS].map(String);
+      const limits = [LEAD_IN_MS, ROUND_MS, MAX_PUBLISHES, TRANSACTION_SIZE, MAX_TRANSACTIONS].map(String);
       program ??= JavaProgram.start('WorkerBenchmark', [job, serviceUrlOf(eachWayMs, backlog), ...topics, ...limits]);
       return program.measure(backlog.messages);
     },

@@ -8,6 +8,7 @@ import type { Attempt, AttemptRecorder } from './invoke/attempt-recorder.js';
 import type { Invoke } from './invoke/handler-invoker.js';
 import type { Receiver } from './receive/receiver.js';
 import type { Scheduler } from './schedule/scheduler.js';
+import type { AckReceipt } from './settle/ack-groups.js';
 import { SentAcknowledgement } from './settle/sent-acknowledgement.js';
 import type { Settler } from './settle/settler.js';
 import { DeliveryRecord } from './state/delivery-record.js';
@@ -34,6 +35,8 @@ export class ConsumerLoop {
   #hasWork = false;
   /** Settlements in progress that no handler run started, such as retries. They hold no slot. */
   #backgroundSettlements = 0;
+  /** The latest deliveries that wait for the same acknowledgement receipt. */
+  #ackGroup: SentAcknowledgement[] = [];
   /** Set during the first phase of a shutdown. */
   #batchDrain: BatchDrain | undefined;
   #onDrained: (() => void) | undefined;
@@ -101,8 +104,10 @@ export class ConsumerLoop {
         listener?.ended(startedMs);
 
         const settled = settler.settle(record, result);
-        if (settled instanceof SentAcknowledgement) disposition = settler.acknowledged(settled, await settled.receipt);
-        else disposition = settled instanceof Promise ? await settled : settled;
+        if (!(settled instanceof SentAcknowledgement))
+          disposition = settled instanceof Promise ? await settled : settled;
+        else if (attempt === undefined) return this.#completeWithGroup(settled);
+        else disposition = settler.acknowledged(settled, await settled.receipt);
       }
     } catch (error) {
       disposition = settler.internalError(record, error);
@@ -111,6 +116,30 @@ export class ConsumerLoop {
     if (recorded !== undefined) await recorded;
     scheduler.release(record);
     this.#complete(record, disposition);
+  }
+
+  /** One promise callback completes all consecutive deliveries that share a receipt. */
+  #completeWithGroup(sent: SentAcknowledgement): void {
+    if (this.#ackGroup[0]?.receipt === sent.receipt) {
+      this.#ackGroup.push(sent);
+      return;
+    }
+    const group = (this.#ackGroup = [sent]);
+    void sent.receipt.then((receipt) => {
+      for (const member of group.splice(0)) this.#acknowledged(member, receipt);
+    });
+  }
+
+  #acknowledged(sent: SentAcknowledgement, receipt: AckReceipt): void {
+    const { scheduler, settler } = this.#options;
+    let disposition: Disposition;
+    try {
+      disposition = settler.acknowledged(sent, receipt);
+    } catch (error) {
+      disposition = settler.internalError(sent.record, error);
+    }
+    scheduler.release(sent.record);
+    this.#complete(sent.record, disposition);
   }
 
   #invoked(record: DeliveryRecord, result: RunResult): RunResult {

@@ -79,7 +79,16 @@ function toEncodedMessage(
   };
 }
 
+/** Most messages have no options or only a key, which is cheaper to recognise than to run every check. */
+function hasAtMostStringKey(options: unknown): boolean {
+  if (typeof options !== 'object' || options === null || Object.getPrototypeOf(options) !== Object.prototype)
+    return false;
+  for (const name in options) if (name !== 'key' || typeof (options as MessageOptions).key !== 'string') return false;
+  return true;
+}
+
 function optionProblems(options: MessageOptions): readonly string[] {
+  if (hasAtMostStringKey(options)) return [];
   const check = new OptionChecker();
   const given: unknown = options;
   if (!check.object('options', given)) return check.problems;

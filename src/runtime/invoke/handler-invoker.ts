@@ -158,16 +158,18 @@ export class HandlerInvoker {
     };
   }
 
-  async #awaitOutcome(run: HandlerRun, result: PromiseLike<unknown>): Promise<RunResult> {
-    let outcome: Outcome;
+  /** Not `async`, which would create a second promise. Each one is costly once a tracing SDK tracks async context. */
+  #awaitOutcome(run: HandlerRun, result: PromiseLike<unknown>): Promise<RunResult> {
     const position = this.#freePositions.pop() ?? this.#running.length;
     this.#running[position] = run;
     this.#busySlots?.started();
-    try {
-      outcome = this.#rules.fromResult(await result);
-    } catch (error) {
-      outcome = this.#outcomeOfError(run, error);
-    }
+    return Promise.resolve(result).then(
+      (value) => this.#ended(run, position, this.#outcomeOfResult(run, value)),
+      (error: unknown) => this.#ended(run, position, this.#outcomeOfError(run, error)),
+    );
+  }
+
+  #ended(run: HandlerRun, position: number, outcome: Outcome): RunResult {
     this.#running[position] = undefined;
     this.#freePositions.push(position);
     this.#busySlots?.ended();
@@ -175,6 +177,15 @@ export class HandlerInvoker {
     run.end();
     if (run.isInterruptedBy('DELIVERY_PUT_OFF')) return 'postponed';
     return run.isInterruptedBy('DRAIN_DEADLINE_PASSED') && !done ? 'interrupted' : outcome;
+  }
+
+  /** Reading a result can run user code, such as a getter. */
+  #outcomeOfResult(run: HandlerRun, result: unknown): Outcome {
+    try {
+      return this.#rules.fromResult(result);
+    } catch (error) {
+      return this.#outcomeOfError(run, error);
+    }
   }
 
   /** Error rules do not apply to an interrupted run. */
