@@ -92,7 +92,6 @@ function transactional(source: Source): Benchmark {
   return benchmark('worker/transactional', source, [
     variant(source, WIRE_LOOP, transactionalWireLoop),
     variant(source, 'handler, group', handler(grouped, { publishes: 'default' })),
-    variant(source, 'handler, group and batching', handler(grouped, { publishes: 'batched' })),
     variant(source, 'handler, one transaction per input', ungrouped),
     javaLoop(source, 'transactional'),
   ]);

@@ -3,22 +3,21 @@ import { SpanStatusCode, context as contextApi, type Attributes, type Context, t
 import { errorMessage } from '../core/outcome/failure-report.js';
 import type { Redact } from '../core/outcome/redaction.js';
 import { exceptionOf, readableText, typeOfError } from './failure-facts.js';
-import type { OpenSpans } from './open-spans.js';
+import type { OpenSpans, TrackedSpan } from './open-spans.js';
 import * as names from './semconv.js';
 
 export class CallSpan {
   readonly #span: Span;
   readonly #context: Context;
-  readonly #openSpans: OpenSpans;
+  readonly #tracked: TrackedSpan;
   readonly #redact: Redact | undefined;
 
   /** @param context the context that contains the span. */
   constructor(span: Span, context: Context, openSpans: OpenSpans, redact: Redact | undefined) {
     this.#span = span;
     this.#context = context;
-    this.#openSpans = openSpans;
+    this.#tracked = openSpans.track(span);
     this.#redact = redact;
-    openSpans.add(span);
   }
 
   within<T>(run: () => T): T {
@@ -27,12 +26,12 @@ export class CallSpan {
 
   /** @param attributes called only if the span is recording. */
   done(attributes?: () => Attributes): void {
-    if (attributes !== undefined && this.#openSpans.has(this.#span)) this.#span.setAttributes(attributes());
-    this.#openSpans.end(this.#span);
+    if (attributes !== undefined && this.#tracked.isOpen) this.#span.setAttributes(attributes());
+    this.#tracked.end();
   }
 
   failed(error: Error): void {
-    if (!this.#openSpans.has(this.#span)) return;
+    if (!this.#tracked.isOpen) return;
     this.#span.setAttribute(names.ERROR_TYPE, typeOfError(error));
     const message = readableText(errorMessage(error), this.#redact, error);
     this.#span.setStatus({ code: SpanStatusCode.ERROR, message });

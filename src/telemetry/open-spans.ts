@@ -2,35 +2,63 @@
 import type { Span } from '@opentelemetry/api';
 import { UNFINISHED } from './semconv.js';
 
-export class OpenSpans {
-  readonly #spans = new Set<Span>();
-
-  add(span: Span): void {
-    if (span.isRecording()) this.#spans.add(span);
-  }
-
+export interface TrackedSpan {
   /** False if the span has ended or is not recording. */
-  has(span: Span): boolean {
-    return this.#spans.has(span);
-  }
-
+  readonly isOpen: boolean;
   /** Idempotent. */
-  end(span: Span): void {
-    if (this.#spans.delete(span)) span.end();
+  end(): void;
+}
+
+const NOT_RECORDING: TrackedSpan = { isOpen: false, end: () => undefined };
+
+export class OpenSpans {
+  /** Unordered. An array is cheaper than a Set, and every message adds a span. */
+  readonly #open: OpenSpan[] = [];
+
+  track(span: Span): TrackedSpan {
+    return span.isRecording() ? new OpenSpan(span, this.#open) : NOT_RECORDING;
   }
 
   /** Ends every span. @throws AggregateError afterwards if a span processor threw. */
   endAll(): void {
     const errors: unknown[] = [];
-    for (const span of this.#spans) {
+    for (const open of [...this.#open]) {
       try {
-        span.setAttribute(UNFINISHED, true);
-        span.end();
+        open.end(UNFINISHED);
       } catch (error) {
         errors.push(error);
       }
     }
-    this.#spans.clear();
     if (errors.length > 0) throw new AggregateError(errors, `${errors.length} spans could not be ended`);
+  }
+}
+
+class OpenSpan implements TrackedSpan {
+  readonly #span: Span;
+  readonly #all: OpenSpan[];
+  /** The position in `#all`, or -1 once the span has ended. */
+  #index: number;
+
+  constructor(span: Span, all: OpenSpan[]) {
+    this.#span = span;
+    this.#all = all;
+    this.#index = all.push(this) - 1;
+  }
+
+  get isOpen(): boolean {
+    return this.#index >= 0;
+  }
+
+  /** @param flag an attribute to set to true first */
+  end(flag?: string): void {
+    if (!this.isOpen) return;
+    const last = this.#all.pop() ?? this;
+    if (last !== this) {
+      this.#all[this.#index] = last;
+      last.#index = this.#index;
+    }
+    this.#index = -1;
+    if (flag !== undefined) this.#span.setAttribute(flag, true);
+    this.#span.end();
   }
 }

@@ -5,7 +5,7 @@ import type { Redact } from '../core/outcome/redaction.js';
 import type { LogFields } from '../ports/logger.js';
 import type { SettlementReport } from '../ports/telemetry.js';
 import { exceptionOf, readableText, typeOfError } from './failure-facts.js';
-import type { OpenSpans } from './open-spans.js';
+import type { OpenSpans, TrackedSpan } from './open-spans.js';
 import * as names from './semconv.js';
 
 export interface ProcessSpanParts {
@@ -19,14 +19,15 @@ export interface ProcessSpanParts {
 export class ProcessSpan {
   readonly context: Context;
   readonly #span: Span;
-  readonly #parts: ProcessSpanParts;
+  readonly #tracked: TrackedSpan;
+  readonly #redact: Redact | undefined;
   #logFields: LogFields | undefined;
 
   constructor(parts: ProcessSpanParts) {
-    this.#parts = parts;
+    this.#redact = parts.redact;
     this.#span = parts.span;
     this.context = parts.context;
-    parts.openSpans.add(parts.span);
+    this.#tracked = parts.openSpans.track(parts.span);
   }
 
   /** Standard log correlation fields. Included for unsampled spans too, because the parent may be sampled. */
@@ -43,43 +44,35 @@ export class ProcessSpan {
 
   /** @param errorType undefined where the run was no error. */
   settled(report: SettlementReport, errorType: string | undefined): void {
-    if (!this.#isOpen) return;
+    if (!this.#tracked.isOpen) return;
     setOutcomeAttributes(this.#span, report);
     if (errorType !== undefined) this.#failed(report, errorType);
-    this.#end();
+    this.#tracked.end();
   }
 
   /** Ends the span now, because settlement retries can continue for hours. */
   settlementFailed(call: string, error: Error, report: SettlementReport, errorType: string | undefined): void {
-    if (!this.#isOpen) return;
+    if (!this.#tracked.isOpen) return;
     this.#span.addEvent('pulsework.settlement_failed', {
       [names.SETTLEMENT_CALL]: call,
       [names.ERROR_TYPE]: typeOfError(error),
-      'exception.message': readableText(errorMessage(error), this.#parts.redact),
+      'exception.message': readableText(errorMessage(error), this.#redact),
     });
     this.settled(report, errorType);
   }
 
   dropped(): void {
-    if (!this.#isOpen) return;
+    if (!this.#tracked.isOpen) return;
     this.#span.setAttribute(names.DROPPED, true);
-    this.#end();
-  }
-
-  get #isOpen(): boolean {
-    return this.#parts.openSpans.has(this.#span);
+    this.#tracked.end();
   }
 
   #failed({ failure, cause }: SettlementReport, errorType: string): void {
-    const { redact } = this.#parts;
+    const redact = this.#redact;
     const reason = readableText(failure?.reason ?? cause ?? errorType, redact, failure?.error);
     this.#span.setAttribute(names.ERROR_TYPE, errorType);
     this.#span.setStatus({ code: SpanStatusCode.ERROR, message: reason });
     if (failure?.error !== undefined) this.#span.recordException(exceptionOf(failure.error, redact));
-  }
-
-  #end(): void {
-    this.#parts.openSpans.end(this.#span);
   }
 }
 

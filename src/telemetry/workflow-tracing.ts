@@ -66,17 +66,17 @@ export class WorkflowTracing {
       return span === undefined ? [] : [{ context: span }];
     });
     const span = tracer.startSpan(`activate ${workflow}`, { kind: SpanKind.INTERNAL, attributes, links }, parent);
-    openSpans.add(span);
+    const tracked = openSpans.track(span);
     const within = trace.setSpan(parent, span);
     return {
       propertiesOf: (properties) => carrier.inject(within, properties),
       startStep: (start) => this.#startStep(start, own, within),
       event: (what, name) => void span.addEvent(what, name === undefined ? {} : { [names.STEP_NAME]: name }),
       ended: ({ status, error }: ActivationEnd) => {
-        if (!openSpans.has(span)) return;
+        if (!tracked.isOpen) return;
         span.setAttribute(names.WORKFLOW_STATUS, status);
         if (error !== undefined && ERRORS.has(status)) setError(span, error, redact);
-        openSpans.end(span);
+        tracked.end();
       },
     };
   }
@@ -103,16 +103,16 @@ export class WorkflowTracing {
     const { tracer, openSpans, redact } = this.#parts;
     const attributes = { ...workflow, [names.STEP_NAME]: name, [ATTEMPT]: attempt };
     const span = tracer.startSpan(`${command} ${name}`, { kind: SpanKind.INTERNAL, attributes }, parent);
-    openSpans.add(span);
+    const tracked = openSpans.track(span);
     const within = trace.setSpan(parent, span);
     return {
       within: (run) => contextApi.with(within, run),
       heartbeat: () => void span.addEvent('heartbeat'),
       ended: ({ outcome, error }: StepEnd) => {
-        if (!openSpans.has(span)) return;
+        if (!tracked.isOpen) return;
         span.setAttribute(names.STEP_OUTCOME, outcome);
         if (error !== undefined && ERRORS.has(outcome)) setError(span, error, redact);
-        openSpans.end(span);
+        tracked.end();
       },
     };
   }

@@ -3,8 +3,8 @@
 import type { DeliveryPausePolicy } from '../../core/handler/delivery-pause.js';
 import { CommitWindow, type CommitPace } from './commit-window.js';
 
-/** Well below a producer's usual queue limit of 1,000 messages, because handlers share producers. */
-const MAX_OUTGOING_MESSAGES = 256;
+/** Half of a producer's usual queue limit of 1,000 messages, because handlers share producers. */
+const MAX_OUTGOING_MESSAGES = 500;
 
 export interface SlotsPlan {
   readonly concurrency: number;

@@ -254,15 +254,15 @@ describe('grouped acknowledgements', () => {
 
 describe('outgoing messages in the settlement window', () => {
   it('are bounded, and are stored before their input is acknowledged', async () => {
-    const worker = await new Worker().send(800);
+    const worker = await new Worker().send(1_600);
     await worker.start(forward);
-    for (let round = 0; round < 12; round++) {
+    for (let round = 0; round < 13; round++) {
       await worker.clock.advanceBy(RECEIPT_MS);
       expect(worker.ackCalls.flat().map(({ entryId }) => entryId)).toEqual(worker.stored);
     }
     expect(worker.backlog()).toBe(0);
-    expect(worker.mostPublishing).toBeGreaterThanOrEqual(256);
-    expect(worker.mostPublishing).toBeLessThanOrEqual(256 + 16);
+    expect(worker.mostPublishing).toBeGreaterThanOrEqual(500);
+    expect(worker.mostPublishing).toBeLessThanOrEqual(500 + 16);
   });
 
   it.each<[string, HandlerOptions]>([

@@ -22,7 +22,7 @@ function setUp({ topics = 1, roundTripMs = 2 } = {}) {
 }
 
 it.each([2, 10, 200])(
-  'the adaptive prefetch reaches 1,000 within 15 round trips of %i ms for an instant handler',
+  'the adaptive prefetch reaches 2,000 within 15 round trips of %i ms for an instant handler',
   async (roundTripMs) => {
     const { clock, take } = setUp({ roundTripMs });
     let size = 1;
@@ -30,7 +30,7 @@ it.each([2, 10, 200])(
       size = take(size);
       await clock.advanceBy(roundTripMs);
     }
-    expect(size).toBe(1_000);
+    expect(size).toBe(2_000);
   },
 );
 
@@ -50,7 +50,7 @@ it.each([
 
 it('the adaptive prefetch shrinks within 200 ms when the handler becomes slow', async () => {
   const { clock, take } = setUp();
-  expect(take(5_000)).toBe(1_000);
+  expect(take(5_000)).toBe(2_000);
   await clock.advanceBy(100);
   take(4);
   await clock.advanceBy(100);
@@ -68,7 +68,7 @@ it('the adaptive prefetch limits large messages to 32 MiB immediately, and recov
   const { take } = setUp();
   take(5_000);
   expect(take(1, { bytes: MIB })).toBe(32);
-  expect(take(500)).toBe(1_000);
+  expect(take(500)).toBe(2_000);
 });
 
 it('the adaptive prefetch divides its limits among partitions', () => {
