@@ -29,6 +29,11 @@ export interface ConsumerLoopOptions {
   readonly onFatal: (error: Error) => void;
 }
 
+interface AcknowledgingDelivery {
+  readonly sent: SentAcknowledgement;
+  readonly attempt: Attempt | undefined;
+}
+
 export class ConsumerLoop {
   readonly #options: ConsumerLoopOptions;
   #isProcessing = false;
@@ -36,7 +41,7 @@ export class ConsumerLoop {
   /** Settlements in progress that no handler run started, such as retries. They hold no slot. */
   #backgroundSettlements = 0;
   /** The latest deliveries that wait for the same acknowledgement receipt. */
-  #ackGroup: SentAcknowledgement[] = [];
+  #ackGroup: AcknowledgingDelivery[] = [];
   /** Set during the first phase of a shutdown. */
   #batchDrain: BatchDrain | undefined;
   #onDrained: (() => void) | undefined;
@@ -90,7 +95,7 @@ export class ConsumerLoop {
 
   /** Invokes the handler and settles its outcome. A step is awaited only if it is asynchronous. Never rejects. */
   async #deliver(record: DeliveryRecord): Promise<void> {
-    const { scheduler, invoke, settler, attempts, meter } = this.#options;
+    const { invoke, settler, attempts, meter } = this.#options;
     let attempt: Attempt | undefined;
     let disposition: Disposition | undefined;
     try {
@@ -104,42 +109,52 @@ export class ConsumerLoop {
         listener?.ended(startedMs);
 
         const settled = settler.settle(record, result);
-        if (!(settled instanceof SentAcknowledgement))
-          disposition = settled instanceof Promise ? await settled : settled;
-        else if (attempt === undefined) return this.#completeWithGroup(settled);
-        else disposition = settler.acknowledged(settled, await settled.receipt);
+        if (settled instanceof SentAcknowledgement) {
+          this.#finishWithGroup({ sent: settled, attempt });
+          return;
+        }
+        disposition = settled instanceof Promise ? await settled : settled;
       }
     } catch (error) {
       disposition = settler.internalError(record, error);
     }
-    const recorded = attempt?.end?.(disposition);
-    if (recorded !== undefined) await recorded;
-    scheduler.release(record);
-    this.#complete(record, disposition);
+    this.#finish(record, attempt, disposition);
   }
 
-  /** One promise callback completes all consecutive deliveries that share a receipt. */
-  #completeWithGroup(sent: SentAcknowledgement): void {
-    if (this.#ackGroup[0]?.receipt === sent.receipt) {
-      this.#ackGroup.push(sent);
+  /** One promise callback finishes all consecutive deliveries that share a receipt. */
+  #finishWithGroup(delivery: AcknowledgingDelivery): void {
+    const { receipt } = delivery.sent;
+    if (this.#ackGroup[0]?.sent.receipt === receipt) {
+      this.#ackGroup.push(delivery);
       return;
     }
-    const group = (this.#ackGroup = [sent]);
-    void sent.receipt.then((receipt) => {
-      for (const member of group.splice(0)) this.#acknowledged(member, receipt);
+    const group = (this.#ackGroup = [delivery]);
+    void receipt.then((answer) => {
+      for (const member of group.splice(0)) this.#acknowledged(member, answer);
     });
   }
 
-  #acknowledged(sent: SentAcknowledgement, receipt: AckReceipt): void {
-    const { scheduler, settler } = this.#options;
+  #acknowledged({ sent, attempt }: AcknowledgingDelivery, receipt: AckReceipt): void {
+    const { settler } = this.#options;
     let disposition: Disposition;
     try {
       disposition = settler.acknowledged(sent, receipt);
     } catch (error) {
       disposition = settler.internalError(sent.record, error);
     }
-    scheduler.release(sent.record);
-    this.#complete(sent.record, disposition);
+    this.#finish(sent.record, attempt, disposition);
+  }
+
+  /** Frees the delivery's slot once the attempt store, if there is one, has recorded the end of the attempt. */
+  #finish(record: DeliveryRecord, attempt: Attempt | undefined, disposition: Disposition): void {
+    const recorded = attempt?.end?.(disposition);
+    if (recorded === undefined) this.#release(record, disposition);
+    else void recorded.then(() => this.#release(record, disposition));
+  }
+
+  #release(record: DeliveryRecord, disposition: Disposition): void {
+    this.#options.scheduler.release(record);
+    this.#complete(record, disposition);
   }
 
   #invoked(record: DeliveryRecord, result: RunResult): RunResult {
