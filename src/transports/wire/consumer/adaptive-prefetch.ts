@@ -6,7 +6,8 @@ const MIN_PERIOD_MS = 100;
 const MAX_PERIOD_MS = 1_000;
 /** A prefetch that is too small is used up once per round trip, so it grows only if a period spans several. */
 const ROUND_TRIPS_PER_PERIOD = 4;
-const MAX_PER_TOPIC = 1_000;
+/** With 1,000, a fast handler empties its queue while a Shared dispatcher still reads the next entries from storage. */
+const MAX_PER_TOPIC = 2_000;
 /** Permits cannot be revoked, so these two limits are divided among all topics, including idle ones. */
 const MAX_MESSAGES = 10_000;
 const MAX_BYTES = 32 * 1024 * 1024;

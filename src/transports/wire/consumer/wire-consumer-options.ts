@@ -101,7 +101,7 @@ export interface WireSubscribeOptions extends ConsumerOptions {
   readonly initialPosition?: InitialPosition | undefined;
   /** How many messages to buffer ahead of the application. @default 1000, as in the Java client */
   readonly prefetch?: number | undefined;
-  /** Treats `prefetch` as a minimum, and raises it up to 1,000 per partition while consumption is fast. @default false */
+  /** Treats `prefetch` as a minimum, and raises it up to 2,000 per partition while consumption is fast. @default false */
   readonly adaptivePrefetch?: boolean | undefined;
   /**
    * Must be unique on the subscription, because Failover and Key_Shared assign messages by name.

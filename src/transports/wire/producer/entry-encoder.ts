@@ -62,12 +62,16 @@ export function singleMetadata(
   origin: EntryOrigin,
   { compression, uncompressedSize }: CompressedPayload,
 ): MessageMetadata {
+  const { partitionKey, partitionKeyB64Encoded, orderingKey } = keyFields(message);
+  // Runs for every message, and a spread would make the object several times slower to build.
   return {
     producerName: origin.producerName,
     sequenceId,
     publishTime: origin.publishTimeMs,
     replicateTo: origin.replicateTo,
-    ...keyFields(message),
+    partitionKey,
+    partitionKeyB64Encoded,
+    orderingKey,
     properties: propertyList(message.properties),
     eventTime: message.eventTimeMs,
     deliverAtTime: message.deliverAtMs,
@@ -75,7 +79,8 @@ export function singleMetadata(
     compression,
     uncompressedSize,
     schemaVersion: origin.schemaVersion,
-    ...transactionFields(origin),
+    txnidMostBits: origin.transaction?.id.mostBits,
+    txnidLeastBits: origin.transaction?.id.leastBits,
   };
 }
 

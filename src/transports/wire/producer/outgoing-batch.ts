@@ -18,11 +18,12 @@ export class OutgoingBatch {
   highestId = -1;
   /** Shared by all messages in the batch. */
   transaction: OpenTransaction | undefined;
-  readonly #writer: BatchWriter;
+  /** Created on first use, because a message that is sent alone needs none. */
+  #writer: BatchWriter | undefined;
   #first: EncodedMessage = NONE;
 
   /** @param writer must be empty. The batch owns it until it is sent. */
-  constructor(nowMs: number, writer = new BatchWriter()) {
+  constructor(nowMs: number, writer?: BatchWriter) {
     this.receipts = new PendingReceipts(nowMs);
     this.#writer = writer;
   }
@@ -41,7 +42,7 @@ export class OutgoingBatch {
    * @throws if the message cannot be encoded. The batch is then unchanged.
    */
   add(message: PendingMessage): Promise<MessageId> {
-    this.#writer.addMessage(message.message, message.sequenceId);
+    this.#ownWriter.addMessage(message.message, message.sequenceId);
     if (this.size === 0) this.#first = defensiveCopy(message.message);
     return this.#count(message);
   }
@@ -54,13 +55,13 @@ export class OutgoingBatch {
 
   /** A view of the entry's payload, valid until the writer is used again. */
   payload(): Buffer {
-    return this.#writer.view();
+    return this.#ownWriter.view();
   }
 
   /** Releases the writer for reuse after the batch is sent. */
   freeWriter(): BatchWriter {
-    this.#writer.reset();
-    return this.#writer;
+    this.#ownWriter.reset();
+    return this.#ownWriter;
   }
 
   /** Splits the batch in two. Pending receipts follow their messages. */
@@ -78,6 +79,10 @@ export class OutgoingBatch {
     }
     this.receipts.movedTo(receipts);
     return halves;
+  }
+
+  get #ownWriter(): BatchWriter {
+    return (this.#writer ??= new BatchWriter());
   }
 
   #count({ sequenceId, bytes, sinceMs, transaction }: PendingMessage): Promise<MessageId> {

@@ -30,7 +30,7 @@ public final class WorkerBenchmark {
 
     private final String job;
     private final String topic;
-    private final int leadIn;
+    private final long leadInNs;
     private final long roundNs;
     /** The messages of one transaction. The time is checked after this many messages in every job. */
     private final int groupSize;
@@ -45,7 +45,7 @@ public final class WorkerBenchmark {
         client = PulsarClient.builder().serviceUrl(args[1]).enableTransaction(isTransactional).build();
         topic = args[2];
         producer = job.equals("acknowledge") ? null : client.newProducer().topic(args[3]).create();
-        leadIn = Integer.parseInt(args[4]);
+        leadInNs = Long.parseLong(args[4]) * 1_000_000;
         roundNs = Long.parseLong(args[5]) * 1_000_000;
         int maxPublishes = Integer.parseInt(args[6]);
         groupSize = Integer.parseInt(args[7]);
@@ -76,11 +76,16 @@ public final class WorkerBenchmark {
                 .subscriptionType(SubscriptionType.Shared)
                 .subscriptionInitialPosition(SubscriptionInitialPosition.Earliest)
                 .subscribe()) {
-            for (int seen = 0; seen < leadIn; seen += groupSize) consumeGroup(consumer);
+            consumeGroup(consumer);
+            int untimed = groupSize;
+            long leadInStart = System.nanoTime();
+            for (; untimed < backlog / 2 && System.nanoTime() - leadInStart < leadInNs; untimed += groupSize) {
+                consumeGroup(consumer);
+            }
             long cpuStart = PROCESS.getProcessCpuTime();
             long start = System.nanoTime();
             int timed = 0;
-            while (leadIn + timed < backlog && System.nanoTime() - start < roundNs) {
+            while (untimed + timed < backlog && System.nanoTime() - start < roundNs) {
                 consumeGroup(consumer);
                 timed += groupSize;
             }
