@@ -1,11 +1,11 @@
 // Decorator metadata, stored per class so that a subclass never changes its parent's metadata.
 import { HANDLER_CLASS, type HandlerClassDefinition, type HandlerMethod } from '../src/index.js';
 
-const EMPTY: HandlerClassDefinition = { defaults: undefined, methods: [] };
+const EMPTY_CLASS_DEFINITION: HandlerClassDefinition = { defaults: undefined, methods: [] };
 
 // A standard method decorator cannot reach its class, only a metadata object that it shares with the class decorator.
 // TypeScript creates that object only if this symbol exists. esbuild and Babel fall back to the same registered symbol.
-const METADATA = ((Symbol as { metadata?: symbol }).metadata ??= Symbol.for('Symbol.metadata'));
+const METADATA_SYMBOL = ((Symbol as { metadata?: symbol }).metadata ??= Symbol.for('Symbol.metadata'));
 
 /** @param metadata the class's metadata object, with standard decorators. */
 export function recordDefaults(
@@ -27,7 +27,10 @@ export function isWorkflowClass(candidate: object): boolean {
 
 /** Whether the class or an ancestor has `@Handler` or `@Subscribe`. */
 export function isDecorated(candidate: object): boolean {
-  return recordOf(candidate) !== EMPTY || recordOf(Reflect.get(candidate, METADATA) as object | null) !== EMPTY;
+  return (
+    recordOf(candidate) !== EMPTY_CLASS_DEFINITION ||
+    recordOf(Reflect.get(candidate, METADATA_SYMBOL) as object | null) !== EMPTY_CLASS_DEFINITION
+  );
 }
 
 /**
@@ -45,7 +48,7 @@ export function recordMethod(handlerClass: object, added: HandlerMethod): void {
 
 /** Returns the class's own record, or that of its nearest ancestor. */
 function recordOf(handlerClass: { readonly [HANDLER_CLASS]?: HandlerClassDefinition } | null): HandlerClassDefinition {
-  return handlerClass?.[HANDLER_CLASS] ?? EMPTY;
+  return handlerClass?.[HANDLER_CLASS] ?? EMPTY_CLASS_DEFINITION;
 }
 
 function storeRecord(handlerClass: object, record: HandlerClassDefinition): void {

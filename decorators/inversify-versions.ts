@@ -18,18 +18,20 @@ interface Binding {
   readonly scope?: string;
 }
 
-interface Request6 {
+interface InversifyV6Request {
   readonly bindings: readonly Binding[];
-  readonly childRequests: readonly Request6[];
+  readonly childRequests: readonly InversifyV6Request[];
   readonly requestScope: Map<number, unknown>;
 }
-interface Context6 {
-  readonly plan: { readonly rootRequest: Request6 };
+interface InversifyV6Context {
+  readonly plan: { readonly rootRequest: InversifyV6Request };
 }
-type Next6 = (args: { readonly contextInterceptor: (context: Context6) => Context6 }) => unknown;
-interface Container6 {
+type InversifyV6Next = (args: {
+  readonly contextInterceptor: (context: InversifyV6Context) => InversifyV6Context;
+}) => unknown;
+interface InversifyV6Container {
   createChild(): unknown;
-  applyMiddleware(middleware: (next: Next6) => Next6): void;
+  applyMiddleware(middleware: (next: InversifyV6Next) => InversifyV6Next): void;
 }
 
 interface ServiceNode {
@@ -46,14 +48,14 @@ interface BindingNode {
 interface PluginApi {
   onPlan(handler: (options: unknown, plan: { readonly tree: { readonly root: ServiceNode } }) => void): void;
 }
-interface Container7 {
+interface InversifyV7Container {
   register(plugin: new () => object): void;
   onActivation(token: unknown, handler: (context: unknown, instance: unknown) => unknown): void;
 }
 
 const IS_PLUGIN = Symbol.for('@inversifyjs/plugin/isPlugin');
 
-export function isVersion6(container: object): container is Container6 {
+export function isVersion6(container: object): container is InversifyV6Container {
   return 'applyMiddleware' in container;
 }
 
@@ -71,12 +73,12 @@ export async function unbindAll(container: { unbindAll(): unknown; unbindAllAsyn
 }
 
 /** Observes every resolution that starts in `container`. An error from `onPlan` cancels the resolution. */
-export function observe(container: object, onPlan: OnPlan, onInstance: OnInstance = () => undefined): void {
+export function observeResolutions(container: object, onPlan: OnPlan, onInstance: OnInstance = () => undefined): void {
   if (isVersion6(container)) observeWithMiddleware(container, onPlan, onInstance);
-  else observeWithPlugin(container as Container7, onPlan, onInstance);
+  else observeWithPlugin(container as InversifyV7Container, onPlan, onInstance);
 }
 
-function observeWithPlugin(container: Container7, onPlan: OnPlan, onInstance: OnInstance): void {
+function observeWithPlugin(container: InversifyV7Container, onPlan: OnPlan, onInstance: OnInstance): void {
   const activated = (_: unknown, instance: unknown): unknown => {
     onInstance(instance);
     return instance;
@@ -108,10 +110,10 @@ function bindingsOf(service: ServiceNode | undefined): PlannedBinding[] {
 }
 
 /** Version 6 does not run a child container's activation hooks for its parent's bindings, so read the request cache. */
-function observeWithMiddleware(container: Container6, onPlan: OnPlan, onInstance: OnInstance): void {
+function observeWithMiddleware(container: InversifyV6Container, onPlan: OnPlan, onInstance: OnInstance): void {
   container.applyMiddleware((next) => (args) => {
     let report = (): void => undefined;
-    const contextInterceptor = (context: Context6): Context6 => {
+    const contextInterceptor = (context: InversifyV6Context): InversifyV6Context => {
       const { rootRequest } = context.plan;
       const tokens = new Map<number, unknown>();
       const wanted = onPlan(bindingsOfRequest(rootRequest, tokens));
@@ -132,7 +134,10 @@ function observeWithMiddleware(container: Container6, onPlan: OnPlan, onInstance
   });
 }
 
-function bindingsOfRequest({ bindings, childRequests }: Request6, tokens: Map<number, unknown>): PlannedBinding[] {
+function bindingsOfRequest(
+  { bindings, childRequests }: InversifyV6Request,
+  tokens: Map<number, unknown>,
+): PlannedBinding[] {
   const dependencies = childRequests.flatMap((child) => bindingsOfRequest(child, tokens));
   const [binding] = bindings;
   // A multi-injection has a child request for each binding.

@@ -9,7 +9,7 @@ import {
   type ResolvableClass,
 } from '../src/index.js';
 import { isWorkflowClass } from './class-record.js';
-import { childOf, isVersion6, observe, unbindAll, type PlannedBinding } from './inversify-versions.js';
+import { childOf, isVersion6, observeResolutions, unbindAll, type PlannedBinding } from './inversify-versions.js';
 
 /** The token of the current `Delivery`, or of the array of deliveries in a batch handler. */
 export const DELIVERY: unique symbol = Symbol.for('pulsework.delivery');
@@ -105,9 +105,9 @@ async function isScoped(handlerClass: ResolvableClass, declared: boolean, parent
 
 /** Returns the dependency tree without creating any instance. */
 async function planOf(handlerClass: ResolvableClass, parent: Container): Promise<readonly PlannedBinding[]> {
-  const container = withDelivery(parent, undefined);
+  const container = childContainerWithDelivery(parent, undefined);
   let plan: readonly PlannedBinding[] | undefined;
-  observe(container, (roots) => {
+  observeResolutions(container, (roots) => {
     plan = roots;
     throw new Error('resolution cancelled after planning');
   });
@@ -128,11 +128,11 @@ async function scopedInstanceOf(
   scope: MessageScope,
   parent: Container,
 ): Promise<object> {
-  const container = withDelivery(parent, scope.batch ?? scope.delivery);
+  const container = childContainerWithDelivery(parent, scope.batch ?? scope.delivery);
   const isUnbound = !container.isBound(handlerClass);
   // A singleton of this container lasts for one message, and supports `@preDestroy`.
   if (isUnbound) container.bind(handlerClass).toSelf().inSingletonScope();
-  observe(
+  observeResolutions(
     container,
     (roots) =>
       disposableTokens(roots.flatMap((root) => (isUnbound && root.token === handlerClass ? root.dependencies : root))),
@@ -145,7 +145,7 @@ async function scopedInstanceOf(
   }
 }
 
-function withDelivery(parent: Container, delivery: unknown): Container {
+function childContainerWithDelivery(parent: Container, delivery: unknown): Container {
   const container = childOf(parent);
   container
     .bind(DELIVERY)

@@ -71,7 +71,7 @@ export class NestProviders {
     try {
       return await this.#create(handlerClass, contextId);
     } finally {
-      for (const each of scopedTree(wrapper, new Set())) {
+      for (const each of requestScopedProviders(wrapper, new Set())) {
         const { isResolved, instance } = each.getInstanceByContextId(contextId);
         if (isResolved === true) scope.use(instance);
       }
@@ -103,11 +103,11 @@ function decoratedClassOf(wrapper: Wrapper): ResolvableClass | undefined {
 }
 
 /** The request-scoped providers in a dependency tree, dependencies first. */
-function scopedTree(wrapper: Wrapper | undefined, seen: Set<Wrapper>): Wrapper[] {
+function requestScopedProviders(wrapper: Wrapper | undefined, seen: Set<Wrapper>): Wrapper[] {
   if (wrapper === undefined || seen.has(wrapper) || wrapper.isDependencyTreeStatic()) return [];
   seen.add(wrapper);
   const parameters = wrapper.getCtorMetadata() as Wrapper[] | undefined;
   const properties = wrapper.getPropertiesMetadata() as { readonly wrapper: Wrapper }[] | undefined;
   const dependencies = [...(parameters ?? []), ...(properties ?? []).map((property) => property.wrapper)];
-  return [...dependencies.flatMap((dependency) => scopedTree(dependency, seen)), wrapper];
+  return [...dependencies.flatMap((dependency) => requestScopedProviders(dependency, seen)), wrapper];
 }

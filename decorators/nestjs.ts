@@ -26,7 +26,7 @@ export interface PulseworkModuleOptions extends Omit<PulseworkConfig, 'workflows
 export type PulseworkModuleAsyncOptions = Pick<ModuleMetadata, 'imports'> &
   Pick<FactoryProvider<PulseworkModuleOptions>, 'inject' | 'useFactory'>;
 
-const OPTIONS = Symbol('PulseworkModuleOptions');
+const MODULE_OPTIONS_TOKEN = Symbol('PulseworkModuleOptions');
 
 /* oxlint-disable typescript/no-extraneous-class -- Nest identifies modules by their class */
 
@@ -48,12 +48,12 @@ export class PulseworkModule {
       global: true,
       imports: [...imports, { module: PulseworkShutdownModule, providers: [drain] }],
       providers: [
-        { provide: OPTIONS, inject, useFactory },
+        { provide: MODULE_OPTIONS_TOKEN, inject, useFactory },
         { provide: RuntimeRef, useFactory: () => new RuntimeRef() },
         { provide: WorkflowsRef, useFactory: () => new WorkflowsRef() },
         {
           provide: Worker,
-          inject: [OPTIONS, ModulesContainer, RuntimeRef, WorkflowsRef],
+          inject: [MODULE_OPTIONS_TOKEN, ModulesContainer, RuntimeRef, WorkflowsRef],
           useFactory: (...args: ConstructorParameters<typeof Worker>) => new Worker(...args),
         },
       ],

@@ -40,7 +40,7 @@ async function prepare(): Promise<string | undefined> {
   process.env['PULSEWORK_BENCH_SEGMENTS_RUN'] = randomUUID();
   const client = new WireClient(connection());
   const write = (method: 'PUT' | 'POST', path: string, json: string): Promise<unknown> =>
-    client.inspector.admin(path, undefined, { method, json });
+    client.inspector.adminRequest(path, undefined, { method, json });
   await write('PUT', `persistent/${pathOf('partitions')}/partitions`, '4');
   await write('PUT', `scalable/${pathOf('segments')}?numInitialSegments=4`, '{}');
   await write('POST', `scalable/${pathOf('segments')}/autoScalePolicy`, '{"enabled":false}');

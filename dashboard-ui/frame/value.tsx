@@ -1,7 +1,7 @@
 // Shows a payload, result or stack trace as text.
 import type { ComponentChildren, VNode } from 'preact';
 import { useMemo } from 'preact/hooks';
-import type { PresentedValue } from '../../src/dashboard/present.js';
+import type { ValuePreview } from '../../src/dashboard/present.js';
 import { toast } from './actions.js';
 import { download, messageOf } from './api.js';
 import { formatBytes } from './format.js';
@@ -9,7 +9,7 @@ import { formatBytes } from './format.js';
 const EXTENSIONS = { json: 'json', text: 'txt', base64: 'bin' };
 const JSON_TOKEN = /("(?:[^"\\]|\\.)*(?:":?)?|[-\w.+]+)/;
 
-export function Value({ label, value }: { readonly label: string; readonly value: PresentedValue }): VNode {
+export function Value({ label, value }: { readonly label: string; readonly value: ValuePreview }): VNode {
   const { text, format, bytes, truncated, redacted } = value;
   const content = useMemo(() => (format === 'json' ? highlight(text) : text), [text, format]);
   const notes = [

@@ -4,7 +4,7 @@ import { PulseworkError } from '../core/base/errors.js';
 import type { BrokerChange, BrokerStore, DurableBrokerStore, Stored, StoredBroker } from '../ports/broker-store.js';
 import { isDurable } from './log/broker-store.js';
 
-export interface LifecycleSteps {
+export interface LifecycleHooks {
   /** Called after the store is opened and before `restore`. */
   readonly open: (stored: StoredBroker) => Promise<void>;
   /** Called once, before anything else is done to the broker. */
@@ -15,17 +15,17 @@ export interface LifecycleSteps {
 
 export class BrokerLifecycle {
   readonly #store: BrokerStore;
-  readonly #durable: DurableBrokerStore | undefined;
-  readonly #steps: LifecycleSteps;
+  readonly #durableStore: DurableBrokerStore | undefined;
+  readonly #hooks: LifecycleHooks;
   #opening: Promise<void> | undefined;
   #closing: Promise<void> | undefined;
   #isOpen: boolean;
 
-  constructor(store: BrokerStore, steps: LifecycleSteps) {
+  constructor(store: BrokerStore, hooks: LifecycleHooks) {
     this.#store = store;
-    this.#durable = isDurable(store) ? store : undefined;
-    this.#steps = steps;
-    this.#isOpen = this.#durable === undefined;
+    this.#durableStore = isDurable(store) ? store : undefined;
+    this.#hooks = hooks;
+    this.#isOpen = this.#durableStore === undefined;
   }
 
   get isOpen(): boolean {
@@ -45,19 +45,19 @@ export class BrokerLifecycle {
   }
 
   /** @throws PulseworkError ILLEGAL_STATE; TransportError ALREADY_CLOSED. */
-  check(): void {
+  checkOpen(): void {
     if (this.#isOpen) return;
     if (this.#closing !== undefined) throw alreadyClosed('the embedded broker');
-    const store = this.#durable?.name ?? '';
+    const store = this.#durableStore?.name ?? '';
     throw new PulseworkError('ILLEGAL_STATE', `the broker on ${store} is not open; call await broker.open() first`);
   }
 
-  changed(change: BrokerChange): void {
+  recordChange(change: BrokerChange): void {
     this.#store.changed?.(change);
   }
 
-  written(): Stored {
-    return this.#durable?.written();
+  whenWritten(): Stored {
+    return this.#durableStore?.written();
   }
 
   close(): Promise<void> {
@@ -66,19 +66,19 @@ export class BrokerLifecycle {
   }
 
   async #open(): Promise<void> {
-    if (this.#durable === undefined) return;
-    const stored = await this.#durable.open();
-    await this.#steps.open(stored);
+    if (this.#durableStore === undefined) return;
+    const stored = await this.#durableStore.open();
+    await this.#hooks.open(stored);
     if (this.#closing !== undefined) throw alreadyClosed('the embedded broker');
-    this.#steps.restore(stored);
+    this.#hooks.restore(stored);
     this.#isOpen = true;
   }
 
   async #close(): Promise<void> {
     // An in-memory broker can still be inspected.
-    if (this.#durable !== undefined) this.#isOpen = false;
+    if (this.#durableStore !== undefined) this.#isOpen = false;
     await this.#opening?.catch(() => undefined);
-    await this.#steps.close();
-    await this.#durable?.close();
+    await this.#hooks.close();
+    await this.#durableStore?.close();
   }
 }

@@ -1,5 +1,5 @@
 // An in-process Pulsar broker. Only calls and timers drive it, so it is deterministic with a FakeClock.
-import { redeliversSingly } from '../core/message/subscription-spec.js';
+import { supportsIndividualRedelivery } from '../core/message/subscription-spec.js';
 import type { EncodedMessage } from '../core/message/message.js';
 import type { MessageId } from '../core/message/message-id.js';
 import type { BrokerStore, Stored, StoredBroker } from '../ports/broker-store.js';
@@ -68,7 +68,7 @@ export class EmbeddedBroker {
   readonly #hasExclusiveStore: boolean;
   readonly #scheduler = new DispatchScheduler();
   readonly #faults = new BrokerFaults();
-  readonly #entries: EntryFactory;
+  readonly #entryFactory: EntryFactory;
   readonly #registry: TopicRegistry;
   readonly #lifecycle: BrokerLifecycle;
   readonly #ledgerIds: LedgerIds;
@@ -88,7 +88,7 @@ export class EmbeddedBroker {
     this.#hasExclusiveStore = transactions?.store === metadata;
     this.transactions = transactions && new BrokerTransactions(transactions, this.clock);
     this.#pendingAcks = options.pendingAcks ?? this.transactions?.pendingAcks;
-    this.#entries = new EntryFactory(this.options, this.clock);
+    this.#entryFactory = new EntryFactory(this.options, this.clock);
     this.#lifecycle = new BrokerLifecycle(this.#store, {
       // Find the topics that have transaction records before restoring the topics.
       open: async ({ topics }) => this.transactions?.open(this.#hasExclusiveStore ? topics : undefined),
@@ -97,8 +97,8 @@ export class EmbeddedBroker {
     });
     this.#registry = new TopicRegistry({
       create: (name) => this.#createTopic(name),
-      later: (report) => this.#scheduler.later(report),
-      changed: (change) => this.#lifecycle.changed(change),
+      defer: (report) => this.#scheduler.later(report),
+      onChange: (change) => this.#lifecycle.recordChange(change),
     });
     this.#stopExpiry = startMessageExpiry(this.clock, this.options.messageTtlMs, () => this.#registry.all());
   }
@@ -123,7 +123,7 @@ export class EmbeddedBroker {
 
   /** Resolves when all changes so far, including synchronous calls, are durable. Undefined if they already are. */
   written(): Stored {
-    return this.#lifecycle.written();
+    return this.#lifecycle.whenWritten();
   }
 
   /** Waits for pending writes and releases the durable store. Idempotent. */
@@ -149,7 +149,7 @@ export class EmbeddedBroker {
    */
   growPartitions(name: string, partitions: number): void {
     checkPartitions('growPartitions', partitions);
-    this.#topics.grow(this.fullName(name), partitions);
+    this.#topics.increasePartitions(this.fullName(name), partitions);
   }
 
   /** Resolves a topic name to its full form. @throws PulseworkError TOPIC_NAME_INVALID. */
@@ -184,7 +184,7 @@ export class EmbeddedBroker {
   partitionsOf(name: string): readonly string[] {
     const full = this.fullName(name);
     if (this.#topics.partitions(full) === 0) this.#topics.open(full);
-    return this.#topics.parts(full);
+    return this.#topics.partitionNames(full);
   }
 
   /** Returns the number of partitions, or 0 if the topic is not partitioned or does not exist. */
@@ -210,7 +210,7 @@ export class EmbeddedBroker {
    * @throws TransportError TOPIC_NOT_FOUND.
    */
   terminate(name: string): ReadonlyMap<string, MessageId | undefined> {
-    const topics = this.#topics.loaded(this.fullName(name));
+    const topics = this.#topics.existingTopicsOf(this.fullName(name));
     return new Map(topics.map((topic) => [topic.name, topic.terminate()]));
   }
 
@@ -221,10 +221,12 @@ export class EmbeddedBroker {
    * TOPIC_TERMINATED, NOT_ALLOWED, PRODUCER_BUSY if there is an exclusive producer; PulseworkError TOPIC_NAME_INVALID.
    */
   async publish(topic: string, message: EncodedMessage, origin?: EntryOrigin): Promise<MessageId> {
-    const copy = this.#entries.message(message);
+    const copy = this.#entryFactory.message(message);
     if (origin !== undefined) checkOrigin(origin);
     const target = this.#route(topic, copy);
-    const { id, stored } = target.append(this.#entries.single(copy, target.name, origin ?? this.#ownOrigin()));
+    const { id, stored } = target.append(
+      this.#entryFactory.single(copy, target.name, origin ?? this.#brokerEntryOrigin()),
+    );
     if (stored !== undefined) await stored;
     return id;
   }
@@ -238,12 +240,12 @@ export class EmbeddedBroker {
     messages: readonly EncodedMessage[],
     origin?: EntryOrigin,
   ): Promise<readonly MessageId[]> {
-    const copies = this.#entries.batch(messages);
+    const copies = this.#entryFactory.batch(messages);
     if (origin !== undefined) checkOrigin(origin);
     const [first] = copies;
     const target = this.#route(topic, first as EncodedMessage);
     const { id, stored } = target.append(
-      this.#entries.batched(copies, target.name, origin ?? this.#ownOrigin(copies.length)),
+      this.#entryFactory.batched(copies, target.name, origin ?? this.#brokerEntryOrigin(copies.length)),
     );
     if (stored !== undefined) await stored;
     return copies.map((_, batchIndex) => ({ ...id, batchIndex }));
@@ -257,7 +259,7 @@ export class EmbeddedBroker {
     checkConsumerRequest(request, sink);
     const topic = this.#nonPartitionedTopic(request.topic, 'subscribe');
     const subscription = topic.subscription(request.subscription, request.initialPosition);
-    const maxUnacked = redeliversSingly(request.type) ? this.options.maxUnackedPerConsumer : Infinity;
+    const maxUnacked = supportsIndividualRedelivery(request.type) ? this.options.maxUnackedPerConsumer : Infinity;
     const { consumerName: name, priority = 0, type, stickyRanges, allowOutOfOrder = false } = request;
     const keyShared = type === 'key-shared' ? { stickyRanges, allowOutOfOrder } : undefined;
     const settings = { name, priority, maxUnacked, keyShared, nowMs: this.clock.now() };
@@ -286,7 +288,7 @@ export class EmbeddedBroker {
     const { producerName: name = this.newProducerName(), accessMode = 'shared' } = request;
     const producer = new BrokerProducer({ name, accessMode, disconnected });
     const lastSequenceId = topic.attach(producer);
-    return new ProducerHandle({ topic, producer, lastSequenceId, entries: this.#entries, faults: this.#faults });
+    return new ProducerHandle({ topic, producer, lastSequenceId, entries: this.#entryFactory, faults: this.#faults });
   }
 
   /**
@@ -310,7 +312,7 @@ export class EmbeddedBroker {
   deleteSubscription(name: string, subscription: string, options: ForceOption = {}): void {
     checkForce('deleteSubscription', options);
     const force = options.force === true;
-    const topics = this.#topics.loaded(this.fullName(name));
+    const topics = this.#topics.existingTopicsOf(this.fullName(name));
     for (const topic of topics) topic.checkDeletable(subscription, force);
     for (const topic of topics) topic.deleteSubscription(subscription);
   }
@@ -321,7 +323,7 @@ export class EmbeddedBroker {
    */
   expireMessages(name: string, subscription: string, olderThanMs: number): void {
     checkExpiry(subscription, olderThanMs);
-    const topics = this.#topics.loaded(this.fullName(name));
+    const topics = this.#topics.existingTopicsOf(this.fullName(name));
     for (const topic of topics) topic.expire(this.clock.now() - olderThanMs, subscription);
   }
 
@@ -333,7 +335,7 @@ export class EmbeddedBroker {
    * @throws TransportError TOPIC_NOT_FOUND.
    */
   unload(name: string): void {
-    for (const topic of this.#topics.loaded(this.fullName(name))) topic.unload();
+    for (const topic of this.#topics.existingTopicsOf(this.fullName(name))) topic.unload();
   }
 
   /** Simulates a broker restart by unloading all topics. */
@@ -353,7 +355,7 @@ export class EmbeddedBroker {
   /** @throws TransportError TOPIC_NOT_FOUND. */
   stats(name: string): TopicStats {
     const full = this.fullName(name);
-    return topicStats(full, this.#topics.partitions(full), this.#topics.loaded(full), this.clock.now());
+    return topicStats(full, this.#topics.partitions(full), this.#topics.existingTopicsOf(full), this.clock.now());
   }
 
   /** Generates a producer name that is unique on this broker. */
@@ -363,7 +365,7 @@ export class EmbeddedBroker {
   }
 
   get #topics(): TopicRegistry {
-    if (!this.#lifecycle.isOpen) this.#lifecycle.check();
+    if (!this.#lifecycle.isOpen) this.#lifecycle.checkOpen();
     return this.#registry;
   }
 
@@ -412,7 +414,7 @@ export class EmbeddedBroker {
     return new BrokerTopic({ ...context, transactionBuffers }, () => this.#ledgerIds.next());
   }
 
-  #ownOrigin(messages = 1): EntryOrigin {
+  #brokerEntryOrigin(messages = 1): EntryOrigin {
     const sequenceId = this.#lastSequenceId + 1;
     this.#lastSequenceId += messages;
     return { producerName: this.#ownProducerName, sequenceId };

@@ -13,11 +13,11 @@ import type { UnreadableEntries } from './unreadable-entries.js';
 /** Delivering a message as unreadable is final, so it waits this many expiry periods: its producer may be reconnecting. */
 const MAX_EXPIRIES = 5;
 /** For the same reason, up to this many incomplete messages are kept while they fit the memory limit. */
-const MAX_INCOMPLETE = 1_000;
+const MAX_INCOMPLETE_MESSAGES = 1_000;
 /** How many times an abandoned message is requested again after its last chunk arrives. */
 const MAX_REDELIVERY_REQUESTS = 3;
 /** How many abandoned messages to remember. Only their entry ids are kept. */
-const MAX_ABANDONED = 1_000;
+const MAX_ABANDONED_MESSAGES = 1_000;
 
 export type ChunkVerdict =
   | { readonly kind: 'buffered' }
@@ -27,7 +27,7 @@ export type ChunkVerdict =
   | { readonly kind: 'discard' }
   | { readonly kind: 'redeliver'; readonly entries: readonly EntryPosition[] };
 
-export interface ChunkJoinerParts {
+export interface ChunkJoinerDependencies {
   readonly limits: ChunkLimits;
   readonly acks: ChunkedAcks;
   readonly clock: Clock;
@@ -51,16 +51,16 @@ interface AbandonedMessage {
 }
 
 export class ChunkJoiner {
-  readonly #parts: ChunkJoinerParts;
+  readonly #deps: ChunkJoinerDependencies;
   /** Keyed by `Chunk.key`, least recently updated first. */
-  readonly #incomplete = new Map<string, IncompleteMessage>();
-  readonly #abandoned = new Map<string, AbandonedMessage>();
+  readonly #incompleteMessages = new Map<string, IncompleteMessage>();
+  readonly #abandonedMessages = new Map<string, AbandonedMessage>();
   /** How often each incomplete message has expired, oldest first. Only with `deliver`. */
-  readonly #expiries = new Map<string, number>();
+  readonly #expiryCounts = new Map<string, number>();
   #timer: Timer | undefined;
 
-  constructor(parts: ChunkJoinerParts) {
-    this.#parts = parts;
+  constructor(deps: ChunkJoinerDependencies) {
+    this.#deps = deps;
   }
 
   /**
@@ -68,25 +68,25 @@ export class ChunkJoiner {
    * @param fields the entry's id, key and properties.
    */
   add(entry: EntryPosition, chunk: Chunk, payload: Uint8Array, fields: ReceivedMessage): ChunkVerdict {
-    const known = this.#incomplete.get(chunk.key);
-    const lateVerdict = known === undefined && chunk.index > 0 ? this.#lateChunk(entry, chunk) : undefined;
+    const known = this.#incompleteMessages.get(chunk.key);
+    const lateVerdict = known === undefined && chunk.index > 0 ? this.#handleOrphanChunk(entry, chunk) : undefined;
     if (lateVerdict !== undefined) return lateVerdict;
-    const nowMs = this.#parts.clock.now();
+    const nowMs = this.#deps.clock.now();
     const message = known ?? new IncompleteMessage(chunk, fields, nowMs);
     const fits = message.add(entry, chunk, payload);
     message.updatedMs = nowMs;
-    this.#incomplete.delete(chunk.key);
+    this.#incompleteMessages.delete(chunk.key);
     if (!fits || message.isTruncated) {
       const reason = `its chunks add up to ${fits ? 'less' : 'more'} than the ${chunk.totalBytes} bytes that the producer declared`;
       this.#reportUnreadable(chunk.key, message, reason);
       return { kind: 'buffered' };
     }
-    const joined = message.joined();
+    const joined = message.assemble();
     if (joined !== undefined) return this.#complete(chunk.key, joined);
-    this.#incomplete.set(chunk.key, message);
-    for (const [key, oldest] of this.#incomplete) {
+    this.#incompleteMessages.set(chunk.key, message);
+    for (const [key, oldest] of this.#incompleteMessages) {
       if (this.#hasRoom()) break;
-      this.#abandonIncomplete(key, oldest, `and more than ${this.#parts.limits.maxIncomplete} messages are incomplete`);
+      this.#abandonIncomplete(key, oldest, `and more than ${this.#deps.limits.maxIncomplete} messages are incomplete`);
     }
     this.#armExpiryTimer();
     return { kind: 'buffered' };
@@ -96,19 +96,19 @@ export class ChunkJoiner {
   reset(): void {
     this.#timer?.cancel();
     this.#timer = undefined;
-    this.#incomplete.clear();
-    this.#expiries.clear();
-    for (const [key, { redeliveryRequests }] of this.#abandoned) {
-      if (redeliveryRequests === 0) this.#abandoned.delete(key);
-      else this.#abandoned.set(key, { entries: [], redeliveryRequests });
+    this.#incompleteMessages.clear();
+    this.#expiryCounts.clear();
+    for (const [key, { redeliveryRequests }] of this.#abandonedMessages) {
+      if (redeliveryRequests === 0) this.#abandonedMessages.delete(key);
+      else this.#abandonedMessages.set(key, { entries: [], redeliveryRequests });
     }
   }
 
   /** Handles a chunk other than the first when its message is not buffered. */
-  #lateChunk(entry: EntryPosition, chunk: Chunk): ChunkVerdict | undefined {
-    const abandoned = this.#abandoned.get(chunk.key);
+  #handleOrphanChunk(entry: EntryPosition, chunk: Chunk): ChunkVerdict | undefined {
+    const abandoned = this.#abandonedMessages.get(chunk.key);
     if (abandoned !== undefined && abandoned.entries.length > 0) return this.#addToAbandoned(abandoned, entry, chunk);
-    const when = this.#parts.acks.addDuplicateChunks(chunk.key, chunk.publishTimeMs, [entry]);
+    const when = this.#deps.acks.addDuplicateChunks(chunk.key, chunk.publishTimeMs, [entry]);
     return when === undefined ? undefined : { kind: when === 'now' ? 'discard' : 'buffered' };
   }
 
@@ -122,27 +122,27 @@ export class ChunkJoiner {
   }
 
   #complete(key: string, joined: JoinedChunks): ChunkVerdict {
-    const { entries = [], redeliveryRequests = 0 } = this.#abandoned.get(key) ?? {};
-    this.#abandoned.delete(key);
+    const { entries = [], redeliveryRequests = 0 } = this.#abandonedMessages.get(key) ?? {};
+    this.#abandonedMessages.delete(key);
     const before = entries.filter((entry) => comparePositions(entry, joined.last) < 0);
     const all = union(joined.entries, before);
-    this.#expiries.delete(key);
-    this.#parts.unreadable.joined(all);
+    this.#expiryCounts.delete(key);
+    this.#deps.unreadable.onEntriesAssembled(all);
     return { kind: 'joined', message: { ...joined, entries: all }, requestedRedeliveries: redeliveryRequests };
   }
 
   #hasRoom(): boolean {
-    const { limits, deliver } = this.#parts;
-    const { size } = this.#incomplete;
+    const { limits, deliver } = this.#deps;
+    const { size } = this.#incompleteMessages;
     if (size <= limits.maxIncomplete) return true;
-    if (deliver === undefined || size > MAX_INCOMPLETE) return false;
-    const bytes = [...this.#incomplete.values()].reduce((sum, message) => sum + message.bytes, 0);
+    if (deliver === undefined || size > MAX_INCOMPLETE_MESSAGES) return false;
+    const bytes = [...this.#incompleteMessages.values()].reduce((sum, message) => sum + message.bytes, 0);
     return bytes <= limits.maxIncomplete * limits.maxMessageBytes;
   }
 
   #armExpiryTimer(): void {
-    const { limits, clock } = this.#parts;
-    const [oldest] = this.#incomplete.values();
+    const { limits, clock } = this.#deps;
+    const [oldest] = this.#incompleteMessages.values();
     if (this.#timer !== undefined || oldest === undefined || limits.expireMs === Infinity) return;
     const delayMs = Math.max(0, oldest.updatedMs + limits.expireMs - clock.now());
     this.#timer = clock.setTimer(delayMs, () => this.#expire());
@@ -150,15 +150,15 @@ export class ChunkJoiner {
 
   #expire(): void {
     this.#timer = undefined;
-    const { limits, clock, canReceive } = this.#parts;
+    const { limits, clock, canReceive } = this.#deps;
     const nowMs = clock.now();
     const isReceiving = canReceive();
-    for (const [key, message] of this.#incomplete) {
+    for (const [key, message] of this.#incompleteMessages) {
       if (!isReceiving) message.updatedMs = nowMs;
       if (message.updatedMs + limits.expireMs > nowMs) continue;
-      if (this.#parts.deliver === undefined) {
+      if (this.#deps.deliver === undefined) {
         this.#abandonIncomplete(key, message, `and no more followed within ${limits.expireMs} ms`);
-        this.#returnAbandoned(key);
+        this.#redeliverAbandoned(key);
       } else {
         this.#extendExpiry(key, message);
       }
@@ -167,41 +167,43 @@ export class ChunkJoiner {
   }
 
   #extendExpiry(key: string, message: IncompleteMessage): void {
-    const { limits, clock, unreadable, returnToBroker } = this.#parts;
-    const expiries = (this.#expiries.get(key) ?? 0) + 1;
+    const { limits, clock, unreadable, returnToBroker } = this.#deps;
+    const expiries = (this.#expiryCounts.get(key) ?? 0) + 1;
     const reason = `and no more followed within ${expiries * limits.expireMs} ms`;
     if (expiries >= MAX_EXPIRIES) return this.#abandonIncomplete(key, message, reason);
-    this.#incomplete.delete(key);
+    this.#incompleteMessages.delete(key);
     if (this.#discardIfDuplicate(key, message)) return;
-    this.#expiries.set(key, expiries);
-    evictOldest(this.#expiries, MAX_INCOMPLETE);
-    if (expiries === 1) unreadable.warnIncomplete(message.position, `${message.progress}, ${reason}`);
+    this.#expiryCounts.set(key, expiries);
+    evictOldest(this.#expiryCounts, MAX_INCOMPLETE_MESSAGES);
+    if (expiries === 1) unreadable.warnIncomplete(message.position, `${message.describeProgress}, ${reason}`);
     if (returnToBroker !== undefined) return returnToBroker(message.entries);
     message.updatedMs = clock.now();
-    this.#incomplete.set(key, message);
+    this.#incompleteMessages.set(key, message);
   }
 
   /** A producer that was cut off may resend the start of a message that arrived whole. @returns whether this is one. */
   #discardIfDuplicate(key: string, { entries, publishTimeMs }: IncompleteMessage): boolean {
-    const when = this.#parts.acks.addDuplicateChunks(key, publishTimeMs, entries);
-    if (when === 'now') this.#parts.discard(entries);
+    const when = this.#deps.acks.addDuplicateChunks(key, publishTimeMs, entries);
+    if (when === 'now') this.#deps.discard(entries);
     return when !== undefined;
   }
 
   #reportUnreadable(key: string, message: IncompleteMessage, reason: string): void {
-    const { deliver, unreadable, acks } = this.#parts;
+    const { deliver, unreadable, acks } = this.#deps;
     const { position, publishTimeMs, entries } = message;
     if (deliver === undefined) return unreadable.leaveUnacknowledged(position, reason);
-    this.#expiries.delete(key);
+    this.#expiryCounts.delete(key);
     // Under its real key, chunks that arrive later would be discarded as repeats.
     const ownKey = `${key} ${position.ledgerId}:${position.entryId}`;
-    acks.joined(new ChunkedMessage({ key: ownKey, publishTimeMs, first: position, last: position }, entries));
+    acks.onMessageAssembled(
+      new ChunkedMessage({ key: ownKey, publishTimeMs, first: position, last: position }, entries),
+    );
     deliver(message.toUnreadableMessage(reason));
   }
 
-  #returnAbandoned(key: string): void {
-    const abandoned = this.#abandoned.get(key);
-    const { returnToBroker } = this.#parts;
+  #redeliverAbandoned(key: string): void {
+    const abandoned = this.#abandonedMessages.get(key);
+    const { returnToBroker } = this.#deps;
     if (returnToBroker === undefined || abandoned === undefined) return;
     const { entries } = abandoned;
     abandoned.entries = [];
@@ -209,18 +211,18 @@ export class ChunkJoiner {
   }
 
   #abandonIncomplete(key: string, message: IncompleteMessage, reason: string): void {
-    this.#incomplete.delete(key);
+    this.#incompleteMessages.delete(key);
     if (this.#discardIfDuplicate(key, message)) return;
-    const { entries, progress } = message;
-    this.#reportUnreadable(key, message, `${progress}, ${reason}`);
-    if (this.#parts.deliver !== undefined) return;
-    const earlier = this.#abandoned.get(key);
-    this.#abandoned.delete(key);
-    this.#abandoned.set(key, {
+    const { entries, describeProgress } = message;
+    this.#reportUnreadable(key, message, `${describeProgress}, ${reason}`);
+    if (this.#deps.deliver !== undefined) return;
+    const earlier = this.#abandonedMessages.get(key);
+    this.#abandonedMessages.delete(key);
+    this.#abandonedMessages.set(key, {
       entries: union(earlier?.entries ?? [], entries),
       redeliveryRequests: earlier?.redeliveryRequests ?? 0,
     });
-    evictOldest(this.#abandoned, MAX_ABANDONED);
+    evictOldest(this.#abandonedMessages, MAX_ABANDONED_MESSAGES);
   }
 }
 

@@ -45,7 +45,7 @@ export interface Chunk extends Omit<ChunkOrigin, 'uuid'> {
 }
 
 /** @returns the validated chunk, or the reason why it is invalid. */
-export function joinableChunk(of: ChunkOrigin, entry: ChunkEntry, maxMessageBytes: number): Chunk | string {
+export function validateChunk(of: ChunkOrigin, entry: ChunkEntry, maxMessageBytes: number): Chunk | string {
   const { uuid, index, count, totalBytes } = of;
   const { producerName, publishTimeMs, bytes, uncompressedBytes } = entry;
   const what = `it is chunk ${index} of a message in ${count} chunks`;

@@ -6,7 +6,7 @@ import { comparePositions, samePosition } from '../core/client/entry-order.js';
 import type { EntryPosition, MessageId } from '../core/message/message-id.js';
 
 /** Limits the remembered messages that are acknowledged or belong to earlier registrations. */
-const MAX_REMEMBERED = 1_000;
+const MAX_TRACKED_MESSAGES = 1_000;
 
 /** A message reassembled from several entries. */
 export class ChunkedMessage {
@@ -17,7 +17,7 @@ export class ChunkedMessage {
   readonly first: EntryPosition;
   readonly last: EntryPosition;
   /** Whether the acknowledgement has been sent. It does not cover entries that arrive later. */
-  isSent = false;
+  isAckSent = false;
 
   constructor(
     parts: Pick<ChunkedMessage, 'key' | 'publishTimeMs' | 'first' | 'last'>,
@@ -31,7 +31,7 @@ export class ChunkedMessage {
   }
 
   entriesToAcknowledge(): readonly EntryPosition[] {
-    this.isSent = true;
+    this.isAckSent = true;
     return this.entries;
   }
 }
@@ -42,9 +42,9 @@ export class ChunkedAcks {
   /** By key, the oldest first. */
   readonly #byKey = new Map<string, ChunkedMessage>();
   /** Publish times of messages that are acknowledged, by key, the oldest first. */
-  readonly #acknowledged = new Map<string, number>();
+  readonly #ackedPublishTimes = new Map<string, number>();
 
-  joined(message: ChunkedMessage): void {
+  onMessageAssembled(message: ChunkedMessage): void {
     this.#byLastChunk.set(message.last, message);
     this.#byKey.delete(message.key);
     this.#byKey.set(message.key, message);
@@ -67,10 +67,10 @@ export class ChunkedAcks {
     publishTimeMs: number,
     entries: readonly EntryPosition[],
   ): 'with-message' | 'now' | undefined {
-    if (this.#acknowledged.get(key) === publishTimeMs) return 'now';
+    if (this.#ackedPublishTimes.get(key) === publishTimeMs) return 'now';
     const message = this.#byKey.get(key);
     if (message?.publishTimeMs !== publishTimeMs) return undefined;
-    if (message.isSent) return 'now';
+    if (message.isAckSent) return 'now';
     for (const entry of entries) {
       if (!message.entries.some((known) => samePosition(known, entry))) message.entries.push(entry);
     }
@@ -78,17 +78,17 @@ export class ChunkedAcks {
   }
 
   /** Call when the broker has confirmed the acknowledgement. */
-  confirmed(message: ChunkedMessage): void {
+  onAckConfirmed(message: ChunkedMessage): void {
     this.#forget(message);
-    this.#acknowledged.delete(message.key);
-    this.#acknowledged.set(message.key, message.publishTimeMs);
-    evictOldest(this.#acknowledged, MAX_REMEMBERED);
+    this.#ackedPublishTimes.delete(message.key);
+    this.#ackedPublishTimes.set(message.key, message.publishTimeMs);
+    evictOldest(this.#ackedPublishTimes, MAX_TRACKED_MESSAGES);
   }
 
   /** Everything up to `id` is acknowledged. */
-  acknowledgedThrough(id: EntryPosition): void {
+  onCumulativeAck(id: EntryPosition): void {
     for (const message of this.#byLastChunk.values())
-      if (comparePositions(message.last, id) <= 0) this.confirmed(message);
+      if (comparePositions(message.last, id) <= 0) this.onAckConfirmed(message);
   }
 
   /** Call when messages are returned to the broker. @returns their distinct entries. */
@@ -103,11 +103,11 @@ export class ChunkedAcks {
   }
 
   /** Call on each new registration. Keeps recent messages, because running handlers may still acknowledge them. */
-  registered(): void {
+  onSubscribed(): void {
     for (const message of this.#byLastChunk.values()) {
       if (this.#byKey.get(message.key) !== message) this.#byLastChunk.delete(message.last);
     }
-    evictOldest(this.#byKey, MAX_REMEMBERED, (key) => this.#forget(this.#byKey.get(key) as ChunkedMessage));
+    evictOldest(this.#byKey, MAX_TRACKED_MESSAGES, (key) => this.#forget(this.#byKey.get(key) as ChunkedMessage));
   }
 
   #forget(message: ChunkedMessage): void {

@@ -5,7 +5,7 @@ import type { Chunk } from './chunk.js';
 import { comparePositions, samePosition } from '../core/client/entry-order.js';
 import { CHUNKS_PROPERTY, markUnreadable } from './unreadable-message.js';
 
-interface Part {
+interface BufferedChunk {
   readonly entry: EntryPosition;
   readonly payload: Buffer;
 }
@@ -21,8 +21,8 @@ export interface JoinedChunks {
 
 export class IncompleteMessage {
   /** The metadata of the latest chunk. */
-  #chunk: Chunk;
-  readonly #parts = new Map<number, Part>();
+  #latestChunk: Chunk;
+  readonly #chunksByIndex = new Map<number, BufferedChunk>();
   readonly #entries: EntryPosition[] = [];
   readonly #fields: ReceivedMessage;
   #bytes = 0;
@@ -32,12 +32,12 @@ export class IncompleteMessage {
   /** @param fields the id, key and properties of the chunk that arrived first. */
   constructor(chunk: Chunk, fields: ReceivedMessage, nowMs: number) {
     this.#fields = { ...fields, payload: null };
-    this.#chunk = chunk;
+    this.#latestChunk = chunk;
     this.updatedMs = nowMs;
   }
 
   get publishTimeMs(): number {
-    return this.#chunk.publishTimeMs;
+    return this.#latestChunk.publishTimeMs;
   }
 
   get entries(): readonly EntryPosition[] {
@@ -56,14 +56,14 @@ export class IncompleteMessage {
 
   /** The chunks that have arrived, concatenated in order, as one unreadable message at `position`. */
   toUnreadableMessage(reason: string): ReceivedMessage {
-    const parts = [...this.#parts].sort(([a], [b]) => a - b);
+    const parts = [...this.#chunksByIndex].sort(([a], [b]) => a - b);
     const payload = Buffer.concat(parts.map(([, part]) => part.payload));
     const layout = JSON.stringify(parts.map(([index, part]) => [index, part.payload.length]));
     return markUnreadable({ ...this.#fields, payload }, reason, { [CHUNKS_PROPERTY]: layout });
   }
 
-  get progress(): string {
-    return `${this.#parts.size} of ${this.#chunk.count} chunks arrived`;
+  get describeProgress(): string {
+    return `${this.#chunksByIndex.size} of ${this.#latestChunk.count} chunks arrived`;
   }
 
   /**
@@ -73,24 +73,27 @@ export class IncompleteMessage {
   add(entry: EntryPosition, chunk: Chunk, payload: Uint8Array): boolean {
     if (this.#entries.some((known) => samePosition(known, entry))) return true;
     this.#entries.push(entry);
-    const first = this.#parts.get(0)?.entry;
+    const first = this.#chunksByIndex.get(0)?.entry;
     // An entry before the first chunk belongs to an unfinished earlier attempt. It is settled with the message.
     if (first !== undefined && comparePositions(entry, first) < 0) return true;
-    if (chunk.index === 0 || !this.#matches(chunk)) this.#beginAt(entry);
-    this.#chunk = chunk;
-    if (this.#parts.has(chunk.index)) return true;
-    this.#parts.set(chunk.index, { entry, payload: Buffer.from(payload) });
+    if (chunk.index === 0 || !this.#matches(chunk)) this.#restartAt(entry);
+    this.#latestChunk = chunk;
+    if (this.#chunksByIndex.has(chunk.index)) return true;
+    this.#chunksByIndex.set(chunk.index, { entry, payload: Buffer.from(payload) });
     this.#bytes += payload.length;
     return this.#bytes <= chunk.totalBytes;
   }
 
   /** Returns undefined if chunks are missing or `isTruncated` is true. */
-  joined(): JoinedChunks | undefined {
-    const { count, totalBytes } = this.#chunk;
-    const [first, last] = [this.#parts.get(0), this.#parts.get(count - 1)];
-    if (this.#parts.size < count || this.#bytes < totalBytes || first === undefined || last === undefined)
+  assemble(): JoinedChunks | undefined {
+    const { count, totalBytes } = this.#latestChunk;
+    const [first, last] = [this.#chunksByIndex.get(0), this.#chunksByIndex.get(count - 1)];
+    if (this.#chunksByIndex.size < count || this.#bytes < totalBytes || first === undefined || last === undefined)
       return undefined;
-    const payloads = Array.from({ length: count }, (_, index) => this.#parts.get(index)?.payload ?? Buffer.alloc(0));
+    const payloads = Array.from(
+      { length: count },
+      (_, index) => this.#chunksByIndex.get(index)?.payload ?? Buffer.alloc(0),
+    );
     return {
       payload: Buffer.concat(payloads, totalBytes),
       first: first.entry,
@@ -101,18 +104,18 @@ export class IncompleteMessage {
 
   /** Whether all chunks arrived but add up to less than the declared size. */
   get isTruncated(): boolean {
-    return this.#parts.size === this.#chunk.count && this.#bytes < this.#chunk.totalBytes;
+    return this.#chunksByIndex.size === this.#latestChunk.count && this.#bytes < this.#latestChunk.totalBytes;
   }
 
   #matches({ count, totalBytes }: Chunk): boolean {
-    return count === this.#chunk.count && totalBytes === this.#chunk.totalBytes;
+    return count === this.#latestChunk.count && totalBytes === this.#latestChunk.totalBytes;
   }
 
   /** Discards chunks up to `entry`. A first chunk or changed metadata marks the start of a new attempt. */
-  #beginAt(entry: EntryPosition): void {
-    for (const [index, part] of this.#parts) {
+  #restartAt(entry: EntryPosition): void {
+    for (const [index, part] of this.#chunksByIndex) {
       if (comparePositions(part.entry, entry) > 0) continue;
-      this.#parts.delete(index);
+      this.#chunksByIndex.delete(index);
       this.#bytes -= part.payload.length;
     }
   }

@@ -5,7 +5,7 @@ import type { EntryPosition } from '../core/message/message-id.js';
 import type { Logger } from '../ports/logger.js';
 
 /** The earliest entries are remembered; they also protect the later ones. */
-const MAX_REMEMBERED = 1_000;
+const MAX_TRACKED_ENTRIES = 1_000;
 
 export class UnreadableEntries {
   readonly #topic: string;
@@ -13,7 +13,7 @@ export class UnreadableEntries {
   #count = 0;
   #unacknowledged: EntryPosition[] = [];
   /** Entries left before the broker started over. They count until the broker sends or passes them. */
-  #expected: EntryPosition[] = [];
+  #awaitingRedelivery: EntryPosition[] = [];
 
   constructor(topic: string, logger: Logger | undefined) {
     this.#topic = topic;
@@ -22,7 +22,7 @@ export class UnreadableEntries {
 
   /** Logs only the 1st, the 10th, the 100th and so on, because a whole topic may be unreadable. */
   leaveUnacknowledged(position: EntryPosition, reason: string): void {
-    if (this.#unacknowledged.length < MAX_REMEMBERED) this.#unacknowledged.push(position);
+    if (this.#unacknowledged.length < MAX_TRACKED_ENTRIES) this.#unacknowledged.push(position);
     this.#count += 1;
     if (!/^10*$/.test(String(this.#count))) return;
     const count = `unreadable entries: ${this.#count} so far`;
@@ -35,25 +35,25 @@ export class UnreadableEntries {
   }
 
   /** The broker sends everything unacknowledged again. */
-  rewound(): void {
-    this.#expected = [...this.#unacknowledged, ...this.#expected].slice(0, MAX_REMEMBERED);
+  onRewind(): void {
+    this.#awaitingRedelivery = [...this.#unacknowledged, ...this.#awaitingRedelivery].slice(0, MAX_TRACKED_ENTRIES);
     this.#unacknowledged = [];
   }
 
-  arrived(position: EntryPosition): void {
-    if (this.#expected.length === 0) return;
-    this.#expected = this.#expected.filter((entry) => comparePositions(entry, position) > 0);
+  onEntryReceived(position: EntryPosition): void {
+    if (this.#awaitingRedelivery.length === 0) return;
+    this.#awaitingRedelivery = this.#awaitingRedelivery.filter((entry) => comparePositions(entry, position) > 0);
   }
 
   /** These entries became part of a delivered message after all. */
-  joined(entries: readonly EntryPosition[]): void {
+  onEntriesAssembled(entries: readonly EntryPosition[]): void {
     this.#unacknowledged = this.#unacknowledged.filter((left) => !entries.some((entry) => samePosition(left, entry)));
   }
 
   /** @throws TransportError NOT_ALLOWED if acknowledging up to `id` would discard an unreadable entry. */
-  checkCumulative(id: EntryPosition): void {
+  checkCumulativeAck(id: EntryPosition): void {
     const isCovered = (entry: EntryPosition): boolean => comparePositions(entry, id) <= 0;
-    const covered = this.#unacknowledged.find(isCovered) ?? this.#expected.find(isCovered);
+    const covered = this.#unacknowledged.find(isCovered) ?? this.#awaitingRedelivery.find(isCovered);
     if (covered === undefined) return;
     const text = `a cumulative acknowledgement would discard ${this.nameOf(covered)}, which could not be read; acknowledge messages individually, or subscribe with "deliverUnreadable: true" to receive that entry`;
     throw new TransportError('NOT_ALLOWED', text, { retriable: false, sent: false });

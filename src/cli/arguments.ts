@@ -3,8 +3,8 @@ import { InvalidArgumentError, type Command } from 'commander';
 import { systemClock } from '../system/system-clock.js';
 
 const UNIT_MS: Readonly<Record<string, number>> = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 };
-const DURATION = /^(\d+(?:\.\d+)?)(ms|s|m|h|d)$/;
-const ISO_TIME = /^(\d{4}-\d\d-\d\d)([T ]\d\d:\d\d(:\d\d(\.\d+)?)?(Z|[+-]\d\d:?\d\d))?$/;
+const DURATION_PATTERN = /^(\d+(?:\.\d+)?)(ms|s|m|h|d)$/;
+const ISO_TIME_PATTERN = /^(\d{4}-\d\d-\d\d)([T ]\d\d:\d\d(:\d\d(\.\d+)?)?(Z|[+-]\d\d:?\d\d))?$/;
 
 export function positiveInteger(text: string): number {
   if (!/^[1-9]\d{0,14}$/.test(text)) throw new InvalidArgumentError('Use a whole number of 1 or more.');
@@ -17,16 +17,16 @@ export function portNumber(text: string): number {
 }
 
 export function durationMs(text: string): number {
-  const [, amount, unit = ''] = DURATION.exec(text) ?? [];
+  const [, amount, unit = ''] = DURATION_PATTERN.exec(text) ?? [];
   const unitMs = UNIT_MS[unit];
   if (unitMs === undefined) throw new InvalidArgumentError('Use a duration such as 500ms, 30s, 15m, 2h or 7d.');
   return Math.round(Number(amount) * unitMs);
 }
 
 /** Parses an age such as `2h`, a date in UTC, or an ISO 8601 time with a zone. */
-export function pointInTime(text: string): Date {
-  if (DURATION.test(text)) return new Date(Math.max(0, systemClock.now() - durationMs(text)));
-  const [, day] = ISO_TIME.exec(text) ?? [];
+export function parsePointInTime(text: string): Date {
+  if (DURATION_PATTERN.test(text)) return new Date(Math.max(0, systemClock.now() - durationMs(text)));
+  const [, day] = ISO_TIME_PATTERN.exec(text) ?? [];
   const time = new Date(text.replace(' ', 'T'));
   // Date turns February 30 into March 2.
   if (day !== undefined && !Number.isNaN(time.getTime()) && new Date(day).toISOString().startsWith(day)) return time;
@@ -34,7 +34,10 @@ export function pointInTime(text: string): Date {
 }
 
 /** Collects a repeated `name=value` option. */
-export function nameValue(text: string, previous: Readonly<Record<string, string>> = {}): Record<string, string> {
+export function collectNameValue(
+  text: string,
+  previous: Readonly<Record<string, string>> = {},
+): Record<string, string> {
   const at = text.indexOf('=');
   if (at < 1) throw new InvalidArgumentError('Use name=value.');
   return { ...previous, [text.slice(0, at)]: text.slice(at + 1) };

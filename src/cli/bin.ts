@@ -13,7 +13,7 @@ import { main } from './main.js';
 
 const { env, stdin, stdout, stderr } = process;
 // A child reads .env itself, so that it sees later edits.
-const inherited = { ...env };
+const inheritedEnv = { ...env };
 try {
   for (const [name, value] of Object.entries(readEnvFile('.env'))) env[name] ??= value;
 } catch (error) {
@@ -34,7 +34,7 @@ if (process.send !== undefined) {
   else stop();
 }
 
-const program = fileURLToPath(import.meta.url);
+const programPath = fileURLToPath(import.meta.url);
 const host: Host = {
   cwd: process.cwd(),
   env,
@@ -42,9 +42,10 @@ const host: Host = {
   stdout,
   stderr,
   signals: systemProcessSignals,
-  program,
+  program: programPath,
   importModule,
-  fork: (args, added) => fork(program, args, { env: { ...inherited, ...added }, stdio: ['ignore', 1, 2, 'ipc'] }),
+  fork: (args, added) =>
+    fork(programPath, args, { env: { ...inheritedEnv, ...added }, stdio: ['ignore', 1, 2, 'ipc'] }),
 };
 const exitCode = await main(process.argv.slice(2), host);
 await Promise.all([stdout, stderr].map((stream) => new Promise((resolve) => stream.write('', resolve))));

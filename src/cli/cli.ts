@@ -3,7 +3,7 @@
 import { createInterface } from 'node:readline';
 import type { Command } from 'commander';
 import { toError } from '../core/base/errors.js';
-import { seconds, withoutAbsent } from '../core/base/options.js';
+import { seconds, withoutUndefined } from '../core/base/options.js';
 import type { PulseworkConfig } from '../operations/config.js';
 import { systemClock } from '../system/system-clock.js';
 import type { WireOptions } from '../transports/wire/network/wire-options.js';
@@ -37,7 +37,7 @@ interface CommonOptions {
 }
 
 /** Launchers such as npx forward a Ctrl-C that this process has already received. */
-const DUPLICATE_SIGNAL_MS = 500;
+const DUPLICATE_SIGNAL_WINDOW_MS = 500;
 
 export class Cli {
   readonly host: Host;
@@ -47,7 +47,7 @@ export class Cli {
   readonly #cleanups: (() => unknown)[] = [];
   #options: CommonOptions = {};
   #config: Promise<PulseworkConfig> | undefined;
-  #interruption: AbortController | undefined;
+  #interruptController: AbortController | undefined;
 
   constructor(host: Host) {
     this.host = host;
@@ -74,19 +74,19 @@ export class Cli {
   }
 
   /** Prints `value` with `--json`, and calls `readable` otherwise. */
-  report(value: unknown, readable: () => void): void {
+  printResult(value: unknown, readable: () => void): void {
     if (this.json) this.out.json(value);
     else readable();
   }
 
   /** Aborts on the first SIGINT or SIGTERM. A second signal, or any signal before this is read, ends the process. */
   get signal(): AbortSignal {
-    if (this.#interruption !== undefined) return this.#interruption.signal;
-    const interruption = (this.#interruption = new AbortController());
+    if (this.#interruptController !== undefined) return this.#interruptController.signal;
+    const interruption = (this.#interruptController = new AbortController());
     const stopListening = (): void => listeners.forEach((remove) => remove());
     const listeners = ['SIGINT', 'SIGTERM'].map((name) =>
       this.host.signals.on(name, () => {
-        const timer = systemClock.setTimer(DUPLICATE_SIGNAL_MS, stopListening);
+        const timer = systemClock.setTimer(DUPLICATE_SIGNAL_WINDOW_MS, stopListening);
         this.defer(() => timer.cancel());
         interruption.abort(new CliError('interrupted', EXIT.interrupted));
       }),
@@ -101,7 +101,7 @@ export class Cli {
   }
 
   /** Like `config`, for commands that need application code. The handlers of `modules` replace the configured ones. */
-  async application(modules: readonly string[] = []): Promise<PulseworkConfig> {
+  async loadApplication(modules: readonly string[] = []): Promise<PulseworkConfig> {
     if (modules.length > 0) return { ...(await this.config()), handlers: await loadHandlers(this.host, modules) };
     if (findConfig(this.host, this.#options.config) !== undefined) return this.config();
     throw new CliError(
@@ -118,7 +118,7 @@ export class Cli {
 
   /** The `workflows` section of the config. Its store is not opened. */
   async workflows(): Promise<NonNullable<PulseworkConfig['workflows']>> {
-    const { workflows } = await this.application();
+    const { workflows } = await this.loadApplication();
     if (workflows !== undefined) return workflows;
     throw new CliError('the config has no workflows; add "workflows: { store, definitions }"', EXIT.usage);
   }
@@ -149,7 +149,7 @@ export class Cli {
     const devUrl = runningDevUrl(this.host.cwd);
     if (devUrl !== undefined && devUrl !== serviceUrl && this.#options.url === undefined)
       this.out.note(`Using PULSAR_URL (${serviceUrl}). To use "pulsework dev" instead, pass --url ${devUrl}`);
-    const options = { ...defaults, ...withoutAbsent(connection), serviceUrl };
+    const options = { ...defaults, ...withoutUndefined(connection), serviceUrl };
     const { wireFromEnv } = await import('../transports/wire/wire-from-env.js');
     // The credentials and the admin address of a cluster do not apply to the development broker.
     const transport =
@@ -167,7 +167,7 @@ export class Cli {
     this.out.note(question);
     if (stdin.isTTY !== true) throw new CliError('cannot ask without a terminal; pass --yes to confirm', EXIT.usage);
     stderr.write('[y/N] ');
-    const signal = this.#interruption?.signal;
+    const signal = this.#interruptController?.signal;
     const lines = createInterface({ input: stdin, signal });
     const answer = await lines[Symbol.asyncIterator]().next();
     lines.close();

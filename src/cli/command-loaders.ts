@@ -4,7 +4,7 @@ import type { Cli } from './cli.js';
 
 export type AddCommand = (program: Command, cli: Cli) => void;
 
-const LOADERS: Readonly<Record<string, () => Promise<AddCommand>>> = {
+const COMMAND_LOADERS: Readonly<Record<string, () => Promise<AddCommand>>> = {
   init: async () => (await import('./commands/init.js')).addInitCommand,
   dev: async () => (await import('./commands/dev.js')).addDevCommand,
   run: async () => (await import('./commands/run.js')).addRunCommand,
@@ -29,7 +29,7 @@ const LOADERS: Readonly<Record<string, () => Promise<AddCommand>>> = {
 /** Loads the command that the first argument names. Help and spelling suggestions need all of them. */
 export function loadCommands(firstArgument = ''): Promise<readonly AddCommand[]> {
   if (firstArgument === '--version' || firstArgument === '-V') return Promise.resolve([]);
-  const loaders = Object.entries(LOADERS);
+  const loaders = Object.entries(COMMAND_LOADERS);
   const named = loaders.filter(([name]) => name === firstArgument);
   return Promise.all((named.length > 0 ? named : loaders).map(([, load]) => load()));
 }

@@ -11,7 +11,7 @@ interface SavedAddress {
   readonly token: string;
 }
 
-const FILE = join(DEV_FOLDER, 'dashboard.json');
+const ADDRESS_FILE = join(DEV_FOLDER, 'dashboard.json');
 
 /** Keeps the options of a dashboard that the config already has. */
 export async function withDevDashboard(
@@ -43,7 +43,7 @@ export async function withDevDashboard(
 
 function readAddress({ host }: Cli): SavedAddress | undefined {
   try {
-    const { port, token } = JSON.parse(readFileSync(join(host.cwd, FILE), 'utf8')) as Record<string, unknown>;
+    const { port, token } = JSON.parse(readFileSync(join(host.cwd, ADDRESS_FILE), 'utf8')) as Record<string, unknown>;
     return typeof port === 'number' && typeof token === 'string' && token.length >= 16 ? { port, token } : undefined;
   } catch {
     return undefined;
@@ -53,7 +53,7 @@ function readAddress({ host }: Cli): SavedAddress | undefined {
 function saveAddress({ host, out }: Cli, address: SavedAddress): void {
   try {
     createDevFolder(host.cwd);
-    writeFileSync(join(host.cwd, FILE), JSON.stringify(address), { mode: 0o600 });
+    writeFileSync(join(host.cwd, ADDRESS_FILE), JSON.stringify(address), { mode: 0o600 });
   } catch (error) {
     out.note(`warning: the dashboard's link will change at each restart: ${toError(error).message}`);
   }

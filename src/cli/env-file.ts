@@ -3,24 +3,27 @@ import { statSync } from 'node:fs';
 import { readTextFile } from '../system/text-file.js';
 import { CliError, EXIT } from './exit-codes.js';
 
-const SPACE = String.raw`[^\S\n]*`;
-const QUOTED = String.raw`"(?:\\"|[^"])*"|'[^']*'|\x60[^\x60]*\x60`;
-const UNQUOTED = String.raw`(?![\s"'\x60])[^#\n]*`;
-const SETTING = String.raw`(?:export[^\S\n]+)?(?<name>[\w.-]+)(?:${SPACE}(?<sign>=|:(?=\s))${SPACE}(?<value>${QUOTED}|${UNQUOTED})?)?`;
+const SPACE_PATTERN = String.raw`[^\S\n]*`;
+const QUOTED_VALUE_PATTERN = String.raw`"(?:\\"|[^"])*"|'[^']*'|\x60[^\x60]*\x60`;
+const UNQUOTED_VALUE_PATTERN = String.raw`(?![\s"'\x60])[^#\n]*`;
+const ASSIGNMENT_PATTERN = String.raw`(?:export[^\S\n]+)?(?<name>[\w.-]+)(?:${SPACE_PATTERN}(?<sign>=|:(?=\s))${SPACE_PATTERN}(?<value>${QUOTED_VALUE_PATTERN}|${UNQUOTED_VALUE_PATTERN})?)?`;
 /** A setting, a bare name or nothing, and then an optional comment. A quoted value may span lines. */
-const STATEMENT = new RegExp(String.raw`${SPACE}(?:${SETTING}${SPACE})?(?:#[^\n]*)?(?:\n|$)`, 'y');
+const STATEMENT_PATTERN = new RegExp(
+  String.raw`${SPACE_PATTERN}(?:${ASSIGNMENT_PATTERN}${SPACE_PATTERN})?(?:#[^\n]*)?(?:\n|$)`,
+  'y',
+);
 
 /** Returns no settings if the file does not exist. @throws CliError with the number of the first unreadable line. */
 export function readEnvFile(path: string): Record<string, string> {
   if (statSync(path, { throwIfNoEntry: false })?.isFile() !== true) return {};
   const text = readTextFile(path);
   const settings = new Map<string, string>();
-  for (let offset = 0; offset < text.length; offset = STATEMENT.lastIndex) {
+  for (let offset = 0; offset < text.length; offset = STATEMENT_PATTERN.lastIndex) {
     // The line itself may hold a secret.
     const reject = (problem: string): CliError =>
       new CliError(`${path}, line ${text.slice(0, offset).split('\n').length}: ${problem}`, EXIT.usage);
-    STATEMENT.lastIndex = offset;
-    const match = STATEMENT.exec(text);
+    STATEMENT_PATTERN.lastIndex = offset;
+    const match = STATEMENT_PATTERN.exec(text);
     const { name, sign, value = '' } = match?.groups ?? {};
     // PowerShell's ">>" appends UTF-16 to a UTF-8 file, which leaves NUL characters.
     const line = match?.[0] ?? text.slice(offset).split('\n', 1).join('');

@@ -23,7 +23,7 @@ export class CliError extends Error {
   }
 }
 
-const BY_CODE: Partial<Record<PulseworkError['code'], ExitCode>> = {
+const EXIT_CODE_BY_ERROR_CODE: Partial<Record<PulseworkError['code'], ExitCode>> = {
   CONFIGURATION_INVALID: EXIT.usage,
   TOPIC_NAME_INVALID: EXIT.usage,
   MESSAGE_ID_INVALID: EXIT.usage,
@@ -39,5 +39,5 @@ export function exitCodeOf(error: unknown): ExitCode {
   if (error instanceof CliError) return error.exitCode;
   if (error instanceof InputError) return EXIT.usage;
   if (!(error instanceof PulseworkError)) return EXIT.failed;
-  return BY_CODE[error.code] ?? exitCodeOf(error.cause);
+  return EXIT_CODE_BY_ERROR_CODE[error.code] ?? exitCodeOf(error.cause);
 }

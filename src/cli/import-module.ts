@@ -6,10 +6,10 @@ import { pathToFileURL } from 'node:url';
 import { CliError, EXIT } from './exit-codes.js';
 import { readManifest } from './manifest.js';
 
-let registered: Promise<void> | undefined;
+let loaderRegistration: Promise<void> | undefined;
 
 export async function importModule(path: string): Promise<Readonly<Record<string, unknown>>> {
-  if (/\.[cm]?tsx?$/.test(path)) await (registered ??= registerTypeScript(path));
+  if (/\.[cm]?tsx?$/.test(path)) await (loaderRegistration ??= registerTypeScript(path));
   // With tsx's hooks, a CommonJS file that is loaded by import() cannot require an ES module.
   if (path.endsWith('.cts') || (/\.tsx?$/.test(path) && !isModulePackage(dirname(path))))
     return { default: createRequire(path)(path) as unknown };

@@ -1,5 +1,5 @@
 // The loggers of `run` and `dev`.
-import type { ShownError } from '../core/outcome/failure-report.js';
+import type { ErrorLogFields } from '../core/outcome/failure-report.js';
 import type { Logger } from '../ports/logger.js';
 import { consoleLogger, type LogLevel } from '../system/console-logger.js';
 import type { Cli } from './cli.js';
@@ -9,7 +9,7 @@ interface LogLine {
   readonly timestamp: string;
   readonly level: string;
   readonly message: string;
-  readonly error?: ShownError | string;
+  readonly error?: ErrorLogFields | string;
 }
 
 export function jsonLogger({ host, out }: Cli): Logger {

@@ -5,7 +5,7 @@ import { systemClock } from '../system/system-clock.js';
 import type { Host } from './host.js';
 
 /** Control characters, line separators and the marks that reorder text. */
-const UNSAFE = /[\p{Cc}\p{Zl}\p{Zp}\p{Bidi_Control}]/gu;
+const UNSAFE_CHARACTERS = /[\p{Cc}\p{Zl}\p{Zp}\p{Bidi_Control}]/gu;
 const SECRET_VARIABLE = /^(PULSAR_\w*(TOKEN|SECRET|PASSPHRASE)|PULSEWORK_DASHBOARD_TOKEN|PGPASSWORD)$/;
 const URL_PASSWORD = /(:\/\/[^\s/:@"\\]{0,256}):[^\s/"\\]{1,1024}@/g;
 /** Masking a shorter value would garble unrelated text. */
@@ -15,7 +15,7 @@ const CLEAR_LINE = '\r\u001b[K';
 
 /** Escapes as JSON does, so escaped JSON text keeps its value. */
 export function escapeText(text: string): string {
-  return text.replace(UNSAFE, (found) =>
+  return text.replace(UNSAFE_CHARACTERS, (found) =>
     found === '\n' ? '\\n' : `\\u${found.charCodeAt(0).toString(16).padStart(4, '0')}`,
   );
 }
@@ -23,7 +23,7 @@ export function escapeText(text: string): string {
 export class Output {
   readonly #host: Host;
   readonly #secrets: readonly string[];
-  #progressAtMs = 0;
+  #lastProgressMs = 0;
   #showsProgress = false;
 
   constructor(host: Host) {
@@ -35,7 +35,7 @@ export class Output {
 
   /** Prints one line of the result. Line breaks in `text` are escaped. */
   line(text = ''): void {
-    this.#write(this.#host.stdout, this.#safe(text));
+    this.#write(this.#host.stdout, this.#maskAndEscape(text));
   }
 
   /** Prints text that has several lines, such as a stack trace. */
@@ -49,7 +49,7 @@ export class Output {
   }
 
   table(header: readonly string[], rows: readonly (readonly (string | number | undefined)[])[]): void {
-    const cells = [header, ...rows].map((row) => row.map((cell) => this.#safe(String(cell ?? '-'))));
+    const cells = [header, ...rows].map((row) => row.map((cell) => this.#maskAndEscape(String(cell ?? '-'))));
     const widths = header.map((_, at) => cells.reduce((width, row) => Math.max(width, row[at]?.length ?? 0), 0));
     for (const row of cells) {
       const padded = row.map((cell, at) => cell.padEnd(widths[at] ?? 0));
@@ -59,16 +59,16 @@ export class Output {
 
   /** Prints a hint, warning or error on standard error. */
   note(text: string): void {
-    for (const line of linesOf(text)) this.#write(this.#host.stderr, this.#safe(line));
+    for (const line of linesOf(text)) this.#write(this.#host.stderr, this.#maskAndEscape(line));
   }
 
   /** Updates the status line if standard error is a terminal. The next output erases it. */
   progress(text: string): void {
     const { stderr } = this.#host;
-    if (stderr.isTTY !== true || systemClock.now() - this.#progressAtMs < PROGRESS_INTERVAL_MS) return;
-    this.#progressAtMs = systemClock.now();
+    if (stderr.isTTY !== true || systemClock.now() - this.#lastProgressMs < PROGRESS_INTERVAL_MS) return;
+    this.#lastProgressMs = systemClock.now();
     this.#showsProgress = true;
-    stderr.write(CLEAR_LINE + this.#safe(text).slice(0, (stderr.columns || 80) - 1));
+    stderr.write(CLEAR_LINE + this.#maskAndEscape(text).slice(0, (stderr.columns || 80) - 1));
   }
 
   clearProgress(): void {
@@ -77,12 +77,12 @@ export class Output {
   }
 
   /** Waits while a slow reader is behind. Await it in loops that print without a limit. */
-  async drained(): Promise<void> {
+  async waitForDrain(): Promise<void> {
     const { stdout } = this.#host;
     if (stdout.writableNeedDrain) await new Promise((resolve) => stdout.write('', resolve));
   }
 
-  #safe(text: string): string {
+  #maskAndEscape(text: string): string {
     const masked = this.#secrets.reduce((result, secret) => result.replaceAll(secret, '[redacted]'), text);
     return escapeText(masked.replace(URL_PASSWORD, '$1:[redacted]@'));
   }

@@ -3,7 +3,7 @@ import { lstatSync, readdirSync, watch, type FSWatcher } from 'node:fs';
 import { join, relative, sep } from 'node:path';
 
 /** Other JSON files are left out, because a handler that writes one would restart itself forever. */
-const SOURCE = /^[^.].*\.[cm]?[jt]sx?$|^(\.env|package\.json|tsconfig.*\.json)$/;
+const WATCHED_FILE_PATTERN = /^[^.].*\.[cm]?[jt]sx?$|^(\.env|package\.json|tsconfig.*\.json)$/;
 const IGNORED_FOLDER = /^(\.|(node_modules|coverage)$)/;
 
 /** @returns a function that stops watching. */
@@ -30,14 +30,14 @@ export function watchSources(
   const visit = (folder: string, name: string, isChange: boolean): void =>
     guarded(() => {
       const path = join(folder, name);
-      if (isChange && SOURCE.test(name)) changed(relative(root, path));
+      if (isChange && WATCHED_FILE_PATTERN.test(name)) changed(relative(root, path));
       // A folder that was replaced needs new watchers.
       if (watchers.has(path)) forget(path);
       if (!IGNORED_FOLDER.test(name) && lstatSync(path).isDirectory()) add(path, isChange);
     });
   const add = (folder: string, isChange: boolean): void => {
     const watcher = watch(folder, (event, name) => {
-      if (name !== null && (event === 'rename' || SOURCE.test(name))) visit(folder, name, true);
+      if (name !== null && (event === 'rename' || WATCHED_FILE_PATTERN.test(name))) visit(folder, name, true);
     });
     watchers.set(folder, watcher.on('error', failed));
     for (const name of readdirSync(folder)) visit(folder, name, isChange);

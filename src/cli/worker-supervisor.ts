@@ -14,8 +14,8 @@ export class WorkerSupervisor {
   readonly #fork: () => ChildProcess;
   readonly #out: Output;
   #child: ChildProcess | undefined;
-  #debounce: Timer | undefined;
-  #restarting: Promise<void> = Promise.resolve();
+  #debounceTimer: Timer | undefined;
+  #restartChain: Promise<void> = Promise.resolve();
   #isClosed = false;
 
   constructor(fork: () => ChildProcess, out: Output) {
@@ -35,18 +35,18 @@ export class WorkerSupervisor {
     child.on('exit', (code, signal) => ended(signal ?? `exit code ${code}`));
   }
 
-  changed(file: string): void {
-    this.#debounce?.cancel();
-    this.#debounce = systemClock.setTimer(DEBOUNCE_MS, () => {
+  onFileChanged(file: string): void {
+    this.#debounceTimer?.cancel();
+    this.#debounceTimer = systemClock.setTimer(DEBOUNCE_MS, () => {
       this.#out.note(`${file} changed; restarting the worker`);
-      this.#restarting = this.#restarting.then(() => this.#stop()).then(() => this.start());
+      this.#restartChain = this.#restartChain.then(() => this.#stop()).then(() => this.start());
     });
   }
 
   async close(): Promise<void> {
     this.#isClosed = true;
-    this.#debounce?.cancel();
-    await this.#restarting;
+    this.#debounceTimer?.cancel();
+    await this.#restartChain;
     await this.#stop();
   }
 

@@ -2,7 +2,7 @@
 import { planApplication } from '../operations/application-plan.js';
 import { deployedTopic } from '../operations/config.js';
 import { statusSummary, type StatusSummary } from '../operations/workers/status-summary.js';
-import { whenLive } from '../operations/workers/worker-commands.js';
+import { waitUntilCaughtUp } from '../operations/workers/worker-commands.js';
 import { WorkerWatch } from '../operations/workers/worker-watch.js';
 import { identityOf } from '../runtime/status/observed-runner.js';
 import { systemClock } from '../system/system-clock.js';
@@ -21,6 +21,6 @@ export async function watchWorkers(cli: Cli): Promise<{ watch: WorkerWatch; summ
   const fullName = (name: string): string => deployedTopic(config, name);
   const watch = new WorkerWatch({ transport: await cli.transport(), clock: systemClock, fullName });
   cli.defer(() => watch.close());
-  await whenLive(watch);
+  await waitUntilCaughtUp(watch);
   return { watch, summary: statusSummary(watch, plans.map(identityOf)) };
 }

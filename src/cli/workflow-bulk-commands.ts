@@ -8,18 +8,18 @@ import {
   selectWorkflows,
   type BulkAction,
 } from '../operations/workflows/bulk-actions.js';
-import { nameValue, rejectRepeatedOptions } from './arguments.js';
+import { collectNameValue, rejectRepeatedOptions } from './arguments.js';
 import type { Cli } from './cli.js';
 import { EXIT } from './exit-codes.js';
 import { workflowOperations } from './workflow-client.js';
 
-interface Flags {
+interface BulkFlags {
   readonly status?: WorkflowStatus;
   readonly attribute?: Readonly<Record<string, string>>;
   readonly dryRun?: boolean;
 }
 
-const TEXTS = {
+const ACTION_TEXTS = {
   retry: {
     description: 'retry the failed workflows of a type, and resume the stuck ones',
     verb: 'Retry',
@@ -36,18 +36,22 @@ export function addBulkCommands(group: Command, cli: Cli): void {
   for (const action of BULK_ACTIONS) {
     const examples = [`pulsework workflows ${action}-all checkout --attribute region=eu --dry-run`];
     const command = cli
-      .command(group, `${action}-all <name>`, { description: TEXTS[action].description, examples, destructive: true })
+      .command(group, `${action}-all <name>`, {
+        description: ACTION_TEXTS[action].description,
+        examples,
+        destructive: true,
+      })
       .addOption(new Option('--status <status>', 'only this status').choices(WORKFLOW_STATUSES));
     rejectRepeatedOptions(command)
-      .option('--attribute <name=value>', 'only with this search attribute (repeatable)', nameValue)
+      .option('--attribute <name=value>', 'only with this search attribute (repeatable)', collectNameValue)
       .option('--dry-run', 'list the workflows and change nothing')
-      .action((name: string, flags: Flags) => changeAll(cli, action, name, flags));
+      .action((name: string, flags: BulkFlags) => runBulkAction(cli, action, name, flags));
   }
 }
 
-async function changeAll(cli: Cli, action: BulkAction, name: string, flags: Flags): Promise<void> {
+async function runBulkAction(cli: Cli, action: BulkAction, name: string, flags: BulkFlags): Promise<void> {
   const { out } = cli;
-  const { verb, past } = TEXTS[action];
+  const { verb, past } = ACTION_TEXTS[action];
   const operations = await workflowOperations(cli);
   const filter = { name, status: flags.status, attributes: flags.attribute };
   const { workflows, hasMore } = await selectWorkflows(operations, action, filter);
@@ -68,7 +72,7 @@ async function changeAll(cli: Cli, action: BulkAction, name: string, flags: Flag
     out.progress(`${done} of ${workflows.length}`);
     signal.throwIfAborted();
   });
-  cli.report({ ...result, hasMore }, () => out.line(`${past} ${countText(result.completed)}.`));
+  cli.printResult({ ...result, hasMore }, () => out.line(`${past} ${countText(result.completed)}.`));
   for (const { reason } of result.skipped) out.note(`Skipped: ${reason}`);
   if (result.skipped.length > 0) cli.exitCode = EXIT.failed;
 }

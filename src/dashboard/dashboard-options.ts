@@ -26,7 +26,7 @@ export const DEFAULT_HOST = '127.0.0.1';
 export const TOKEN_VARIABLE = 'PULSEWORK_DASHBOARD_TOKEN';
 
 /** The token travels in an HTTP header. */
-const TOKEN = /^[!-~]{16,1024}$/;
+const TOKEN_PATTERN = /^[!-~]{16,1024}$/;
 
 export function randomToken(): string {
   return randomBytes(24).toString('base64url');
@@ -43,7 +43,7 @@ export function checkDashboardOptions(options: DashboardOptions, tokenVariable: 
     check.problem(`"port" must be an integer from 0 to 65535, got ${describeValue(port)}`);
   check.nonEmptyString('host', options.host);
   check.boolean('readOnly', options.readOnly);
-  if (token !== false && (typeof token !== 'string' || !TOKEN.test(token)))
+  if (token !== false && (typeof token !== 'string' || !TOKEN_PATTERN.test(token)))
     check.problem(`"token" or ${TOKEN_VARIABLE} must have 16 to 1024 ASCII characters and no spaces`);
   checkUrls(options, check);
   check.throwIfAny();

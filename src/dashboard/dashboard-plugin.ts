@@ -7,7 +7,7 @@ import { internalsOf } from '../runtime/runtime.js';
 import { systemEnvironment } from '../system/environment.js';
 import { openContext } from './context.js';
 import { TOKEN_VARIABLE, checkDashboardOptions, randomToken, type DashboardOptions } from './dashboard-options.js';
-import { Access } from './http/access.js';
+import { AccessControl } from './http/access.js';
 import { Api } from './http/api.js';
 import { DashboardServer } from './http/dashboard-server.js';
 import { deadLetterRoutes } from './routes/dead-letters.js';
@@ -88,7 +88,7 @@ export class DashboardPlugin implements Dashboard {
       const routes = [sessionRoutes, overviewRoutes, deadLetterRoutes, workflowRoutes].flatMap((of) => of(context));
       this.#server = new DashboardServer(
         new Api(routes, context),
-        new Access(this.#token, this.options),
+        new AccessControl(this.#token, this.options),
         context.logger,
       );
       await this.#server.listen(this.options, this.#settings.preferredPort);

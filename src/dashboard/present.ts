@@ -4,7 +4,7 @@ import type { RenderedValue } from '../operations/render-value.js';
 
 export { renderValue } from '../operations/render-value.js';
 
-export interface PresentedValue extends RenderedValue {
+export interface ValuePreview extends RenderedValue {
   /** The size of the download. */
   readonly bytes: number;
   readonly truncated: boolean;
@@ -13,12 +13,12 @@ export interface PresentedValue extends RenderedValue {
 }
 
 /** For short strings such as keys. Redacts first, because a pattern may not match half of a secret. */
-export function presentText(text: string, redact?: Redact, maxLength = 1_024): string {
+export function previewText(text: string, redact?: Redact, maxLength = 1_024): string {
   const redacted = redactText(text, redact);
   return redacted.length > maxLength ? `${truncate(redacted, maxLength)}…` : redacted;
 }
 
-export function presentValue(value: RenderedValue, download: string, maxLength = 16_384): PresentedValue {
+export function previewValue(value: RenderedValue, download: string, maxLength = 16_384): ValuePreview {
   const { text, format } = value;
   const bytes = Buffer.byteLength(text, format === 'base64' ? 'base64' : 'utf8');
   return { ...value, text: truncate(text, maxLength), bytes, truncated: text.length > maxLength, download };

@@ -1,7 +1,7 @@
 // How a view declares its HTTP routes.
 import type { Redact } from '../core/outcome/redaction.js';
 import type { LogFields } from '../ports/logger.js';
-import type { PresentedValue } from './present.js';
+import type { ValuePreview } from './present.js';
 
 export interface RouteRequest {
   /** The query of a read, or the JSON body of a change. */
@@ -18,7 +18,7 @@ export interface RouteRequest {
    * Redacts and truncates a value. Its download link repeats this read and returns the value of the same `name` whole,
    * so the name must be stable and unique in the response.
    */
-  readonly present: (name: string, value: unknown, redact?: Redact, maxLength?: number) => Promise<PresentedValue>;
+  readonly present: (name: string, value: unknown, redact?: Redact, maxLength?: number) => Promise<ValuePreview>;
 }
 
 export interface Route {
@@ -31,12 +31,12 @@ export interface Route {
 }
 
 /** A GET route. It must change nothing. */
-export function read(path: string, handle: Route['handle']): Route {
+export function getRoute(path: string, handle: Route['handle']): Route {
   return { path, action: undefined, handle };
 }
 
 /** A POST route. The server logs each call, and rejects it in read-only mode. */
-export function change(path: string, action: string, handle: Route['handle']): Route {
+export function postRoute(path: string, action: string, handle: Route['handle']): Route {
   return { path, action, handle };
 }
 

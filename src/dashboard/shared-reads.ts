@@ -4,18 +4,18 @@ import { seconds } from '../core/base/options.js';
 import type { Clock } from '../ports/clock.js';
 
 /** Keeps a repeated read at 2% of the time. */
-const AGE_PER_DURATION = 50;
+const TTL_TO_READ_TIME_RATIO = 50;
 const MAX_AGE_MS = seconds(10);
 const MAX_ENTRIES = 8;
 
-interface Entry {
+interface CacheEntry {
   readonly result: Promise<unknown>;
   expiry?: ReturnType<Clock['setTimer']>;
 }
 
-export class SharedReads {
+export class ReadCache {
   readonly #clock: Clock;
-  readonly #entries: Map<string, Entry> = new Map();
+  readonly #entries: Map<string, CacheEntry> = new Map();
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -31,10 +31,10 @@ export class SharedReads {
     for (const key of this.#entries.keys()) this.#drop(key);
   }
 
-  #start(key: string, read: () => Promise<unknown>): Entry {
+  #start(key: string, read: () => Promise<unknown>): CacheEntry {
     evictOldest(this.#entries, MAX_ENTRIES - 1, (oldest) => this.#drop(oldest));
     const startedMs = this.#clock.elapsedMs();
-    const entry: Entry = { result: read() };
+    const entry: CacheEntry = { result: read() };
     const keepFor = (ageMs: number): void => {
       if (this.#entries.get(key) !== entry) return;
       if (ageMs === 0) this.#drop(key);
@@ -42,7 +42,7 @@ export class SharedReads {
     };
     this.#entries.set(key, entry);
     entry.result.then(
-      () => keepFor((this.#clock.elapsedMs() - startedMs) * AGE_PER_DURATION),
+      () => keepFor((this.#clock.elapsedMs() - startedMs) * TTL_TO_READ_TIME_RATIO),
       () => keepFor(0),
     );
     return entry;

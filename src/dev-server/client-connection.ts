@@ -25,7 +25,7 @@ export class ClientConnection {
   readonly #socket: Socket;
   readonly #writer: SocketWriter;
   readonly #session: Session;
-  readonly #releases: (() => void)[] = [];
+  readonly #closeCallbacks: (() => void)[] = [];
   /** Undefined until the client has sent CONNECT. */
   #handlers: CommandHandlers | undefined;
   #isClosed: boolean = false;
@@ -39,7 +39,7 @@ export class ClientConnection {
       send: (name, body) => this.#writer.write(encodeCommand(name, body)),
       write: (frame) => this.#writer.write(frame),
       fail: (error) => this.#fail(error),
-      onClose: (release) => void this.#releases.push(release),
+      onClose: (release) => void this.#closeCallbacks.push(release),
     };
     const reader = new FrameReader(options.maxMessageBytes + FRAME_PADDING_BYTES, (frame) => this.#receive(frame));
     socket.on('data', (chunk: Buffer) => {
@@ -61,7 +61,7 @@ export class ClientConnection {
     this.#isClosed = true;
     this.#writer.flush();
     this.#socket.destroy();
-    for (const release of this.#releases) {
+    for (const release of this.#closeCallbacks) {
       try {
         release();
       } catch (error) {

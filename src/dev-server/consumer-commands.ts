@@ -1,6 +1,6 @@
 // Answers the commands of consumers and readers.
 import { notSupported } from '../broker/base/broker-errors.js';
-import { redeliversSingly } from '../core/message/subscription-spec.js';
+import { supportsIndividualRedelivery } from '../core/message/subscription-spec.js';
 import { partitionOf } from '../core/message/topic-name.js';
 import { connectionLost } from '../transports/wire/network/server-errors.js';
 import type { CommandBody } from '../transports/wire/protocol/commands.js';
@@ -75,7 +75,7 @@ async function acknowledge({ handle, request }: ServedConsumer, ack: CommandBody
   }
   const last = ids.at(-1);
   // Pulsar ignores a cumulative acknowledgement on Shared and Key_Shared.
-  if (last === undefined || redeliversSingly(request.type)) return;
+  if (last === undefined || supportsIndividualRedelivery(request.type)) return;
   await (transaction === undefined
     ? handle.acknowledgeCumulative(last)
     : handle.acknowledgeCumulativeIn(transaction, last));

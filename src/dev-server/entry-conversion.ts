@@ -15,7 +15,7 @@ import { schemaWithVersion, versionOf } from './schema-commands.js';
 
 const OPAQUE_PROPERTY = 'pulsework-opaque-entry';
 /** Stands for each further message of an opaque batch, so that the broker counts permits and acknowledgements. */
-const PLACEHOLDER: EncodedMessage = { payload: null, properties: NO_PROPERTIES };
+const PLACEHOLDER_MESSAGE: EncodedMessage = { payload: null, properties: NO_PROPERTIES };
 /** The declared size of an opaque batch cannot be verified, and each placeholder takes memory. */
 const MAX_BATCH_MESSAGES = 100_000;
 
@@ -38,7 +38,7 @@ export function contentOf(entry: Entry, section: Buffer, schemas: readonly Schem
     throw publishRefused(`a batch must hold 1 to ${MAX_BATCH_MESSAGES} messages, got ${count}`);
   const schema = schemaVersion && schemaWithVersion(schemas, schemaVersion);
   const messages = plainMessages(entry) ?? opaqueMessages(metadata, section);
-  const [message = PLACEHOLDER, ...others] = messages.map((one) => ({ ...one, schema, deliverAtMs }));
+  const [message = PLACEHOLDER_MESSAGE, ...others] = messages.map((one) => ({ ...one, schema, deliverAtMs }));
   // The broker delays only single messages.
   const isSingle = metadata.numMessagesInBatch === undefined || (count === 1 && deliverAtMs !== undefined);
   return isSingle ? { message, chunk: chunkOf(metadata, message) } : { batch: [message, ...others] };
@@ -60,7 +60,9 @@ function plainMessages({ metadata, payload }: Entry): readonly EncodedMessage[] 
 
 function opaqueMessages(metadata: MessageMetadata, section: Buffer): readonly EncodedMessage[] {
   const first = { ...messageFieldsOf(metadata), payload: section, properties: { [OPAQUE_PROPERTY]: '' } };
-  return Array.from({ length: metadata.numMessagesInBatch ?? 1 }, (_, index) => (index === 0 ? first : PLACEHOLDER));
+  return Array.from({ length: metadata.numMessagesInBatch ?? 1 }, (_, index) =>
+    index === 0 ? first : PLACEHOLDER_MESSAGE,
+  );
 }
 
 function chunkOf(metadata: MessageMetadata, { payload }: EncodedMessage): ChunkOrigin | undefined {

@@ -8,7 +8,7 @@ import type { RequestId } from '../transports/wire/protocol/request-id.js';
 const METADATA_ERROR = 1;
 
 /** The protocol's ServerError values. */
-const NUMBERS: Readonly<Partial<Record<ErrorCode, number>>> = {
+const SERVER_ERROR_BY_CODE: Readonly<Partial<Record<ErrorCode, number>>> = {
   STORE_FULL: 2,
   STORE_FAILED: 2,
   STORE_NOT_WRITABLE: 2,
@@ -26,7 +26,7 @@ const NUMBERS: Readonly<Partial<Record<ErrorCode, number>>> = {
 
 /** A permanent error without a number of its own becomes NotAllowedError, which clients do not retry. */
 export function errorFields(cause: unknown): { readonly error: number; readonly message: string } {
-  const known = cause instanceof PulseworkError ? NUMBERS[cause.code] : undefined;
+  const known = cause instanceof PulseworkError ? SERVER_ERROR_BY_CODE[cause.code] : undefined;
   const general = cause instanceof TransportError && cause.retriable ? METADATA_ERROR : SERVER_ERROR.notAllowed;
   return { error: known ?? general, message: toError(cause).message };
 }

@@ -26,7 +26,7 @@ export function producerCommands(session: Session): CommandHandlers {
       producers.get(request.producerId)?.close();
       const producer = new ServedProducer(session, request);
       producers.set(request.producerId, producer);
-      return producer.confirm();
+      return producer.sendProducerSuccess();
     },
     SEND: (send, section) => {
       const producer = producers.get(send.producerId);
@@ -35,7 +35,7 @@ export function producerCommands(session: Session): CommandHandlers {
     },
     CLOSE_PRODUCER: async ({ producerId, requestId }) => {
       const producer = producers.get(producerId);
-      await producer?.responded;
+      await producer?.responseChain;
       producer?.close();
       if (producers.get(producerId) === producer) producers.delete(producerId);
       session.send('SUCCESS', { requestId });
@@ -45,13 +45,13 @@ export function producerCommands(session: Session): CommandHandlers {
 
 class ServedProducer {
   /** Resolves when every SEND so far has its response. Clients require responses in the order of their sends. */
-  responded: Promise<void> = Promise.resolve();
+  responseChain: Promise<void> = Promise.resolve();
   readonly #session: Session;
   readonly #request: CommandBody<'PRODUCER'>;
   readonly #handle: ProducerHandle;
   readonly #schemaVersion: Uint8Array;
   /** Keeps later entries behind an entry that waits for the topic to join its transaction. */
-  #joined: Promise<unknown> = Promise.resolve();
+  #transactionJoinChain: Promise<unknown> = Promise.resolve();
   #isClosed: boolean = false;
 
   constructor(session: Session, request: CommandBody<'PRODUCER'>) {
@@ -70,7 +70,7 @@ class ServedProducer {
   }
 
   /** Responds to PRODUCER. A producer that waits for exclusive access gets two responses. */
-  async confirm(): Promise<void> {
+  async sendProducerSuccess(): Promise<void> {
     const { requestId, producerAccessMode = 0 } = this.#request;
     const { topic, producerName, lastSequenceId, isAttached } = this.#handle;
     const { topicEpochs } = this.#session;
@@ -89,10 +89,12 @@ class ServedProducer {
     const transaction = transactionOf(send);
     if (transaction !== undefined && !this.#handle.hasJoined(transaction)) {
       // The publish repeats a failed join and reports its error.
-      this.#joined = this.#joined.then(() => this.#handle.join(transaction)).catch(() => undefined);
+      this.#transactionJoinChain = this.#transactionJoinChain
+        .then(() => this.#handle.join(transaction))
+        .catch(() => undefined);
     }
-    const response = this.#joined.then(() => this.#respond(send, section));
-    this.responded = Promise.all([response, this.responded]).then(
+    const response = this.#transactionJoinChain.then(() => this.#respond(send, section));
+    this.responseChain = Promise.all([response, this.responseChain]).then(
       ([frame]) => (this.#isClosed ? undefined : this.#session.write(frame)),
       (error: unknown) => this.#session.fail(error),
     );
@@ -105,7 +107,7 @@ class ServedProducer {
 
   /** Asks the client to reconnect, after the receipts of the entries that were stored. */
   #disconnect(): void {
-    this.responded = this.responded
+    this.responseChain = this.responseChain
       .then(() => {
         if (this.#isClosed) return;
         this.close();

@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto';
 import type { EmbeddedBroker } from '../broker/embedded-broker.js';
 import { TransportError } from '../core/base/errors.js';
 import { schemaIdentity, type SchemaInfo } from '../core/message/schema-info.js';
-import { schemaData, schemaInfoOf } from '../transports/wire/cluster/topic-schema.js';
+import { toSchemaData, schemaInfoOf } from '../transports/wire/cluster/topic-schema.js';
 import type { SchemaData } from '../transports/wire/protocol/schema-commands.js';
 import type { CommandHandlers, Session } from './session.js';
 
@@ -17,7 +17,11 @@ export function schemaCommands(session: Session): CommandHandlers {
       const schema = schemaVersion.length === 0 ? known.at(-1) : schemaWithVersion(known, schemaVersion);
       if (schema === undefined)
         throw new TransportError('TOPIC_NOT_FOUND', `schema not found for topic "${topic}"`, { retriable: false });
-      session.send('GET_SCHEMA_RESPONSE', { requestId, schema: schemaData(schema), schemaVersion: versionOf(schema) });
+      session.send('GET_SCHEMA_RESPONSE', {
+        requestId,
+        schema: toSchemaData(schema),
+        schemaVersion: versionOf(schema),
+      });
     },
     GET_OR_CREATE_SCHEMA: ({ requestId, topic, schema }) =>
       session.send('GET_OR_CREATE_SCHEMA_RESPONSE', {

@@ -5,7 +5,7 @@ import type { ConsumerSink, DeliveredEntry } from '../broker/dispatch/broker-con
 import type { EmbeddedBroker } from '../broker/embedded-broker.js';
 import type { ConsumerRequest } from '../broker/topics/broker-requests.js';
 import type { SubscriptionStats } from '../broker/topics/topic-stats.js';
-import { redeliversSingly, type SubscriptionType } from '../core/message/subscription-spec.js';
+import { supportsIndividualRedelivery, type SubscriptionType } from '../core/message/subscription-spec.js';
 import { partitionOf } from '../core/message/topic-name.js';
 import type { CommandBody } from '../transports/wire/protocol/commands.js';
 import { messageFrame } from './entry-conversion.js';
@@ -14,9 +14,9 @@ import { declaredSchema } from './schema-commands.js';
 import type { Session } from './session.js';
 
 /** Indexed by the protocol's SubType. */
-const TYPES: readonly SubscriptionType[] = ['exclusive', 'shared', 'failover', 'key-shared'];
+const SUBSCRIPTION_TYPES_BY_NUMBER: readonly SubscriptionType[] = ['exclusive', 'shared', 'failover', 'key-shared'];
 /** The broker has only durable subscriptions. The server deletes those with this prefix when they are unused. */
-const NON_DURABLE = 'pulsework-non-durable-';
+const NON_DURABLE_PREFIX = 'pulsework-non-durable-';
 const IGNORING_SINK: ConsumerSink = {
   deliver: () => undefined,
   activeChanged: () => undefined,
@@ -31,7 +31,7 @@ export function removeNonDurableSubscriptions(broker: EmbeddedBroker): void {
 }
 
 function removeIfUnused(broker: EmbeddedBroker, topic: string, { name, consumers }: SubscriptionStats): void {
-  if (name.startsWith(NON_DURABLE) && consumers.length === 0) broker.deleteSubscription(topic, name);
+  if (name.startsWith(NON_DURABLE_PREFIX) && consumers.length === 0) broker.deleteSubscription(topic, name);
 }
 
 export class ServedConsumer implements ConsumerSink {
@@ -56,7 +56,7 @@ export class ServedConsumer implements ConsumerSink {
     const schema = declaredSchema(subscribe.schema);
     if (schema !== undefined) broker.schemas.admit(topic, schema);
     // A reader that reconnects after a seek still has its subscription, and keeps that position.
-    if (subscribe.durable === false && this.stats() === undefined) this.#createAtStart(subscribe);
+    if (subscribe.durable === false && this.stats() === undefined) this.#createSubscriptionAtStartId(subscribe);
     this.handle = broker.subscribe(this.request, this);
   }
 
@@ -73,7 +73,7 @@ export class ServedConsumer implements ConsumerSink {
       messageId: { ledgerId, entryId, partition: this.#partition },
       redeliveryCount,
       ackSet: unacked?.words(),
-      consumerEpoch: redeliversSingly(this.request.type) ? undefined : this.epoch,
+      consumerEpoch: supportsIndividualRedelivery(this.request.type) ? undefined : this.epoch,
     };
     try {
       this.#session.write(messageFrame(command, entry));
@@ -106,7 +106,10 @@ export class ServedConsumer implements ConsumerSink {
     if (stats !== undefined) removeIfUnused(broker, this.request.topic, stats);
   }
 
-  #createAtStart({ startMessageId, startMessageRollbackDurationSec = 0 }: CommandBody<'SUBSCRIBE'>): void {
+  #createSubscriptionAtStartId({
+    startMessageId,
+    startMessageRollbackDurationSec = 0,
+  }: CommandBody<'SUBSCRIBE'>): void {
     const { broker } = this.#session;
     const rollbackMs = startMessageRollbackDurationSec * 1_000;
     const start =
@@ -124,11 +127,11 @@ export class ServedConsumer implements ConsumerSink {
 
 function consumerRequest(subscribe: CommandBody<'SUBSCRIBE'>): ConsumerRequest {
   const { topic, subscription, subType, consumerId, consumerName = '', keySharedMeta } = subscribe;
-  const type = TYPES[subType];
+  const type = SUBSCRIPTION_TYPES_BY_NUMBER[subType];
   if (type === undefined) throw notSupported(`unknown subscription type ${subType}`);
   return {
     topic,
-    subscription: subscribe.durable === false ? NON_DURABLE + subscription : subscription,
+    subscription: subscribe.durable === false ? NON_DURABLE_PREFIX + subscription : subscription,
     type,
     initialPosition: subscribe.initialPosition === 1 ? 'earliest' : 'latest',
     consumerName: consumerName === '' ? `consumer-${consumerId}` : consumerName,

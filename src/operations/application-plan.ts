@@ -25,7 +25,7 @@ export function planApplication(config: PulseworkConfig): ApplicationPlan {
   const fullName = (name: string): string => deployedTopic(config, name);
   const check = new OptionChecker();
   const flows = new WorkflowHandlers(workflows, config.workflowCodec);
-  const all = [...handlers, ...flows.all];
+  const all = [...handlers, ...flows.allHandlers];
   const context = {
     fullName,
     namespace,
@@ -44,12 +44,13 @@ export function planApplication(config: PulseworkConfig): ApplicationPlan {
   const topics = new Map<string, Topic<never>>();
   for (const declared of definitions.flatMap(topicsOf)) {
     const known = topics.get(fullName(declared.name));
-    if (known === undefined || detailOf(declared) > detailOf(known)) topics.set(fullName(declared.name), declared);
+    if (known === undefined || detailScore(declared) > detailScore(known))
+      topics.set(fullName(declared.name), declared);
   }
   return {
     plans,
     topics,
-    workflows: flows.declared.map(({ name, options: { version } }) => ({
+    workflows: flows.declaredWorkflows.map(({ name, options: { version } }) => ({
       name,
       version,
       topic: fullName(eventTopic(name).name),
@@ -74,6 +75,6 @@ function topicsOf({ source, codec, payload, options }: HandlerDefinition): Topic
 }
 
 /** Of several declarations of one topic, the most detailed one describes it. */
-function detailOf({ producer, codec, schema }: Topic<never>): number {
+function detailScore({ producer, codec, schema }: Topic<never>): number {
   return (producer ? 4 : 0) + (codec.pulsar?.schema ? 2 : 0) + (schema ? 1 : 0);
 }

@@ -23,7 +23,7 @@ export function asyncApiDocument(
 ): Record<string, unknown> {
   const { plans, topics } = planApplication(config);
   const document = new Document();
-  for (const [topic, declared] of topics) document.declare(topic, declared);
+  for (const [topic, declared] of topics) document.declareTopic(topic, declared);
   for (const plan of plans) addHandler(document, plan);
   return {
     asyncapi: '3.0.0',
@@ -38,20 +38,25 @@ function addHandler(document: Document, plan: HandlerPlan): void {
   const { name, spec, patternReader, retry } = plan;
   const sources = patternReader === undefined ? spec.topics : [String(spec.pattern)];
   for (const source of sources) {
-    if (patternReader !== undefined) document.declare(source, patternReader);
-    document.operate(name, 'receive', source, `Consumes with the ${spec.type} subscription "${spec.subscription}".`);
+    if (patternReader !== undefined) document.declareTopic(source, patternReader);
+    document.addOperation(
+      name,
+      'receive',
+      source,
+      `Consumes with the ${spec.type} subscription "${spec.subscription}".`,
+    );
     if (retry !== undefined) {
       const topic = (patternReader && retry.spec.topics[0]) ?? retry.topicFor(source);
-      document.forward(source, topic);
-      document.operate(name, 'send', topic, 'Schedules retries.');
-      document.operate(name, 'receive', topic, 'Consumes retries that are due.');
+      document.forwardMessages(source, topic);
+      document.addOperation(name, 'send', topic, 'Schedules retries.');
+      document.addOperation(name, 'receive', topic, 'Consumes retries that are due.');
     }
     if (plan.deadLetter !== 'publish') continue;
     const deadLetters = plan.deadLetterTopic(patternReader === undefined ? source : '<topic>');
-    document.forward(source, deadLetters);
-    document.operate(name, 'send', deadLetters, 'Publishes dead letters.');
+    document.forwardMessages(source, deadLetters);
+    document.addOperation(name, 'send', deadLetters, 'Publishes dead letters.');
   }
-  for (const topic of plan.publishes ?? []) document.operate(name, 'send', topic, 'Publishes outgoing messages.');
+  for (const topic of plan.publishes ?? []) document.addOperation(name, 'send', topic, 'Publishes outgoing messages.');
 }
 
 class Document {
@@ -60,33 +65,33 @@ class Document {
   readonly messages: Map<string, Fields> = new Map();
   readonly #ids: Map<string, string> = new Map();
 
-  declare(topic: string, reader: PayloadReader): void {
+  declareTopic(topic: string, reader: PayloadReader): void {
     const id = this.#channelId(topic);
     const payload = payloadOf(reader, `#/components/messages/${id}/payload`);
     this.messages.set(id, { name: id, contentType: contentTypeOf(reader.codec), ...payload });
-    this.forward(topic, topic);
+    this.forwardMessages(topic, topic);
   }
 
   /** Records that `topic` carries the messages of `source`. */
-  forward(source: string, topic: string): void {
+  forwardMessages(source: string, topic: string): void {
     const [id, message] = [this.#channelId(topic), this.#channelId(source)];
     const channel: Channel = this.channels.get(id) ?? { ...addressOf(topic), messages: {} };
     channel.messages[message] = { $ref: `#/components/messages/${message}` };
     this.channels.set(id, channel);
   }
 
-  operate(handler: string, action: 'send' | 'receive', topic: string, summary: string): void {
+  addOperation(handler: string, action: 'send' | 'receive', topic: string, summary: string): void {
     const channel = this.#channelId(topic);
-    const id = this.#id(`${handler} ${action} ${topic}`, `${handler}.${action}.${channel}`);
+    const id = this.#uniqueId(`${handler} ${action} ${topic}`, `${handler}.${action}.${channel}`);
     this.operations.set(id, { action, channel: { $ref: `#/channels/${channel}` }, title: handler, summary });
   }
 
   #channelId(topic: string): string {
-    return this.#id(topic, topic.startsWith('/') ? 'pattern' : localName(topic));
+    return this.#uniqueId(topic, topic.startsWith('/') ? 'pattern' : localName(topic));
   }
 
   /** A unique identifier that needs no escaping in a reference. */
-  #id(subject: string, wanted: string): string {
+  #uniqueId(subject: string, wanted: string): string {
     const known = this.#ids.get(subject);
     if (known !== undefined) return known;
     const [base, taken] = [wanted.replace(/[^\w.-]+/g, '_'), new Set(this.#ids.values())];

@@ -35,12 +35,12 @@ export const CONFIG_OPTION_NAMES: readonly string[] = [
 ];
 
 /** An enumerable key, so that `{ ...config }` still tells the config's own parts from their overrides. */
-const DECLARED: unique symbol = Symbol.for('pulsework.declared-config');
-type DeclaredParts = Pick<PulseworkConfig, 'handlers' | 'outbox' | 'attemptStore'>;
+const DECLARED_STORES_KEY: unique symbol = Symbol.for('pulsework.declared-config');
+type DeclaredStoreOptions = Pick<PulseworkConfig, 'handlers' | 'outbox' | 'attemptStore'>;
 
 /** The parts that have stores, as the config declared them. Undefined for plain options of `Runtime.start`. */
-export function declaredParts(options: PulseworkConfig): DeclaredParts | undefined {
-  const declared = (options as { readonly [DECLARED]?: DeclaredParts })[DECLARED];
+export function declaredStoreOptions(options: PulseworkConfig): DeclaredStoreOptions | undefined {
+  const declared = (options as { readonly [DECLARED_STORES_KEY]?: DeclaredStoreOptions })[DECLARED_STORES_KEY];
   return declared ?? (APPLICATION_OPTIONS.some((name) => name in options) ? options : undefined);
 }
 
@@ -68,7 +68,7 @@ export function defineConfig(config: PulseworkConfig): PulseworkConfig {
   const problem = namespaceProblem(namespace);
   if (problem !== undefined) check.problem(problem);
   check.throwIfAny();
-  Reflect.set(config, DECLARED, { handlers, outbox: config.outbox, attemptStore: config.attemptStore });
+  Reflect.set(config, DECLARED_STORES_KEY, { handlers, outbox: config.outbox, attemptStore: config.attemptStore });
   return config;
 }
 

@@ -1,7 +1,7 @@
 // A codec for any topic, with the schema formats whose optional packages are installed.
 import { PulseworkError } from '../core/base/errors.js';
 import type { Codec } from '../core/message/codec.js';
-import { keyValueParts } from '../core/message/key-value-schema.js';
+import { splitKeyValueSchema } from '../core/message/key-value-schema.js';
 import { autoCodec, type AutoCodec } from '../schemas/auto-codec.js';
 import { storedJsonFormat } from '../schemas/json-schema-codec.js';
 import { loadedFormats, type SchemaFormat } from '../schemas/schema-codec.js';
@@ -21,7 +21,7 @@ export async function installedAutoCodec(): Promise<AutoCodec> {
 export function writesJsonSchema(declared: Codec): boolean {
   const schema = declared.pulsar?.schema;
   if (schema?.type !== 'key-value') return schema?.type === 'json';
-  const { key, value } = keyValueParts(schema);
+  const { key, value } = splitKeyValueSchema(schema);
   return [key.type, value.type].includes('json') && ![key, value].some(({ type }) => type.startsWith('protobuf'));
 }
 

@@ -30,7 +30,7 @@ export async function jsonEncoder(
 
 async function codecOf(declared: Codec, registered: SchemaInfo | undefined): Promise<Codec> {
   if (writesJsonSchema(declared)) return declared;
-  const isGeneric = isVerbatim(declared) || declared.pulsar !== undefined;
+  const isGeneric = isRawJsonCodec(declared) || declared.pulsar !== undefined;
   const schema = declared.pulsar?.schema ?? (isGeneric ? registered : undefined);
   if (schema === undefined) return isGeneric ? jsonCodec : declared;
   // A PROTOBUF schema does not describe the full encoding.
@@ -38,7 +38,7 @@ async function codecOf(declared: Codec, registered: SchemaInfo | undefined): Pro
   throw new TypeError('JSON cannot be converted for a PROTOBUF schema; publish from code with protobufCodec()');
 }
 
-function isVerbatim(codec: Codec): boolean {
+function isRawJsonCodec(codec: Codec): boolean {
   return codec.writesPlainJson === true || codec === bytesCodec;
 }
 

@@ -50,58 +50,58 @@ export async function decodeText(source: ByteSource): Promise<string> {
 export async function* readJsonRecords(source: ByteSource, split = true, skip = 0): AsyncGenerator<JsonRecord> {
   const scanner = new Scanner(split, skip);
   let buffered: JsonRecord[] = [];
-  for await (const line of readLines(source, () => scanner.skip > 0)) {
+  for await (const line of readLines(source, () => scanner.recordsToSkip > 0)) {
     const records = scanner.scan(line);
     // An array on one line may turn out to be the first record of NDJSON.
-    if (scanner.array === 'closed') buffered = buffered.concat(records);
-    else for (const record of records) yield validated(record);
+    if (scanner.arrayState === 'closed') buffered = buffered.concat(records);
+    else for (const record of records) yield validateRecord(record);
   }
-  while (scanner.isSkippingLines) for (const record of scanner.take()) yield validated(record);
+  while (scanner.isSkippingLines) for (const record of scanner.finishRecord()) yield validateRecord(record);
   scanner.end();
-  for (const record of buffered) yield validated(record);
+  for (const record of buffered) yield validateRecord(record);
 }
 
 /** Finds only the boundaries of records. `JSON.parse` checks their content. */
 class Scanner {
-  array: 'possible' | 'open' | 'closed' | 'none';
+  arrayState: 'possible' | 'open' | 'closed' | 'none';
   /** How many records are still to be left out. */
-  skip: number;
+  recordsToSkip: number;
   #line = 0;
   #depth = 0;
-  #text = '';
+  #recordText = '';
   #startLine = 0;
   #indent = 0;
   #hasElements = false;
 
   constructor(split: boolean, skip: number) {
-    this.array = split ? 'possible' : 'none';
-    this.skip = skip;
+    this.arrayState = split ? 'possible' : 'none';
+    this.recordsToSkip = skip;
   }
 
   /** Whether the open record is one to leave out, and not an element of an array. */
   get isSkippingLines(): boolean {
-    return this.skip > 0 && this.array === 'none' && this.#text !== '';
+    return this.recordsToSkip > 0 && this.arrayState === 'none' && this.#recordText !== '';
   }
 
   scan(given: string): JsonRecord[] {
     this.#line += 1;
     let line = given;
-    if (line.trim() !== '' && this.array === 'possible') {
-      this.array = line.trimStart().startsWith('[') ? 'open' : 'none';
-      if (this.array === 'open') line = line.trimStart().slice(1);
+    if (line.trim() !== '' && this.arrayState === 'possible') {
+      this.arrayState = line.trimStart().startsWith('[') ? 'open' : 'none';
+      if (this.arrayState === 'open') line = line.trimStart().slice(1);
     }
     const records: JsonRecord[] = [];
-    const rest = this.array === 'closed' ? line : this.#scanElements(line, records);
-    if (this.array === 'closed' && rest.trim() !== '')
+    const rest = this.arrayState === 'closed' ? line : this.#scanElements(line, records);
+    if (this.arrayState === 'closed' && rest.trim() !== '')
       throw new InputError(this.#line, 'text follows the JSON array; if each array is one message, pass --no-split');
     this.#append(`${rest}\n`);
-    const isComplete = this.#depth <= 0 || this.#text.length > MAX_TEXT_LENGTH;
-    return this.array === 'none' && isComplete && this.#text !== '' ? this.take() : records;
+    const isComplete = this.#depth <= 0 || this.#recordText.length > MAX_TEXT_LENGTH;
+    return this.arrayState === 'none' && isComplete && this.#recordText !== '' ? this.finishRecord() : records;
   }
 
   end(): void {
-    if (this.#text === '' && this.array !== 'open') return;
-    const line = this.#text === '' ? this.#line : this.#startLine;
+    if (this.#recordText === '' && this.arrayState !== 'open') return;
+    const line = this.#recordText === '' ? this.#line : this.#startLine;
     throw new InputError(line, 'invalid JSON: a closing bracket or quote is missing');
   }
 
@@ -109,12 +109,12 @@ class Scanner {
    * Ends the open record. A skipped record that lacks a closing bracket has swallowed the records after it. They start
    * at the next line that is indented no further than the skipped record.
    */
-  take(): JsonRecord[] {
-    const [text, line] = [this.#text.trimEnd(), this.#startLine];
-    const lines = this.isSkippingLines && !isJson(text) ? this.#text.split('\n').slice(1, -1) : [];
-    [this.#text, this.#depth] = ['', 0];
-    if (this.skip === 0) return [{ text, line }];
-    this.skip -= 1;
+  finishRecord(): JsonRecord[] {
+    const [text, line] = [this.#recordText.trimEnd(), this.#startLine];
+    const lines = this.isSkippingLines && !isJson(text) ? this.#recordText.split('\n').slice(1, -1) : [];
+    [this.#recordText, this.#depth] = ['', 0];
+    if (this.recordsToSkip === 0) return [{ text, line }];
+    this.recordsToSkip -= 1;
     const next = lines.findIndex((later) => /^\s*[^\s}\]]/.test(later) && later.search(/\S/) <= this.#indent);
     if (next === -1) return [];
     this.#line = line + next;
@@ -124,15 +124,15 @@ class Scanner {
   /** Tracks nesting and collects the array elements that end on this line. @returns the rest of the line. */
   #scanElements(line: string, records: JsonRecord[]): string {
     let from = 0;
-    for (let at = 0; at < line.length && this.array !== 'closed'; at++) {
+    for (let at = 0; at < line.length && this.arrayState !== 'closed'; at++) {
       const char = line.charAt(at);
-      if (char === '"') at = closingQuote(line, at);
-      else if (this.array === 'open' && this.#depth === 0 && ',]'.includes(char)) {
+      if (char === '"') at = closingQuoteIndex(line, at);
+      else if (this.arrayState === 'open' && this.#depth === 0 && ',]'.includes(char)) {
         this.#append(line.slice(from, at));
         from = at + 1;
-        this.#hasElements ||= char === ',' || this.#text !== '';
-        if (this.#hasElements) records.push(...this.take());
-        if (char === ']') this.array = 'closed';
+        this.#hasElements ||= char === ',' || this.#recordText !== '';
+        if (this.#hasElements) records.push(...this.finishRecord());
+        if (char === ']') this.arrayState = 'closed';
       } else if ('{['.includes(char)) this.#depth += 1;
       else if ('}]'.includes(char)) this.#depth -= 1;
     }
@@ -140,13 +140,13 @@ class Scanner {
   }
 
   #append(part: string): void {
-    if (this.#text === '') [this.#startLine, this.#indent] = [this.#line, part.search(/\S/)];
-    this.#text += this.#text === '' ? part.trimStart() : part;
-    if (this.#text.length > MAX_TEXT_LENGTH && !this.isSkippingLines) this.end();
+    if (this.#recordText === '') [this.#startLine, this.#indent] = [this.#line, part.search(/\S/)];
+    this.#recordText += this.#recordText === '' ? part.trimStart() : part;
+    if (this.#recordText.length > MAX_TEXT_LENGTH && !this.isSkippingLines) this.end();
   }
 }
 
-function closingQuote(line: string, opening: number): number {
+function closingQuoteIndex(line: string, opening: number): number {
   let at = opening + 1;
   while (at < line.length && line[at] !== '"') at += line[at] === '\\' ? 2 : 1;
   return at;
@@ -158,13 +158,13 @@ function withoutStrings(text: string): string {
   let from = 0;
   for (let at = text.indexOf('"'); at !== -1; at = text.indexOf('"', from)) {
     result += `${text.slice(from, at)}""`;
-    from = closingQuote(text, at) + 1;
+    from = closingQuoteIndex(text, at) + 1;
   }
   return result + text.slice(from);
 }
 
 /** Common mistakes, matched outside strings. */
-const HINTS: readonly (readonly [RegExp, string])[] = [
+const SYNTAX_ERROR_HINTS: readonly (readonly [RegExp, string])[] = [
   [/^```/, '; remove the Markdown fence'],
   [/['“”]/, '; use straight double quotes'],
   [/\/[/*]|#/, '; remove the comment'],
@@ -172,7 +172,7 @@ const HINTS: readonly (readonly [RegExp, string])[] = [
   [/,\s*([}\]]|$)/, '; remove the trailing comma'],
 ];
 
-function validated(record: JsonRecord): JsonRecord {
+function validateRecord(record: JsonRecord): JsonRecord {
   const { text, line } = record;
   if (text === '') throw new InputError(line, 'invalid JSON: the array has an extra comma');
   try {
@@ -185,7 +185,7 @@ function validated(record: JsonRecord): JsonRecord {
     const reason =
       message.replace(/( in JSON)? at position.*|(, )?(\.\.\.)?".*is not valid JSON$/s, '') || 'not a value';
     const outsideStrings = withoutStrings(text);
-    const [, hint = ''] = HINTS.find(([pattern]) => pattern.test(outsideStrings)) ?? [];
+    const [, hint = ''] = SYNTAX_ERROR_HINTS.find(([pattern]) => pattern.test(outsideStrings)) ?? [];
     throw new InputError(line + linesBefore, `invalid JSON: ${reason}${hint}`);
   }
 }

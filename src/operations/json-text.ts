@@ -1,27 +1,27 @@
 // Writes any value as JSON text in which every number keeps its digits.
 import { stringifyLossless } from '../schemas/lossless-json-codec.js';
 
-const TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"|\{\s*\}|\[\s*\]|[{}[\],:]|\s+/g;
+const JSON_TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"|\{\s*\}|\[\s*\]|[{}[\],:]|\s+/g;
 const MAX_INDENT = 16;
 /** Above the limit for workflow values, and far below the depth that overflows the stack. */
 const MAX_DEPTH = 600;
 
 /** One line of JSON. A bigint keeps its digits, bytes become `{ base64 }`, and a Map or Set becomes an array. */
 export function toJson(value: unknown): string {
-  return stringifyLossless(plain(value ?? null, (base64) => ({ base64 })));
+  return stringifyLossless(toJsonValue(value ?? null, (base64) => ({ base64 })));
 }
 
 /** Like `toJson`, but writes bytes as base64 strings, which the schema codecs accept as input. */
 export function toEditableJson(value: unknown): string {
-  return stringifyLossless(plain(value ?? null, (base64) => base64));
+  return stringifyLossless(toJsonValue(value ?? null, (base64) => base64));
 }
 
-function plain(value: unknown, bytesAs: (base64: string) => unknown, depth = 0): unknown {
+function toJsonValue(value: unknown, bytesAs: (base64: string) => unknown, depth = 0): unknown {
   if (typeof value === 'number' && !Number.isFinite(value)) return String(value);
   if (typeof value !== 'object' || value === null) return value;
   if (value instanceof Uint8Array) return bytesAs(Buffer.from(value).toString('base64'));
   if (depth >= MAX_DEPTH) return '[nested too deeply]';
-  const inner = (part: unknown): unknown => plain(part, bytesAs, depth + 1);
+  const inner = (part: unknown): unknown => toJsonValue(part, bytesAs, depth + 1);
   if (Symbol.iterator in value) return Array.from(value as Iterable<unknown>, inner);
   if (typeof (value as { toJSON?: unknown }).toJSON === 'function') return value;
   return Object.fromEntries(Object.entries(value).map(([name, field]) => [name, inner(field)]));
@@ -31,7 +31,7 @@ function plain(value: unknown, bytesAs: (base64: string) => unknown, depth = 0):
 export function indentJson(text: string): string {
   let depth = 0;
   const newline = (): string => `\n${'  '.repeat(Math.min(MAX_INDENT, depth))}`;
-  return text.replace(TOKEN, (token) => {
+  return text.replace(JSON_TOKEN, (token) => {
     if (token === '}' || token === ']') {
       depth -= 1;
       return newline() + token;

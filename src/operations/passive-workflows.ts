@@ -5,7 +5,7 @@ import { resolverOf } from '../runtime/plan/handler-classes.js';
 import type { Runtime } from '../runtime/runtime.js';
 import { systemGlobalGuard } from '../system/global-guard.js';
 import { connectClientHost, type ClientHost } from '../workflow/client-host.js';
-import { bindWorkflows } from '../workflow/define/workflow-plans.js';
+import { instantiateWorkflows } from '../workflow/define/workflow-plans.js';
 import { runQuery, type QueryHost } from '../workflow/query.js';
 import { WorkflowClient, type Query } from '../workflow/workflow-client.js';
 import { resolveWorkflowsOptions, type WorkflowsOptions } from '../workflow/workflows-options.js';
@@ -14,13 +14,17 @@ import type { Workflows } from '../workflow/workflows.js';
 export class PassiveWorkflows extends WorkflowClient implements Pick<Workflows, keyof Workflows> {
   /** Opens the store until the runtime closes. The caller closes the resolver. */
   static async open(options: WorkflowsOptions): Promise<PassiveWorkflows> {
-    const { runtime, store, unbound, redact } = resolveWorkflowsOptions(options);
-    const host = await connectClientHost(runtime, store.name === 'memory' ? unreachableStore() : store, unbound);
+    const { runtime, store, uninstantiatedWorkflows, redact } = resolveWorkflowsOptions(options);
+    const host = await connectClientHost(
+      runtime,
+      store.name === 'memory' ? unreachableStore() : store,
+      uninstantiatedWorkflows,
+    );
     const { clock, idRandom: random, names, capabilities } = host;
     return new PassiveWorkflows(runtime, host, async (call) => {
       // Only a query resolves the workflow's class, so that its dependencies need not be available otherwise.
-      const versions = unbound.filter((workflow) => workflow.name === call.key.name);
-      const { workflows } = await bindWorkflows(versions, resolverOf(options.resolve));
+      const versions = uninstantiatedWorkflows.filter((workflow) => workflow.name === call.key.name);
+      const { workflows } = await instantiateWorkflows(versions, resolverOf(options.resolve));
       const replaying: QueryHost = {
         clock,
         random,

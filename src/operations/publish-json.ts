@@ -146,7 +146,7 @@ class Sender {
   readonly #publisher: Publisher | undefined;
   readonly #onProgress: PublishJsonOptions['onProgress'];
   #inFlight = 0;
-  #bytes = 0;
+  #bytesInFlight = 0;
 
   constructor(publisher: Publisher | undefined, onProgress: PublishJsonOptions['onProgress']) {
     this.#publisher = publisher;
@@ -159,16 +159,16 @@ class Sender {
     const bytes = message.payload?.length ?? 0;
     const result = this.#publisher.publish(message, this.#publisher.nextSequenceId()).then(() => undefined, toError);
     this.#inFlight += 1;
-    this.#bytes += bytes;
+    this.#bytesInFlight += bytes;
     this.settled = this.settled.then(async () => {
-      this.#record(await result, record, line);
+      this.#recordResult(await result, record, line);
       this.#inFlight -= 1;
-      this.#bytes -= bytes;
+      this.#bytesInFlight -= bytes;
     });
-    if (this.#inFlight >= MAX_IN_FLIGHT || this.#bytes >= MAX_BYTES_IN_FLIGHT) await this.settled;
+    if (this.#inFlight >= MAX_IN_FLIGHT || this.#bytesInFlight >= MAX_BYTES_IN_FLIGHT) await this.settled;
   }
 
-  #record(error: Error | undefined, record: number, line: number): void {
+  #recordResult(error: Error | undefined, record: number, line: number): void {
     if (error === undefined) this.count += 1;
     else this.failure ??= { error, line };
     if (error instanceof TransportError && (!error.sent || error.code === 'MESSAGE_TOO_LARGE')) return;

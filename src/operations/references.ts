@@ -7,13 +7,13 @@ import { WorkflowsRef } from '../workflow/workflows-ref.js';
 import type { Workflows } from '../workflow/workflows.js';
 import type { PulseworkConfig } from './config.js';
 
-interface Targets extends Omit<ReferenceSource<unknown>, 'get'> {
+interface ReferenceTargets extends Omit<ReferenceSource<unknown>, 'get'> {
   readonly runtime: () => Promise<Runtime>;
   readonly workflows: () => Promise<Workflows>;
 }
 
 /** Must precede the resolving of classes, because a resolver may provide the references only when it is asked. */
-export async function connectReferences(config: PulseworkConfig, targets: Targets): Promise<void> {
+export async function connectReferences(config: PulseworkConfig, targets: ReferenceTargets): Promise<void> {
   const { runtime, workflows, ...state } = targets;
   for (const reference of await findReferences(config, RuntimeRef)) reference.connect({ ...state, get: runtime });
   // A program may start workflows by itself and set this reference afterwards.

@@ -19,7 +19,7 @@ const FIELD_OVERHEAD = 100;
 const JSON_TOKEN = /\\.|\{\}|\[\]|["{}[\],:]/g;
 
 /** A computation that yields the number of characters that it has just processed. */
-type Steps<T> = Generator<number, T, undefined>;
+type RenderSteps<T> = Generator<number, T, undefined>;
 
 /** The whole value as redacted text. Bytes are shown as text if they are readable. */
 export function renderValue(value: unknown, redact: Redact | undefined): RenderedValue {
@@ -39,7 +39,7 @@ export async function renderValueInTurns(value: unknown, redact: Redact | undefi
   }
 }
 
-function* render(value: unknown, redact: Redact | undefined): Steps<RenderedValue> {
+function* render(value: unknown, redact: Redact | undefined): RenderSteps<RenderedValue> {
   if (value === undefined) return { text: 'undefined', format: 'text', redacted: false };
   if (typeof value === 'string') {
     const text = redactText(value, redact);
@@ -52,7 +52,7 @@ function* render(value: unknown, redact: Redact | undefined): Steps<RenderedValu
     const shown = original.redact(redact);
     return { text: shown.toJSON().base64, format: 'base64', redacted: shown !== original };
   }
-  const original = plain(value, []);
+  const original = toJsonTree(value, []);
   const rules = typeof redact === 'function' ? [redact] : (redact ?? []).map((pattern) => [pattern]);
   let shown = original;
   for (const rule of rules) shown = (yield* redactField(undefined, shown, rule)).value;
@@ -85,7 +85,7 @@ class Bytes {
 }
 
 /** A tree of arrays, plain objects, `Bytes` and primitives. */
-function plain(value: unknown, parents: readonly object[]): unknown {
+function toJsonTree(value: unknown, parents: readonly object[]): unknown {
   if (typeof value === 'number' && !Number.isFinite(value)) return String(value);
   if (typeof value === 'function' || typeof value === 'symbol') return `[${typeof value}]`;
   if (typeof value !== 'object' || value === null || value instanceof NumberText) return value;
@@ -94,10 +94,10 @@ function plain(value: unknown, parents: readonly object[]): unknown {
   if (parents.length >= MAX_DEPTH) return '[nested too deeply]';
   const path = [...parents, value];
   const { toJSON } = value as { readonly toJSON?: unknown };
-  if (typeof toJSON === 'function') return plain(toJSON.call(value) ?? null, path);
+  if (typeof toJSON === 'function') return toJsonTree(toJSON.call(value) ?? null, path);
   const fields = fieldsOf(value);
-  if (fields === undefined) return Array.from(value as Iterable<unknown>, (item) => plain(item, path));
-  return Object.fromEntries(fields.map(([name, field]) => [name, plain(field, path)]));
+  if (fields === undefined) return Array.from(value as Iterable<unknown>, (item) => toJsonTree(item, path));
+  return Object.fromEntries(fields.map(([name, field]) => [name, toJsonTree(field, path)]));
 }
 
 /** Undefined for a collection that is shown as an array. */
@@ -108,45 +108,46 @@ function fieldsOf(value: object): [string, unknown][] | undefined {
   return Symbol.iterator in value ? undefined : Object.entries(value);
 }
 
-interface Redacted {
+interface RedactionResult {
   /** The original value itself if nothing matched. */
   readonly value: unknown;
   /** Its JSON without the parts that matched, so that one match does not hide the enclosing objects too. */
-  readonly rest: string;
+  readonly unmatchedJson: string;
 }
 
 /**
  * A rule may match inside a string, as /Bearer \S+/ does, or match JSON text, as /"pin":\d+/ does. The second kind hides
  * the smallest field that contains the match.
  */
-function* redactField(name: string | undefined, original: unknown, rule: Redact): Steps<Redacted> {
-  if (original === undefined) return { value: original, rest: '' };
-  const { value, rest } = yield* redactContents(original, rule);
-  yield rest.length;
+function* redactField(name: string | undefined, original: unknown, rule: Redact): RenderSteps<RedactionResult> {
+  if (original === undefined) return { value: original, unmatchedJson: '' };
+  const { value, unmatchedJson } = yield* redactContents(original, rule);
+  yield unmatchedJson.length;
   const label = name === undefined ? '' : `${JSON.stringify(name)}:`;
-  const texts = name === undefined ? [rest] : [rest, label + rest, `${label} ${rest}`];
+  const texts =
+    name === undefined ? [unmatchedJson] : [unmatchedJson, label + unmatchedJson, `${label} ${unmatchedJson}`];
   const matches = texts.some((text) => redactText(text, rule) !== text);
-  return matches ? { value: '[redacted]', rest: '' } : { value, rest: label + rest };
+  return matches ? { value: '[redacted]', unmatchedJson: '' } : { value, unmatchedJson: label + unmatchedJson };
 }
 
-function* redactContents(original: unknown, rule: Redact): Steps<Redacted> {
-  if (original instanceof Bytes) return { value: original.redact(rule), rest: '"…"' };
+function* redactContents(original: unknown, rule: Redact): RenderSteps<RedactionResult> {
+  if (original instanceof Bytes) return { value: original.redact(rule), unmatchedJson: '"…"' };
   if (typeof original !== 'object' || original === null || original instanceof NumberText) {
     const value = typeof original === 'string' ? redactText(original, rule) : original;
-    return { value, rest: stringifyLossless(value === original ? value : '…') };
+    return { value, unmatchedJson: stringifyLossless(value === original ? value : '…') };
   }
   const isArray = Array.isArray(original);
-  const fields: (Redacted & { readonly name: string; readonly isSame: boolean })[] = [];
+  const fields: (RedactionResult & { readonly name: string; readonly isSame: boolean })[] = [];
   for (const [name, field] of Object.entries(original)) {
-    const { value, rest } = yield* redactField(isArray ? undefined : name, field, rule);
+    const { value, unmatchedJson: rest } = yield* redactField(isArray ? undefined : name, field, rule);
     const shownName = isArray ? name : redactText(name, rule);
-    fields.push({ name: shownName, value, rest, isSame: shownName === name && value === field });
+    fields.push({ name: shownName, value, unmatchedJson: rest, isSame: shownName === name && value === field });
   }
-  const inner = fields.flatMap(({ rest }) => rest || []).join(',');
+  const inner = fields.flatMap(({ unmatchedJson }) => unmatchedJson || []).join(',');
   const rest = isArray ? `[${inner}]` : `{${inner}}`;
-  if (fields.every(({ isSame }) => isSame)) return { value: original, rest };
-  if (isArray) return { value: fields.map(({ value }) => value), rest };
-  return { value: Object.fromEntries(fields.map(({ name, value }) => [name, value])), rest };
+  if (fields.every(({ isSame }) => isSame)) return { value: original, unmatchedJson: rest };
+  if (isArray) return { value: fields.map(({ value }) => value), unmatchedJson: rest };
+  return { value: Object.fromEntries(fields.map(({ name, value }) => [name, value])), unmatchedJson: rest };
 }
 
 /** Works on the text, so that large integers keep their digits. */

@@ -2,7 +2,7 @@
 import type { Transport } from '../ports/transport.js';
 import { startFailed } from '../runtime/base/lifecycle.js';
 import { RuntimeRef } from '../runtime/runtime-ref.js';
-import { Runtime, type ApplicationSteps } from '../runtime/runtime.js';
+import { Runtime, type ApplicationLifecycleHooks } from '../runtime/runtime.js';
 import { systemClock } from '../system/system-clock.js';
 import { WorkflowsRef } from '../workflow/workflows-ref.js';
 import { Workflows } from '../workflow/workflows.js';
@@ -32,7 +32,7 @@ export async function startApplication(config: PulseworkConfig, transport: Trans
   let workflows: Workflows | undefined;
   let stop: (() => Promise<void>) | undefined;
   let isClosed = false;
-  const steps: ApplicationSteps = {
+  const steps: ApplicationLifecycleHooks = {
     async beforeOpen() {
       await connectReferences(config, {
         runtime: () => references.runtime.get(),

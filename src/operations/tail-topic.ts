@@ -60,7 +60,7 @@ export async function* tailTopic(options: TailOptions): AsyncGenerator<TailedMes
   try {
     options.onOpen?.();
     while (!signal.aborted) {
-      const message = await (follow ? reader.read(signal) : readStored(reader, signal));
+      const message = await (follow ? reader.read(signal) : readUntilEndOfTopic(reader, signal));
       if (message === undefined) return;
       const { id, key, properties } = message;
       const content = await decode(message, codec, schemas);
@@ -78,7 +78,7 @@ export async function* tailTopic(options: TailOptions): AsyncGenerator<TailedMes
   }
 }
 
-async function readStored(reader: WireReader, signal: AbortSignal): Promise<ReceivedMessage | undefined> {
+async function readUntilEndOfTopic(reader: WireReader, signal: AbortSignal): Promise<ReceivedMessage | undefined> {
   do {
     const idle = new AbortController();
     const timer = systemClock.setTimer(IDLE_MS, () => idle.abort());

@@ -23,10 +23,10 @@ export const MAX_TEXT_LENGTH: number = 128 * 1024 * 1024;
  * @throws InputError after yielding every line before the unreadable one.
  */
 export async function* readLines(source: ByteSource, isLenient?: () => boolean): AsyncGenerator<string> {
-  const units = new CodeUnits();
+  const units = new CodeUnitDecoder();
   const decode = (text: string, number: number): string => {
     const decoded = units.decode(text);
-    if (decoded === undefined && isLenient?.() !== true) throw notText(number);
+    if (decoded === undefined && isLenient?.() !== true) throw notTextError(number);
     return decoded ?? text.replace(/\P{ASCII}/gu, '\0');
   };
   let rest = '';
@@ -48,25 +48,25 @@ export async function* readLines(source: ByteSource, isLenient?: () => boolean):
 }
 
 /** Turns bytes into one character per code unit. Lines are validated after splitting, so an error has a line number. */
-class CodeUnits {
+class CodeUnitDecoder {
   #encoding: TextEncoding | undefined;
-  #left: Buffer = Buffer.alloc(0);
+  #leftoverBytes: Buffer = Buffer.alloc(0);
 
   add(chunk: Uint8Array): string {
-    const bytes = (this.#left = Buffer.concat([this.#left, chunk]));
+    const bytes = (this.#leftoverBytes = Buffer.concat([this.#leftoverBytes, chunk]));
     if (this.#encoding === undefined) {
       if (bytes.length < 2) return '';
       this.#encoding = detectEncoding(bytes);
     }
     const whole = this.#encoding === 'utf-8' ? bytes : bytes.subarray(0, bytes.length - (bytes.length % 2));
-    this.#left = bytes.subarray(whole.length);
+    this.#leftoverBytes = bytes.subarray(whole.length);
     if (this.#encoding === 'utf-16be') whole.swap16();
     return whole.toString(this.#encoding === 'utf-8' ? 'latin1' : 'utf16le');
   }
 
   end(line: number): string {
-    if (this.#encoding !== undefined && this.#left.length > 0) throw notText(line);
-    return this.#left.toString('latin1');
+    if (this.#encoding !== undefined && this.#leftoverBytes.length > 0) throw notTextError(line);
+    return this.#leftoverBytes.toString('latin1');
   }
 
   /** Returns undefined if the line is not text. */
@@ -83,6 +83,6 @@ class CodeUnits {
   }
 }
 
-function notText(line: number): InputError {
+function notTextError(line: number): InputError {
   return new InputError(line, 'it is not UTF-8 or UTF-16 text; save the file uncompressed, as UTF-8');
 }

@@ -13,12 +13,12 @@ import type { PulseworkConfig } from './config.js';
 import { PassiveWorkflows } from './passive-workflows.js';
 
 export class WorkflowHandlers {
-  readonly declared: readonly DeclaredWorkflow[];
+  readonly declaredWorkflows: readonly DeclaredWorkflow[];
   readonly store: WorkflowStore | undefined;
   /** The consumers of the trigger topics. */
-  readonly triggers: readonly HandlerDefinition[];
+  readonly triggerHandlers: readonly HandlerDefinition[];
   /** The consumers of the event topics, and `triggers`. They can run only after `connect`. */
-  readonly all: readonly HandlerDefinition[];
+  readonly allHandlers: readonly HandlerDefinition[];
   readonly #options: PulseworkConfig['workflows'];
   #client: Promise<PassiveWorkflows> | undefined;
   #host: ClientHost | undefined;
@@ -26,24 +26,27 @@ export class WorkflowHandlers {
   /** @throws ConfigurationError */
   constructor(workflows: PulseworkConfig['workflows'], codec?: PulseworkConfig['workflowCodec']) {
     const check = new OptionChecker();
-    this.declared = workflows === undefined ? [] : readDefinitions(workflows.definitions, true, check);
+    this.declaredWorkflows = workflows === undefined ? [] : readDefinitions(workflows.definitions, true, check);
     check.throwIfAny();
     this.store = workflows?.store;
     this.#options = workflows;
-    const ascending = this.declared.toSorted((a, b) => a.options.version - b.options.version);
+    const ascending = this.declaredWorkflows.toSorted((a, b) => a.options.version - b.options.version);
     const newest = [...new Map(ascending.map(({ name, options }) => [name, options]))];
     const host = (): ClientHost => {
       if (this.#host === undefined) throw new PulseworkError('ILLEGAL_STATE', 'the workflow store is not open');
       return this.#host;
     };
-    this.triggers = newest.flatMap(([name, { triggers = [] }]) =>
+    this.triggerHandlers = newest.flatMap(([name, { triggers = [] }]) =>
       triggerHandlers(name, triggers, host, workflows?.redact),
     );
-    this.all = [...newest.map(([name]) => eventHandler(name, host, workflows?.redact, codec)), ...this.triggers];
+    this.allHandlers = [
+      ...newest.map(([name]) => eventHandler(name, host, workflows?.redact, codec)),
+      ...this.triggerHandlers,
+    ];
   }
 
   has(handler: string): boolean {
-    return this.all.some(({ name }) => name === handler);
+    return this.allHandlers.some(({ name }) => name === handler);
   }
 
   /** Opens the store until the runtime closes. The handlers store events and wake the workers, as a client does. */

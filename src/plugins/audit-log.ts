@@ -101,16 +101,16 @@ class QueuedAuditLog implements AuditLog {
   readonly #flushMs: number;
   readonly #redact: Redact | undefined;
   readonly #failures = new FailureCounter('audit records could not be written');
-  readonly #losses = new FailureCounter(
+  readonly #droppedRecords = new FailureCounter(
     'audit records were dropped because the writer is too slow; speed it up or raise maxQueued',
   );
   #queue: AuditRecord[] = [];
   /** Index of the next record. Avoids the cost of `shift()`. */
   #head = 0;
-  #writing = false;
+  #isWriting = false;
   /** The record being written. */
-  #current: AuditRecord | undefined;
-  #written = 0;
+  #recordInFlight: AuditRecord | undefined;
+  #writtenCount = 0;
   #runtime: RuntimeControl | undefined;
   #onEmpty: (() => void) | undefined;
 
@@ -122,16 +122,16 @@ class QueuedAuditLog implements AuditLog {
   }
 
   get counts(): AuditCounts {
-    const [failed, lost] = [this.#failures.count, this.#losses.count];
-    return { written: this.#written, failed, lost, queued: this.#unwritten };
+    const [failed, lost] = [this.#failures.count, this.#droppedRecords.count];
+    return { written: this.#writtenCount, failed, lost, queued: this.#unwrittenCount };
   }
 
-  get #queued(): number {
+  get #queuedCount(): number {
     return this.#queue.length - this.#head;
   }
 
-  get #unwritten(): number {
-    return this.#queued + (this.#current === undefined ? 0 : 1);
+  get #unwrittenCount(): number {
+    return this.#queuedCount + (this.#recordInFlight === undefined ? 0 : 1);
   }
 
   onStart(runtime: RuntimeControl): void {
@@ -141,49 +141,49 @@ class QueuedAuditLog implements AuditLog {
   onSettled(report: SettlementReport): void {
     const runtime = this.#runtime;
     if (runtime === undefined) return;
-    if (this.#queued >= this.#maxQueued) {
-      this.#losses.add(1, runtime);
+    if (this.#queuedCount >= this.#maxQueued) {
+      this.#droppedRecords.add(1, runtime);
       return;
     }
-    this.#queue.push(this.#record(report, runtime.clock.now()));
-    if (!this.#writing) void this.#writeQueued(runtime);
+    this.#queue.push(this.#toAuditRecord(report, runtime.clock.now()));
+    if (!this.#isWriting) void this.#writeQueued(runtime);
   }
 
   async onClose(signal?: AbortSignal): Promise<void> {
     const runtime = this.#runtime;
     if (runtime === undefined) return;
     this.#runtime = undefined;
-    if (this.#writing) await this.#flushed(runtime, signal);
-    this.#losses.add(this.#unwritten, runtime);
-    this.#drop(this.#queued);
-    this.#current = undefined;
+    if (this.#isWriting) await this.#waitForFlush(runtime, signal);
+    this.#droppedRecords.add(this.#unwrittenCount, runtime);
+    this.#drop(this.#queuedCount);
+    this.#recordInFlight = undefined;
     this.#failures.flushLog(runtime);
-    this.#losses.flushLog(runtime);
+    this.#droppedRecords.flushLog(runtime);
   }
 
   /** Empties the queue, synchronously if `write` is synchronous. Never rejects. */
   async #writeQueued(runtime: RuntimeControl): Promise<void> {
-    this.#writing = true;
+    this.#isWriting = true;
     for (let record = this.#queue[this.#head]; record !== undefined; record = this.#queue[this.#head]) {
       this.#drop(1);
-      this.#current = record;
+      this.#recordInFlight = record;
       try {
         // An untyped writer may return anything. Only objects need awaiting.
         const writing: unknown = this.#write(record);
         if (typeof writing === 'object' && writing !== null) await (writing as PromiseLike<unknown>);
-        if (this.#finishWrite(record)) this.#written += 1;
+        if (this.#finishWrite(record)) this.#writtenCount += 1;
       } catch (error) {
         if (this.#finishWrite(record)) this.#failures.add(1, runtime, toError(error));
       }
     }
-    this.#writing = false;
+    this.#isWriting = false;
     this.#onEmpty?.();
   }
 
   /** False when closing has counted it as lost. */
   #finishWrite(record: AuditRecord): boolean {
-    if (this.#current !== record) return false;
-    this.#current = undefined;
+    if (this.#recordInFlight !== record) return false;
+    this.#recordInFlight = undefined;
     return true;
   }
 
@@ -195,7 +195,7 @@ class QueuedAuditLog implements AuditLog {
   }
 
   /** Resolves when everything is written, or closing can wait no longer. */
-  #flushed({ clock }: RuntimeControl, signal: AbortSignal | undefined): Promise<void> {
+  #waitForFlush({ clock }: RuntimeControl, signal: AbortSignal | undefined): Promise<void> {
     return new Promise((resolve) => {
       const end = (): void => {
         timer.cancel();
@@ -209,7 +209,7 @@ class QueuedAuditLog implements AuditLog {
   }
 
   /** One literal: spreading one object into another costs 50 times as much. */
-  #record(report: SettlementReport, settledMs: number): AuditRecord {
+  #toAuditRecord(report: SettlementReport, settledMs: number): AuditRecord {
     return {
       settledMs,
       handler: report.handler,
@@ -232,8 +232,8 @@ class QueuedAuditLog implements AuditLog {
 class FailureCounter {
   readonly #message: string;
   #count = 0;
-  #unlogged = 0;
-  #loggedMs = -Infinity;
+  #countSinceLastLog = 0;
+  #lastLoggedMs = -Infinity;
   #error: Error | undefined;
 
   constructor(message: string) {
@@ -246,21 +246,21 @@ class FailureCounter {
 
   add(count: number, runtime: RuntimeControl, error?: Error): void {
     this.#count += count;
-    this.#unlogged += count;
+    this.#countSinceLastLog += count;
     this.#error = error;
-    if (runtime.clock.now() - this.#loggedMs >= LOG_EVERY_MS) this.flushLog(runtime);
+    if (runtime.clock.now() - this.#lastLoggedMs >= LOG_EVERY_MS) this.flushLog(runtime);
   }
 
   /** Logs the failures since the last line. */
   flushLog({ clock, logger }: RuntimeControl): void {
-    if (this.#unlogged === 0) return;
+    if (this.#countSinceLastLog === 0) return;
     logger.error(this.#message, {
       plugin: 'audit-log',
-      records: this.#unlogged,
+      records: this.#countSinceLastLog,
       inAll: this.#count,
       error: this.#error,
     });
-    this.#unlogged = 0;
-    this.#loggedMs = clock.now();
+    this.#countSinceLastLog = 0;
+    this.#lastLoggedMs = clock.now();
   }
 }

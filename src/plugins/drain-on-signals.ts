@@ -17,7 +17,7 @@ export interface DrainOnSignalsOptions {
 export const DEFAULT_DRAIN_SIGNALS: readonly string[] = ['SIGTERM', 'SIGINT'];
 
 /** Launchers such as npm forward a Ctrl-C that the child already received. Repeats within this time count once. */
-const DUPLICATE_SIGNAL_MS = 500;
+const DUPLICATE_SIGNAL_WINDOW_MS = 500;
 /** Retry interval while the runtime is still starting. */
 const RETRY_MS = 100;
 
@@ -66,7 +66,8 @@ class DrainOnSignals implements Plugin {
       this.#stop('drain', runtime);
       return;
     }
-    if (signal === this.#firstSignal.signal && clock.now() - this.#firstSignal.atMs < DUPLICATE_SIGNAL_MS) return;
+    if (signal === this.#firstSignal.signal && clock.now() - this.#firstSignal.atMs < DUPLICATE_SIGNAL_WINDOW_MS)
+      return;
     // Restore default handling, so that a third signal terminates the process.
     this.#removeListeners();
     logger.warn('second signal received; closing without waiting for running handlers', { signal });

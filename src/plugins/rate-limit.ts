@@ -117,7 +117,7 @@ class TokenQueue {
   readonly #bucket: TokenBucket;
   readonly #clock: Clock;
   /** A Set preserves arrival order and allows removal from the middle. */
-  readonly #waiting = new Set<Waiter>();
+  readonly #waiters = new Set<Waiter>();
   #timer: Timer | undefined;
 
   constructor(rate: TokenRate, clock: Clock) {
@@ -127,7 +127,7 @@ class TokenQueue {
 
   /** Takes a token if one is available and no earlier run is waiting. */
   tryTake(): boolean {
-    return this.#waiting.size === 0 && this.#takeOne();
+    return this.#waiters.size === 0 && this.#takeOne();
   }
 
   /** Waits for a token. If `signal` aborts, rejects with the error from `abortError`. */
@@ -136,7 +136,7 @@ class TokenQueue {
     return new Promise((resolve, reject) => {
       const abort = (): void => waiting.reject(signal.reason);
       const leave = (): void => {
-        this.#waiting.delete(waiting);
+        this.#waiters.delete(waiting);
         signal.removeEventListener('abort', abort);
       };
       const waiting: Waiter = {
@@ -151,7 +151,7 @@ class TokenQueue {
       };
       if (signal.aborted) return abort();
       signal.addEventListener('abort', abort);
-      this.#waiting.add(waiting);
+      this.#waiters.add(waiting);
       this.#setTimer();
     });
   }
@@ -160,11 +160,11 @@ class TokenQueue {
     this.#timer?.cancel();
     this.#timer = undefined;
     const reason = new PulseworkError('ALREADY_CLOSED', 'the rateLimit plugin shut down while delaying a message');
-    for (const { reject } of this.#waiting) reject(reason);
+    for (const { reject } of this.#waiters) reject(reason);
   }
 
   #releaseWaiting(): void {
-    for (const { resolve } of this.#waiting) {
+    for (const { resolve } of this.#waiters) {
       if (!this.#takeOne()) break;
       resolve();
     }
@@ -180,8 +180,8 @@ class TokenQueue {
 
   /** Schedules one timer for the next token while runs are waiting. */
   #setTimer(): void {
-    if (this.#waiting.size === 0 || this.#timer !== undefined) return;
-    this.#timer = this.#clock.setTimer(this.#bucket.untilNextMs(this.#clock.now()), () => {
+    if (this.#waiters.size === 0 || this.#timer !== undefined) return;
+    this.#timer = this.#clock.setTimer(this.#bucket.msUntilNextToken(this.#clock.now()), () => {
       this.#timer = undefined;
       this.#releaseWaiting();
     });

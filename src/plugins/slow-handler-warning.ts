@@ -18,7 +18,7 @@ export interface SlowHandlerWarningOptions {
 }
 
 /** Maximum simultaneous warnings, since a whole batch becomes slow at once. One more line counts the rest. */
-const MAX_LINES = 20;
+const MAX_WARNINGS_AT_ONCE = 20;
 
 /**
  * Creates a plugin that warns when a run exceeds `afterMs`, logging the handler, message, attempt and elapsed time. For
@@ -46,8 +46,8 @@ interface WatchedRun {
   readonly delivery: Delivery;
   readonly startedMs: number;
   dueMs: number;
-  earlier: WatchedRun | undefined;
-  later: WatchedRun | undefined;
+  previous: WatchedRun | undefined;
+  next: WatchedRun | undefined;
 }
 
 class SlowHandlerWarning implements Plugin {
@@ -55,8 +55,8 @@ class SlowHandlerWarning implements Plugin {
   readonly #afterMs: number;
   readonly #repeat: boolean;
   /** Sorted by due time, because all runs have the same delay and are appended at the end. */
-  #first: WatchedRun | undefined;
-  #last: WatchedRun | undefined;
+  #oldestRun: WatchedRun | undefined;
+  #newestRun: WatchedRun | undefined;
   #runtime: RuntimeControl | undefined;
   #timer: Timer | undefined;
 
@@ -75,7 +75,7 @@ class SlowHandlerWarning implements Plugin {
     const startedMs = runtime.clock.now();
     const dueMs = startedMs + this.#afterMs;
     const context = new AsyncResource('PulseworkSlowHandlerWarning');
-    const run: WatchedRun = { context, delivery, startedMs, dueMs, earlier: undefined, later: undefined };
+    const run: WatchedRun = { context, delivery, startedMs, dueMs, previous: undefined, next: undefined };
     this.#append(run);
     if (this.#timer === undefined) this.#setTimer(runtime, this.#afterMs);
     try {
@@ -89,7 +89,7 @@ class SlowHandlerWarning implements Plugin {
     this.#timer?.cancel();
     this.#timer = undefined;
     this.#runtime = undefined;
-    this.#first = this.#last = undefined;
+    this.#oldestRun = this.#newestRun = undefined;
   }
 
   /** If its run has finished by then, the timer is rescheduled for the oldest remaining run. */
@@ -98,13 +98,13 @@ class SlowHandlerWarning implements Plugin {
       this.#timer = undefined;
       const now = runtime.clock.now();
       this.#warnOverdue(runtime, now);
-      if (this.#first !== undefined) this.#setTimer(runtime, Math.max(1, this.#first.dueMs - now));
+      if (this.#oldestRun !== undefined) this.#setTimer(runtime, Math.max(1, this.#oldestRun.dueMs - now));
     });
   }
 
   #warnOverdue({ logger }: RuntimeControl, now: number): void {
     let warned = 0;
-    for (let run = this.#first; run !== undefined && run.dueMs <= now; run = this.#first) {
+    for (let run = this.#oldestRun; run !== undefined && run.dueMs <= now; run = this.#oldestRun) {
       this.#remove(run);
       if (this.#repeat) {
         run.dueMs = now + this.#afterMs;
@@ -112,26 +112,26 @@ class SlowHandlerWarning implements Plugin {
       }
       warned += 1;
       const warn = (): void => logger.warn('handler is slow and still running', fieldsOf(run, now));
-      if (warned <= MAX_LINES) run.context.runInAsyncScope(warn);
+      if (warned <= MAX_WARNINGS_AT_ONCE) run.context.runInAsyncScope(warn);
     }
-    if (warned > MAX_LINES) logger.warn('more handlers are slow', { runs: warned - MAX_LINES });
+    if (warned > MAX_WARNINGS_AT_ONCE) logger.warn('more handlers are slow', { runs: warned - MAX_WARNINGS_AT_ONCE });
   }
 
   #append(run: WatchedRun): void {
-    run.earlier = this.#last;
-    if (this.#last === undefined) this.#first = run;
-    else this.#last.later = run;
-    this.#last = run;
+    run.previous = this.#newestRun;
+    if (this.#newestRun === undefined) this.#oldestRun = run;
+    else this.#newestRun.next = run;
+    this.#newestRun = run;
   }
 
   /** Does nothing if the run was already removed by a warning or by closing. */
   #remove(run: WatchedRun): void {
-    const { earlier, later } = run;
-    if (earlier !== undefined) earlier.later = later;
-    else if (this.#first === run) this.#first = later;
-    if (later !== undefined) later.earlier = earlier;
-    else if (this.#last === run) this.#last = earlier;
-    run.earlier = run.later = undefined;
+    const { previous, next } = run;
+    if (previous !== undefined) previous.next = next;
+    else if (this.#oldestRun === run) this.#oldestRun = next;
+    if (next !== undefined) next.previous = previous;
+    else if (this.#newestRun === run) this.#newestRun = previous;
+    run.previous = run.next = undefined;
   }
 }
 

@@ -1,6 +1,6 @@
 // Detects the use of nondeterministic globals in code that is replayed.
 
-export interface GlobalUse {
+export interface NondeterministicCall {
   /** E.g. `Date.now()`. */
   readonly what: string;
   /** The deterministic replacement, e.g. `flow.now()`. */
@@ -42,5 +42,5 @@ export interface GlobalGuard {
    * Returns `run()`. While the guard is installed, each use of a global in that async context is reported and then
    * performed. Uses inside Node and installed packages are ignored, except for cryptographic random values.
    */
-  within<T>(report: (use: GlobalUse) => void, run: () => T): T;
+  within<T>(report: (use: NondeterministicCall) => void, run: () => T): T;
 }

@@ -3,11 +3,11 @@
 export type LogFields = Readonly<Record<string, unknown>>;
 
 /** The severity of a log line. */
-export type LineLevel = 'debug' | 'info' | 'warn' | 'error';
+export type LogLineLevel = 'debug' | 'info' | 'warn' | 'error';
 
 export interface Logger {
   /** Lets callers skip building lines for disabled levels. If omitted, all levels are enabled. */
-  isEnabled?(level: LineLevel): boolean;
+  isEnabled?(level: LogLineLevel): boolean;
   debug(message: string, fields?: LogFields): void;
   info(message: string, fields?: LogFields): void;
   warn(message: string, fields?: LogFields): void;

@@ -6,11 +6,11 @@ import type { ReceivedMessage } from '../core/message/message.js';
 
 export interface PrefetchControl {
   /** Whether `returnEntries` leaves redelivery counts unchanged and preserves key order. */
-  readonly returnsTransparently: boolean;
+  readonly canReturnWithoutSideEffects: boolean;
   /** Call once, before the first `receive`. */
   attach(worker: PrefetchWorker): void;
   /** The messages that have arrived and that `receive` has not returned yet. */
-  queued(): readonly ReceivedMessage[];
+  queuedMessages(): readonly ReceivedMessage[];
   /** The topics whose consumer has granted the broker far more permits than `prefetch`. */
   overRequestedTopics?(): readonly string[];
   /** Returns whole entries to the broker and drops their queued messages. Shared and Key_Shared only. Never throws. */

@@ -20,7 +20,7 @@ export interface StallReporter<S = Stall> {
 export class StallSlot {
   readonly #reporter: StallReporter;
   readonly #scope: Omit<Stall, 'error'>;
-  #current: { readonly stall: { error: Error }; readonly end: () => void } | undefined;
+  #currentStall: { readonly stall: { error: Error }; readonly end: () => void } | undefined;
 
   constructor(reporter: StallReporter, scope: Omit<Stall, 'error'>) {
     this.#reporter = reporter;
@@ -29,17 +29,17 @@ export class StallSlot {
 
   /** Starts the stall, or updates its cause without restarting it. */
   set(error: Error): void {
-    if (this.#current === undefined) {
+    if (this.#currentStall === undefined) {
       const stall = { ...this.#scope, error };
-      this.#current = { stall, end: this.#reporter.stalled(stall) };
+      this.#currentStall = { stall, end: this.#reporter.stalled(stall) };
     } else {
-      this.#current.stall.error = error;
+      this.#currentStall.stall.error = error;
     }
   }
 
   /** Ends the stall, if there is one. Cheap enough to call after every success. */
   clear(): void {
-    this.#current?.end();
-    this.#current = undefined;
+    this.#currentStall?.end();
+    this.#currentStall = undefined;
   }
 }

@@ -17,10 +17,10 @@ export interface StoreDatabase {
   /** Returns a repeatable script with the effect of `migrate`, without connecting. */
   migrationScript(role: string | undefined): string;
   /** Changes nothing. @throws PulseworkError STORE_*, NOT_SUPPORTED */
-  inspect(): Promise<DatabaseFacts>;
+  inspect(): Promise<DatabaseInspection>;
 }
 
-export interface DatabaseFacts {
+export interface DatabaseInspection {
   /** The role that the pool connects as. */
   readonly role: string;
   /** The server's major version. */

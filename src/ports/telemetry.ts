@@ -31,7 +31,7 @@ export interface Telemetry extends WorkflowHooks {
 }
 
 /** Identifies a delivery and its handler. */
-export interface DeliveryFacts {
+export interface DeliveryIdentity {
   readonly handler: string;
   readonly subscription: string;
   /** Full name of the original topic, without a partition. */
@@ -45,7 +45,7 @@ export interface DeliveryFacts {
   readonly attempt: number;
 }
 
-export interface RunStart extends DeliveryFacts {
+export interface RunStart extends DeliveryIdentity {
   /** The broker's count. */
   readonly redeliveryCount: number;
   readonly payloadBytes: number;
@@ -122,7 +122,7 @@ export interface PublishObserver {
 }
 
 /** Tells telemetry and plugins that a delivery was settled or scheduled for a retry. */
-export interface SettlementReport extends DeliveryFacts {
+export interface SettlementReport extends DeliveryIdentity {
   readonly outcome: OutcomeKind;
   readonly settlement: Settlement['kind'];
   readonly strategy?: RedeliveryStrategy | undefined;

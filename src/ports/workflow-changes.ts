@@ -11,7 +11,7 @@ const MAX_PAUSE_MS = 1_000;
 const QUERY_TIMEOUT_MS = 30_000;
 
 /** Returns one element per key: undefined if the workflow does not exist. */
-type ReadNews = (keys: readonly WorkflowKey[]) => Promise<readonly (WorkflowNews | undefined)[]>;
+type ReadWorkflowUpdates = (keys: readonly WorkflowKey[]) => Promise<readonly (WorkflowNews | undefined)[]>;
 
 interface Watcher {
   readonly key: WorkflowKey;
@@ -22,11 +22,11 @@ interface Watcher {
 
 export class PolledWorkflowChanges implements WorkflowChanges {
   readonly #clock: Clock;
-  readonly #read: ReadNews;
+  readonly #read: ReadWorkflowUpdates;
   readonly #watchers: Set<Watcher> = new Set();
   #timer: Timer | undefined;
 
-  constructor(clock: Clock, read: ReadNews) {
+  constructor(clock: Clock, read: ReadWorkflowUpdates) {
     this.#clock = clock;
     this.#read = read;
   }

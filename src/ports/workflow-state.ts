@@ -14,7 +14,7 @@ import type {
 export type WorkflowState = Omit<WorkflowRecord, 'wakeMs'>;
 
 /** Consumed event ids kept across a `continued` write. Bounds the storage of a workflow that never ends. */
-export const CONSUMED_IDS_KEPT = 1_000;
+export const MAX_CONSUMED_EVENT_IDS = 1_000;
 
 export function newState({ name, id }: WorkflowKey, workflow: NewWorkflow, nowMs: number): WorkflowState {
   return { name, id, ...workflow, status: 'running', run: 1, createdMs: nowMs, runStartedMs: nowMs, waits: [] };
@@ -41,7 +41,7 @@ export function endsLease(
 }
 
 /** The condition of `WorkflowWrite.unlessNewEvent`. @param newestSeq reads the `seq` of the newest unconsumed event */
-export function isRejected({ unlessNewEvent, release }: WorkflowWrite, newestSeq: () => number): boolean {
+export function isWriteRejected({ unlessNewEvent, release }: WorkflowWrite, newestSeq: () => number): boolean {
   return unlessNewEvent === true && newestSeq() > (release?.seen ?? 0);
 }
 

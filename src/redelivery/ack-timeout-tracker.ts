@@ -5,7 +5,7 @@ import type { MessageId } from '../core/message/message-id.js';
 import { OptionChecker, seconds } from '../core/base/options.js';
 import type { Clock } from '../ports/clock.js';
 import { REQUEST_OPTIONS, checkRequestOptions, type NegativeAckTrackerOptions } from './negative-ack-options.js';
-import { NegativeAckTracker, dueAfter, type NackedMessage } from './negative-ack-tracker.js';
+import { NegativeAckTracker, dueTimeAfter, type NackedMessage } from './negative-ack-tracker.js';
 
 export interface AckTimeoutTrackerOptions extends Pick<
   NegativeAckTrackerOptions,
@@ -107,7 +107,7 @@ export class AckTimeoutTracker {
     const timeoutAtMs = this.#now() + this.#timeoutMs;
     if (this.#backoff === undefined || redeliveryCount === undefined) return timeoutAtMs;
     try {
-      return dueAfter(timeoutAtMs, this.#backoff(redeliveryCount, this.#random));
+      return dueTimeAfter(timeoutAtMs, this.#backoff(redeliveryCount, this.#random));
     } catch (error) {
       this.#onBackoffFailed?.(toError(error));
       return timeoutAtMs;

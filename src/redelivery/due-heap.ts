@@ -1,13 +1,13 @@
 // A min-heap of slots by due time. It tracks each slot's position, so a cancelled slot is removed immediately.
-import { grown } from '../core/client/entry-index.js';
+import { copyInto } from '../core/client/entry-index.js';
 
-const ABSENT = -1;
+const NOT_IN_HEAP = -1;
 
 export class DueHeap {
   /** By slot: when it is due. Meaningful while the slot is in the heap. */
   #dueTimes = new Float64Array(0);
   /** By slot: its place in the heap, or ABSENT. */
-  #positions = new Int32Array(0);
+  #heapPositionBySlot = new Int32Array(0);
   /** Slots in heap order: none is due before its parent. */
   #slots = new Int32Array(0);
   #size = 0;
@@ -27,21 +27,21 @@ export class DueHeap {
   }
 
   has(slot: number): boolean {
-    return (this.#positions[slot] ?? ABSENT) !== ABSENT;
+    return (this.#heapPositionBySlot[slot] ?? NOT_IN_HEAP) !== NOT_IN_HEAP;
   }
 
   /** When a slot that is in the heap is due. */
   dueMs(slot: number): number {
-    return this.#due(slot);
+    return this.#dueMsOfSlot(slot);
   }
 
   /** Grows the arrays to hold `capacity` slots. */
   reserve(capacity: number): void {
-    const before = this.#positions.length;
+    const before = this.#heapPositionBySlot.length;
     if (capacity <= before) return;
-    this.#dueTimes = grown(this.#dueTimes, new Float64Array(capacity));
-    this.#positions = grown(this.#positions, new Int32Array(capacity)).fill(ABSENT, before);
-    this.#slots = grown(this.#slots, new Int32Array(capacity));
+    this.#dueTimes = copyInto(this.#dueTimes, new Float64Array(capacity));
+    this.#heapPositionBySlot = copyInto(this.#heapPositionBySlot, new Int32Array(capacity)).fill(NOT_IN_HEAP, before);
+    this.#slots = copyInto(this.#slots, new Int32Array(capacity));
   }
 
   /** The slot must not be in the heap. */
@@ -52,59 +52,62 @@ export class DueHeap {
 
   /** A slot that is in the heap becomes due earlier; a later time changes nothing. */
   moveEarlier(slot: number, dueMs: number): void {
-    if (dueMs >= this.#due(slot)) return;
+    if (dueMs >= this.#dueMsOfSlot(slot)) return;
     this.#dueTimes[slot] = dueMs;
-    this.#siftUp(slot, this.#positions[slot] as number);
+    this.#siftUp(slot, this.#heapPositionBySlot[slot] as number);
   }
 
   /** The slot must be in the heap. */
   remove(slot: number): void {
-    const gap = this.#positions[slot] as number;
-    this.#positions[slot] = ABSENT;
+    const gap = this.#heapPositionBySlot[slot] as number;
+    this.#heapPositionBySlot[slot] = NOT_IN_HEAP;
     const last = this.#slots[--this.#size] as number;
     if (last === slot) return;
-    if (this.#due(last) < this.#due(slot)) this.#siftUp(last, gap);
+    if (this.#dueMsOfSlot(last) < this.#dueMsOfSlot(slot)) this.#siftUp(last, gap);
     else this.#siftDown(last, gap);
   }
 
   /** Sifts `slot` up from `place`. */
   #siftUp(slot: number, position: number): void {
-    const dueMs = this.#due(slot);
+    const dueMs = this.#dueMsOfSlot(slot);
     while (position > 0) {
       const parentPosition = (position - 1) >> 1;
       const parent = this.#slots[parentPosition] as number;
-      if (this.#due(parent) <= dueMs) break;
-      this.#put(parent, position);
+      if (this.#dueMsOfSlot(parent) <= dueMs) break;
+      this.#setSlotAt(parent, position);
       position = parentPosition;
     }
-    this.#put(slot, position);
+    this.#setSlotAt(slot, position);
   }
 
   /** Sifts `slot` down from `place`. */
   #siftDown(slot: number, position: number): void {
-    const dueMs = this.#due(slot);
+    const dueMs = this.#dueMsOfSlot(slot);
     for (;;) {
       let childPosition = 2 * position + 1;
       if (childPosition >= this.#size) break;
-      if (childPosition + 1 < this.#size && this.#dueAt(childPosition + 1) < this.#dueAt(childPosition))
+      if (
+        childPosition + 1 < this.#size &&
+        this.#dueMsAtPosition(childPosition + 1) < this.#dueMsAtPosition(childPosition)
+      )
         childPosition++;
-      if (this.#dueAt(childPosition) >= dueMs) break;
-      this.#put(this.#slots[childPosition] as number, position);
+      if (this.#dueMsAtPosition(childPosition) >= dueMs) break;
+      this.#setSlotAt(this.#slots[childPosition] as number, position);
       position = childPosition;
     }
-    this.#put(slot, position);
+    this.#setSlotAt(slot, position);
   }
 
-  #put(slot: number, position: number): void {
+  #setSlotAt(slot: number, position: number): void {
     this.#slots[position] = slot;
-    this.#positions[slot] = position;
+    this.#heapPositionBySlot[slot] = position;
   }
 
-  #dueAt(position: number): number {
-    return this.#due(this.#slots[position] as number);
+  #dueMsAtPosition(position: number): number {
+    return this.#dueMsOfSlot(this.#slots[position] as number);
   }
 
-  #due(slot: number): number {
+  #dueMsOfSlot(slot: number): number {
     return this.#dueTimes[slot] as number;
   }
 }

@@ -7,27 +7,27 @@ import type { EntryPosition, MessageId } from '../core/message/message-id.js';
 import { orderKeyOf } from '../core/message/message-key.js';
 import { seconds } from '../core/base/options.js';
 import type { Clock } from '../ports/clock.js';
-import { WHOLE_ENTRY, scopeHas, scopeOf, withIndex, withoutIndex, type BatchScope } from './batch-scope.js';
+import { WHOLE_ENTRY, hasIndex, indexSetOf, withIndex, withoutIndex, type BatchIndexSet } from './batch-scope.js';
 
 /** How long a guard outlasts the retry delay. Another consumer may handle the retry unnoticed. */
-const GUARD_AFTER_DELAY_MS = seconds(60);
+const GUARD_GRACE_MS = seconds(60);
 
 export type KeyedMessage = Pick<ReceivedMessage, 'id' | 'key' | 'orderingKey'>;
 
 /** An entry with messages that failed here and are not known to be acknowledged. */
 interface NackedEntry {
   readonly position: EntryPosition;
-  readonly guard: Guard;
-  unacknowledged: BatchScope;
+  readonly guard: KeyGuard;
+  unacknowledged: BatchIndexSet;
 }
 
-interface Guard {
+interface KeyGuard {
   readonly topic: string;
   readonly key: string;
   /** Sorted by position. May be empty while some returned messages are still outstanding. */
   readonly nacked: NackedEntry[];
   /** Messages returned under this guard and not yet redelivered. */
-  readonly returned: EntryMap<BatchScope>;
+  readonly returned: EntryMap<BatchIndexSet>;
   /** Epoch milliseconds. */
   expiresMs: number;
 }
@@ -39,8 +39,8 @@ interface Guard {
 export class KeyGuards {
   readonly #clock: Clock;
   /** By topic, then by key. */
-  readonly #topics = new Map<string, Map<string, Guard>>();
-  readonly #entries = new EntryMap<NackedEntry>();
+  readonly #guardsByTopic = new Map<string, Map<string, KeyGuard>>();
+  readonly #nackedEntries = new EntryMap<NackedEntry>();
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -49,7 +49,7 @@ export class KeyGuards {
   /** Number of guarded keys. An expired guard counts until the next message of its key arrives. */
   get size(): number {
     let size = 0;
-    for (const guards of this.#topics.values()) size += guards.size;
+    for (const guards of this.#guardsByTopic.values()) size += guards.size;
     return size;
   }
 
@@ -62,8 +62,8 @@ export class KeyGuards {
     const key = guardKeyOf(message);
     if (key === undefined) return false;
     const guard = this.#guardOf(id.topic, key);
-    guard.expiresMs = Math.max(guard.expiresMs, this.#clock.now() + delayMs + GUARD_AFTER_DELAY_MS);
-    const known = this.#entries.get(id);
+    guard.expiresMs = Math.max(guard.expiresMs, this.#clock.now() + delayMs + GUARD_GRACE_MS);
+    const known = this.#nackedEntries.get(id);
     if (known === undefined) this.#insert(guard, id);
     else known.unacknowledged = withIndex(known.unacknowledged, id.batchIndex);
     return true;
@@ -74,50 +74,50 @@ export class KeyGuards {
    * entry and its retry are let through.
    */
   turnsBack(message: KeyedMessage): boolean {
-    if (this.#topics.size === 0) return false;
+    if (this.#guardsByTopic.size === 0) return false;
     const { id } = message;
     const key = orderKeyOf(message);
-    const guard = key === undefined ? undefined : this.#topics.get(id.topic)?.get(key);
+    const guard = key === undefined ? undefined : this.#guardsByTopic.get(id.topic)?.get(key);
     if (guard === undefined) return false;
     const returned = guard.returned.get(id);
-    if (returned !== undefined && scopeHas(returned, id.batchIndex)) {
+    if (returned !== undefined && hasIndex(returned, id.batchIndex)) {
       this.#returnedMessageRedelivered(guard, id);
       return false;
     }
     const earliest = guard.nacked[0]?.position ?? earliestOf(guard.returned);
     if (earliest === undefined || !isLater(id, earliest)) return false;
     if (guard.expiresMs <= this.#clock.now()) {
-      this.#end(guard);
+      this.#removeGuard(guard);
       return false;
     }
-    rememberReturned(guard, id);
+    trackAwaitedRedelivery(guard, id);
     return true;
   }
 
   /** Records a returned message. Later messages of its key must wait for its redelivery. */
   wentBack(message: KeyedMessage): void {
     const key = orderKeyOf(message);
-    const guard = key === undefined ? undefined : this.#topics.get(message.id.topic)?.get(key);
-    if (guard !== undefined) rememberReturned(guard, message.id);
+    const guard = key === undefined ? undefined : this.#guardsByTopic.get(message.id.topic)?.get(key);
+    if (guard !== undefined) trackAwaitedRedelivery(guard, message.id);
   }
 
   /** An id with a batch index acknowledges that message alone. */
   acknowledged(id: MessageId): void {
-    const nacked = this.#entries.get(id);
+    const nacked = this.#nackedEntries.get(id);
     if (nacked === undefined) return;
     const remaining = id.batchIndex < 0 ? undefined : withoutIndex(nacked.unacknowledged, id.batchIndex);
-    if (remaining === undefined) this.#resolve(nacked);
+    if (remaining === undefined) this.#removeNackedEntry(nacked);
     else nacked.unacknowledged = remaining;
   }
 
   /** Records a redelivered entry. Messages missing from it have been acknowledged. */
   cameAgain(entry: EntryPosition, unacknowledged: readonly number[]): void {
-    const nacked = this.#entries.get(entry);
+    const nacked = this.#nackedEntries.get(entry);
     if (nacked === undefined || nacked.unacknowledged === WHOLE_ENTRY) return;
-    const remaining = unacknowledged.filter((index) => scopeHas(nacked.unacknowledged, index));
-    if (remaining.length === 0) this.#resolve(nacked);
+    const remaining = unacknowledged.filter((index) => hasIndex(nacked.unacknowledged, index));
+    if (remaining.length === 0) this.#removeNackedEntry(nacked);
     else
-      nacked.unacknowledged = remaining.reduce<BatchScope>(
+      nacked.unacknowledged = remaining.reduce<BatchIndexSet>(
         (scope, index) => withIndex(scope, index),
         remaining[0] ?? WHOLE_ENTRY,
       );
@@ -125,67 +125,67 @@ export class KeyGuards {
 
   /** Drops the topic's guards, because the broker resends everything in order. */
   connectionLost(topic: string): void {
-    for (const guard of this.#topics.get(topic)?.values() ?? []) this.#end(guard);
+    for (const guard of this.#guardsByTopic.get(topic)?.values() ?? []) this.#removeGuard(guard);
   }
 
   clear(): void {
-    this.#topics.clear();
-    this.#entries.clear();
+    this.#guardsByTopic.clear();
+    this.#nackedEntries.clear();
   }
 
-  #guardOf(topic: string, key: string): Guard {
-    const guards = this.#topics.get(topic) ?? new Map<string, Guard>();
-    this.#topics.set(topic, guards);
+  #guardOf(topic: string, key: string): KeyGuard {
+    const guards = this.#guardsByTopic.get(topic) ?? new Map<string, KeyGuard>();
+    this.#guardsByTopic.set(topic, guards);
     const known = guards.get(key);
     if (known !== undefined) return known;
-    const created = { topic, key, nacked: [], returned: new EntryMap<BatchScope>(), expiresMs: 0 };
+    const created = { topic, key, nacked: [], returned: new EntryMap<BatchIndexSet>(), expiresMs: 0 };
     guards.set(key, created);
     return created;
   }
 
-  #insert(guard: Guard, { ledgerId, entryId, partition, batchIndex }: MessageId): void {
-    const nacked = { position: { ledgerId, entryId, partition }, guard, unacknowledged: scopeOf(batchIndex) };
+  #insert(guard: KeyGuard, { ledgerId, entryId, partition, batchIndex }: MessageId): void {
+    const nacked = { position: { ledgerId, entryId, partition }, guard, unacknowledged: indexSetOf(batchIndex) };
     const later = guard.nacked.findIndex(({ position }) => isLater(position, nacked.position));
     guard.nacked.splice(later < 0 ? guard.nacked.length : later, 0, nacked);
     // Messages returned before this failure may already be in transit, so their arrival proves nothing.
     for (const [at] of guard.returned.entries()) if (isLater(at, nacked.position)) guard.returned.delete(at);
-    this.#entries.set(nacked.position, nacked);
+    this.#nackedEntries.set(nacked.position, nacked);
   }
 
-  #resolve(nacked: NackedEntry): void {
+  #removeNackedEntry(nacked: NackedEntry): void {
     const { guard } = nacked;
-    this.#entries.delete(nacked.position);
+    this.#nackedEntries.delete(nacked.position);
     guard.nacked.splice(guard.nacked.indexOf(nacked), 1);
     // Keep the guard while returned messages are outstanding, or queued later messages would overtake them.
-    if (guard.nacked.length === 0 && guard.returned.size === 0) this.#end(guard);
+    if (guard.nacked.length === 0 && guard.returned.size === 0) this.#removeGuard(guard);
   }
 
   /**
    * The broker resent a returned message, so earlier failures no longer block the key. Other returned messages are
    * still in transit and must not be overtaken.
    */
-  #returnedMessageRedelivered(guard: Guard, entry: EntryPosition): void {
+  #returnedMessageRedelivered(guard: KeyGuard, entry: EntryPosition): void {
     const before = guard.nacked.filter(({ position }) => isLater(entry, position));
-    for (const { position } of before) this.#entries.delete(position);
+    for (const { position } of before) this.#nackedEntries.delete(position);
     guard.nacked.splice(0, before.length);
     for (const [at] of guard.returned.entries()) if (!isLater(at, entry)) guard.returned.delete(at);
-    if (guard.nacked.length === 0 && guard.returned.size === 0) this.#end(guard);
+    if (guard.nacked.length === 0 && guard.returned.size === 0) this.#removeGuard(guard);
   }
 
-  #end({ topic, key, nacked }: Guard): void {
-    for (const { position } of nacked) this.#entries.delete(position);
-    const guards = this.#topics.get(topic);
+  #removeGuard({ topic, key, nacked }: KeyGuard): void {
+    for (const { position } of nacked) this.#nackedEntries.delete(position);
+    const guards = this.#guardsByTopic.get(topic);
     guards?.delete(key);
-    if (guards?.size === 0) this.#topics.delete(topic);
+    if (guards?.size === 0) this.#guardsByTopic.delete(topic);
   }
 }
 
-function rememberReturned({ returned }: Guard, id: MessageId): void {
+function trackAwaitedRedelivery({ returned }: KeyGuard, id: MessageId): void {
   const known = returned.get(id);
-  returned.set(id, known === undefined ? scopeOf(id.batchIndex) : withIndex(known, id.batchIndex));
+  returned.set(id, known === undefined ? indexSetOf(id.batchIndex) : withIndex(known, id.batchIndex));
 }
 
-function earliestOf(entries: EntryMap<BatchScope>): EntryPosition | undefined {
+function earliestOf(entries: EntryMap<BatchIndexSet>): EntryPosition | undefined {
   const [first, ...others] = entries.entries().map(([at]) => at);
   return first && others.reduce((least, at) => (isLater(least, at) ? at : least), first);
 }

@@ -1,15 +1,15 @@
 // Entries awaiting redelivery, stored in parallel arrays at about 100 bytes each. An entry is pending (in the heap) or
 // in flight (part of a redelivery request).
-import { EntryIndex, NO_SLOT, grown } from '../core/client/entry-index.js';
+import { EntryIndex, NO_SLOT, copyInto } from '../core/client/entry-index.js';
 import type { MessageId } from '../core/message/message-id.js';
 import {
   WHOLE_ENTRY,
-  scopeHas,
-  scopeOf,
+  hasIndex,
+  indexSetOf,
   withIndex,
   withoutIndex,
   withoutIndexesUpTo,
-  type BatchScope,
+  type BatchIndexSet,
 } from './batch-scope.js';
 import { DueHeap } from './due-heap.js';
 
@@ -20,15 +20,15 @@ export class NackedEntries {
   readonly #index = new EntryIndex();
   readonly #heap = new DueHeap();
   /** The columns: scope, topic, batch size, and the number of the request an entry in flight belongs to. */
-  readonly #scopes: BatchScope[] = [];
+  readonly #batchIndexSets: BatchIndexSet[] = [];
   readonly #topics: string[] = [];
   #batchSizes = new Float64Array(0);
-  #requests = new Float64Array(0);
+  #requestIdBySlot = new Float64Array(0);
   /** Interns topic names. */
   readonly #internedTopics = new Map<string, string>();
 
   constructor() {
-    this.#reserve();
+    this.#ensureCapacity();
   }
 
   /** Pending and in flight. */
@@ -50,7 +50,7 @@ export class NackedEntries {
   has(id: MessageId): boolean {
     const slot = this.#index.find(id);
     if (slot === NO_SLOT) return false;
-    return id.batchIndex < 0 || scopeHas(this.#scope(slot), id.batchIndex);
+    return id.batchIndex < 0 || hasIndex(this.#batchIndexesOf(slot), id.batchIndex);
   }
 
   isInFlight(id: MessageId): boolean {
@@ -65,22 +65,25 @@ export class NackedEntries {
       this.#insert(id, dueMs);
       return;
     }
-    this.#scopes[slot] = withIndex(this.#scope(slot), id.batchIndex);
+    this.#batchIndexSets[slot] = withIndex(this.#batchIndexesOf(slot), id.batchIndex);
     if (this.#heap.has(slot)) this.#heap.moveEarlier(slot, dueMs);
     else this.#makePending(slot, dueMs);
   }
 
   /** Adds `id` to the scope of an entry that is already held. */
-  addToScope(id: MessageId): void {
+  addBatchIndex(id: MessageId): void {
     const slot = this.#index.find(id);
-    this.#scopes[slot] = withIndex(this.#scope(slot), id.batchIndex);
+    this.#batchIndexSets[slot] = withIndex(this.#batchIndexesOf(slot), id.batchIndex);
   }
 
   /** Cancels what an acknowledgement of `id` covers: its own index, or the whole entry without one (N-27). */
   acknowledge(id: MessageId): void {
     const slot = this.#index.find(id);
     if (slot === NO_SLOT) return;
-    this.#setScope(slot, id.batchIndex < 0 ? undefined : withoutIndex(this.#scope(slot), id.batchIndex));
+    this.#setBatchIndexes(
+      slot,
+      id.batchIndex < 0 ? undefined : withoutIndex(this.#batchIndexesOf(slot), id.batchIndex),
+    );
   }
 
   /** Cancels all messages up to `id` on its partition (N-28). O(size). */
@@ -106,7 +109,7 @@ export class NackedEntries {
       const slot = this.#heap.first;
       if (slot === undefined || (this.#heap.firstDueMs as number) > nowMs) break;
       this.#heap.remove(slot);
-      this.#requests[slot] = request;
+      this.#requestIdBySlot[slot] = request;
       taken.push(slot);
     }
     return taken;
@@ -114,12 +117,12 @@ export class NackedEntries {
 
   /** Drops the entries that still belong to a successful request. */
   release(slots: readonly number[], request: number): void {
-    for (const slot of slots) if (this.#requests[slot] === request) this.#drop(slot);
+    for (const slot of slots) if (this.#requestIdBySlot[slot] === request) this.#drop(slot);
   }
 
   /** The request failed: entries that are still part of it are pending again. */
   reschedule(slots: readonly number[], request: number, dueMs: number): void {
-    for (const slot of slots) if (this.#requests[slot] === request) this.#makePending(slot, dueMs);
+    for (const slot of slots) if (this.#requestIdBySlot[slot] === request) this.#makePending(slot, dueMs);
   }
 
   /** All pending entries, in no particular order. */
@@ -130,7 +133,7 @@ export class NackedEntries {
 
   /** The id of the one message held of an entry, or of the whole entry. */
   idOf(slot: number): MessageId {
-    const scope = this.#scope(slot);
+    const scope = this.#batchIndexesOf(slot);
     return {
       ...this.#index.position(slot),
       batchIndex: typeof scope === 'number' ? scope : WHOLE_ENTRY,
@@ -141,36 +144,39 @@ export class NackedEntries {
 
   #insert(id: MessageId, dueMs: number): void {
     const slot = this.#index.add(id);
-    this.#reserve();
-    this.#scopes[slot] = scopeOf(id.batchIndex);
+    this.#ensureCapacity();
+    this.#batchIndexSets[slot] = indexSetOf(id.batchIndex);
     this.#topics[slot] = this.#internTopic(id.topic);
     this.#batchSizes[slot] = id.batchSize;
     this.#heap.add(slot, dueMs);
   }
 
   #makePending(slot: number, dueMs: number): void {
-    this.#requests[slot] = NO_REQUEST;
+    this.#requestIdBySlot[slot] = NO_REQUEST;
     this.#heap.add(slot, dueMs);
   }
 
   #acknowledgeUpTo(slot: number, batchIndex: number): void {
-    this.#setScope(slot, batchIndex < 0 ? undefined : withoutIndexesUpTo(this.#scope(slot), batchIndex));
+    this.#setBatchIndexes(
+      slot,
+      batchIndex < 0 ? undefined : withoutIndexesUpTo(this.#batchIndexesOf(slot), batchIndex),
+    );
   }
 
-  #setScope(slot: number, scope: BatchScope | undefined): void {
+  #setBatchIndexes(slot: number, scope: BatchIndexSet | undefined): void {
     if (scope === undefined) this.#drop(slot);
-    else this.#scopes[slot] = scope;
+    else this.#batchIndexSets[slot] = scope;
   }
 
   #drop(slot: number): void {
     if (this.#heap.has(slot)) this.#heap.remove(slot);
-    this.#requests[slot] = NO_REQUEST;
-    this.#scopes[slot] = WHOLE_ENTRY;
+    this.#requestIdBySlot[slot] = NO_REQUEST;
+    this.#batchIndexSets[slot] = WHOLE_ENTRY;
     this.#index.remove(slot);
   }
 
-  #scope(slot: number): BatchScope {
-    return this.#scopes[slot] as BatchScope;
+  #batchIndexesOf(slot: number): BatchIndexSet {
+    return this.#batchIndexSets[slot] as BatchIndexSet;
   }
 
   /** An unknown topic matches any topic. */
@@ -186,11 +192,11 @@ export class NackedEntries {
     return topic;
   }
 
-  #reserve(): void {
+  #ensureCapacity(): void {
     const { capacity } = this.#index;
-    if (capacity === this.#requests.length) return;
-    this.#batchSizes = grown(this.#batchSizes, new Float64Array(capacity));
-    this.#requests = grown(this.#requests, new Float64Array(capacity));
+    if (capacity === this.#requestIdBySlot.length) return;
+    this.#batchSizes = copyInto(this.#batchSizes, new Float64Array(capacity));
+    this.#requestIdBySlot = copyInto(this.#requestIdBySlot, new Float64Array(capacity));
     this.#heap.reserve(capacity);
   }
 }

@@ -42,7 +42,7 @@ export const DEFAULT_NEGATIVE_ACK_TRACKER = {
 } as const;
 
 /** Limits work per event loop turn, so that many due entries do not starve I/O. */
-export const MAX_IDS_PER_TURN = 1_000;
+export const MAX_IDS_PER_TICK = 1_000;
 
 /** @throws ConfigurationError naming every option that is wrong. */
 export function checkOptions(options: NegativeAckTrackerOptions): void {
@@ -79,8 +79,8 @@ export function checkRequestOptions(options: RequestOptions, check: OptionChecke
   check.function('redeliver', options.redeliver);
   check.durationMs('retryRequestMs', options.retryRequestMs);
   check.positiveInteger('maxIdsPerRequest', options.maxIdsPerRequest);
-  if ((options.maxIdsPerRequest ?? 0) > MAX_IDS_PER_TURN) {
-    check.problem(`"maxIdsPerRequest" must be at most ${MAX_IDS_PER_TURN}, got ${options.maxIdsPerRequest ?? ''}`);
+  if ((options.maxIdsPerRequest ?? 0) > MAX_IDS_PER_TICK) {
+    check.problem(`"maxIdsPerRequest" must be at most ${MAX_IDS_PER_TICK}, got ${options.maxIdsPerRequest ?? ''}`);
   }
   for (const name of ['backoff', 'random', 'onRequestFailed', 'onBackoffFailed'] as const) {
     check.function(name, options[name]);

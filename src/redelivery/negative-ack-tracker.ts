@@ -1,12 +1,12 @@
 // Delays a subscription's redelivery requests (PIP-106). Shared by all transports so that delays are identical.
 import type { Backoff } from '../core/outcome/backoff.js';
-import { PulseworkError, containRejection, describeValue, toError } from '../core/base/errors.js';
+import { PulseworkError, catchIfPromise, describeValue, toError } from '../core/base/errors.js';
 import type { MessageId } from '../core/message/message-id.js';
 import type { Clock, Timer } from '../ports/clock.js';
 import { NackedEntries } from './nacked-entries.js';
 import {
   DEFAULT_NEGATIVE_ACK_TRACKER,
-  MAX_IDS_PER_TURN,
+  MAX_IDS_PER_TICK,
   checkOptions,
   type NegativeAckTrackerOptions,
 } from './negative-ack-options.js';
@@ -46,7 +46,7 @@ export class NegativeAckTracker {
   /** When the timer wakes; never later than the first due time. */
   #timerDueMs = Infinity;
   /** The last request number. Never reused, so that a late response cannot affect newer entries. */
-  #request = 0;
+  #lastRequestId = 0;
   #closed = false;
 
   /** @throws ConfigurationError naming every option that is wrong. */
@@ -114,7 +114,7 @@ export class NegativeAckTracker {
     }
     let dueMs: number;
     try {
-      dueMs = dueAfter(this.#clock.now(), this.#backoff(redeliveryCount, this.#random));
+      dueMs = dueTimeAfter(this.#clock.now(), this.#backoff(redeliveryCount, this.#random));
     } catch (error) {
       // A faulty backoff must not lose the message.
       const fixedMs = this.negativeAcknowledgeId(id);
@@ -177,7 +177,7 @@ export class NegativeAckTracker {
 
   #nack(id: MessageId, dueMs: number): void {
     if (!this.#entries.isInFlight(id)) this.add(id, dueMs);
-    else this.#entries.addToScope(id);
+    else this.#entries.addBatchIndex(id);
   }
 
   /** Sets one timer for the earliest due time. Cancelling an entry may cause a harmless early wake-up. */
@@ -189,15 +189,15 @@ export class NegativeAckTracker {
     this.#timerDueMs = dueMs;
     if (dueMs === Infinity) return;
     const delayMs = Math.min(Math.max(0, dueMs - this.#clock.now()), Number.MAX_SAFE_INTEGER);
-    this.#timer = this.#clock.setTimer(delayMs, () => this.#wake());
+    this.#timer = this.#clock.setTimer(delayMs, () => this.#onTimer());
   }
 
-  #wake(): void {
+  #onTimer(): void {
     this.#timerDueMs = Infinity;
     const nowMs = this.#clock.now();
-    let room = MAX_IDS_PER_TURN;
+    let room = MAX_IDS_PER_TICK;
     while (room > 0) {
-      const requested = this.#requestDue(nowMs, Math.min(room, this.#maxIdsPerRequest));
+      const requested = this.#redeliverDueEntries(nowMs, Math.min(room, this.#maxIdsPerRequest));
       if (requested === 0) break;
       room -= requested;
     }
@@ -206,8 +206,8 @@ export class NegativeAckTracker {
   }
 
   /** Sends one request for up to `limit` due entries and returns their count. */
-  #requestDue(nowMs: number, limit: number): number {
-    const request = ++this.#request;
+  #redeliverDueEntries(nowMs: number, limit: number): number {
+    const request = ++this.#lastRequestId;
     const slots = this.#entries.takeDue(nowMs, limit, request);
     if (slots.length === 0) return 0;
     const ids = slots.map((slot) => this.#entries.idOf(slot));
@@ -238,10 +238,10 @@ export class NegativeAckTracker {
 }
 
 /** @throws PulseworkError POLICY_FAILED if `delayMs` is invalid or the due time overflows. */
-export function dueAfter(fromMs: number, delayMs: unknown): number {
+export function dueTimeAfter(fromMs: number, delayMs: unknown): number {
   const dueMs = typeof delayMs === 'number' && delayMs >= 0 ? fromMs + delayMs : NaN;
   if (dueMs <= Number.MAX_SAFE_INTEGER) return dueMs;
-  containRejection(delayMs);
+  catchIfPromise(delayMs);
   const rule =
     'a backoff must return a delay of 0 ms or more, and the current time plus that delay must not exceed 2^53-1';
   throw new PulseworkError('POLICY_FAILED', `${rule}, got ${describeValue(delayMs)}`);

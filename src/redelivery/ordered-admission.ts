@@ -35,14 +35,14 @@ export interface OrderedAdmissionOptions {
 /** An unacknowledged message's position in its key's order, kept even while the broker has the message. */
 interface TrackedMessage {
   readonly id: MessageId;
-  readonly order: KeyOrder;
+  readonly keyOrder: KeyOrder;
   /** Undefined while this consumer has no copy. */
-  copy: LocalCopy | undefined;
+  localCopy: LocalCopy | undefined;
   awaitsRetry: boolean;
   /** Whether this message keeps the key's state alive. */
-  retainsKey: boolean;
+  retainsKeyState: boolean;
   /** Sequence number of the nack or return. `Infinity` until the broker is notified. */
-  returnSequence: number;
+  nackSequence: number;
 }
 
 /** One arrival of a message. */
@@ -56,22 +56,22 @@ interface KeyOrder {
   readonly topicState: TopicState;
   /** By position. */
   readonly messagesInOrder: TrackedMessage[];
-  /** Number of places with `retainsKey` set. */
+  /** Number of places with `retainsKeyState` set. */
   retainCount: number;
 }
 
 /** A topic's state on its current connection. */
 interface TopicState {
-  readonly connection: number;
+  readonly connectionGeneration: number;
   readonly keepsOrder: boolean;
   readonly keys: Map<string, KeyOrder>;
 }
 
 const ADMITTED: Admission = { outcome: 'admitted' };
-const WITHOUT_GUARANTEE: Admission = { outcome: 'admitted-without-guarantee' };
-const SUPERSEDED: Admission = { outcome: 'returned', reason: 'superseded-connection' };
-const AWAITING_RETRY: Admission = { outcome: 'returned', reason: 'key-awaiting-retry' };
-const UNRESOLVED: Admission = { outcome: 'returned', reason: 'earlier-message-unresolved' };
+const ADMITTED_WITHOUT_GUARANTEE: Admission = { outcome: 'admitted-without-guarantee' };
+const SUPERSEDED_CONNECTION: Admission = { outcome: 'returned', reason: 'superseded-connection' };
+const KEY_AWAITING_RETRY: Admission = { outcome: 'returned', reason: 'key-awaiting-retry' };
+const EARLIER_MESSAGE_UNRESOLVED: Admission = { outcome: 'returned', reason: 'earlier-message-unresolved' };
 
 /**
  * Admits a message once all earlier messages of its key, by ledger, entry and batch index, are acknowledged.
@@ -87,8 +87,8 @@ export class OrderedAdmission {
   /** Places by entry, in arrival order, which is usually also the order of removal. */
   readonly #entries = new EntryMap<TrackedMessage[]>();
   /** Distinguishes deliveries of the same message by object identity. */
-  readonly #copies = new WeakMap<object, LocalCopy>();
-  #lastReturnSequence = 0;
+  readonly #localCopies = new WeakMap<object, LocalCopy>();
+  #lastNackSequence = 0;
 
   constructor(options: OrderedAdmissionOptions) {
     this.#returnToBroker = options.giveBack;
@@ -110,14 +110,14 @@ export class OrderedAdmission {
    * @param keepsOrder whether the broker preserves key order after a failure.
    */
   connected(topic: string, connection: number, keepsOrder: boolean): void {
-    if (this.#topics.get(topic)?.connection === connection) return;
+    if (this.#topics.get(topic)?.connectionGeneration === connection) return;
     this.connectionLost(topic);
-    this.#topics.set(topic, { connection, keepsOrder, keys: new Map() });
+    this.#topics.set(topic, { connectionGeneration: connection, keepsOrder, keys: new Map() });
   }
 
   /** Supersedes the topic's local copies, because the broker resends everything in order. */
   connectionLost(topic: string): void {
-    for (const order of this.#topics.get(topic)?.keys.values() ?? []) this.#forget(order);
+    for (const order of this.#topics.get(topic)?.keys.values() ?? []) this.#stopTracking(order);
     this.#topics.delete(topic);
   }
 
@@ -126,10 +126,10 @@ export class OrderedAdmission {
     const [first] = messages;
     if (first === undefined) return;
     const topicState = this.#topics.get(first.id.topic);
-    if (topicState?.keepsOrder !== true || topicState.connection !== first.connection) return;
+    if (topicState?.keepsOrder !== true || topicState.connectionGeneration !== first.connection) return;
     const arrivedIndexes = new Set(messages.map(({ id }) => id.batchIndex));
     const resolved = this.#trackedInEntry(first.id).filter((tracked) => !arrivedIndexes.has(tracked.id.batchIndex));
-    for (const tracked of resolved) this.#resolve(tracked);
+    for (const tracked of resolved) this.#markResolved(tracked);
     for (const message of messages) this.#track(message, topicState);
   }
 
@@ -139,44 +139,46 @@ export class OrderedAdmission {
    */
   acquire(message: ReceivedMessage): Admission {
     const topicState = this.#topics.get(message.id.topic);
-    if (topicState === undefined || topicState.connection !== message.connection) return SUPERSEDED;
-    if (!topicState.keepsOrder || orderKeyOf(message) === undefined) return WITHOUT_GUARANTEE;
-    const copy = this.#copies.get(message) ?? this.#findTracked(message.id)?.copy;
+    if (topicState === undefined || topicState.connectionGeneration !== message.connection)
+      return SUPERSEDED_CONNECTION;
+    if (!topicState.keepsOrder || orderKeyOf(message) === undefined) return ADMITTED_WITHOUT_GUARANTEE;
+    const copy = this.#localCopies.get(message) ?? this.#findTracked(message.id)?.localCopy;
     // The message was returned or acknowledged.
-    if (copy === undefined) return AWAITING_RETRY;
+    if (copy === undefined) return KEY_AWAITING_RETRY;
     copy.decision ??= this.#decide(copy.tracked, message);
     return copy.decision;
   }
 
   /** Whether a copy of the message is here: in a queue, or handled. */
   isHere(id: MessageId): boolean {
-    return this.#findTracked(id)?.copy !== undefined;
+    return this.#findTracked(id)?.localCopy !== undefined;
   }
 
   /** The only thing that resolves a message. An id without a batch index acknowledges its whole entry. */
   acknowledged(id: MessageId): void {
-    for (const tracked of this.#coveredBy(id)) this.#resolve(tracked);
+    for (const tracked of this.#messagesCoveredBy(id)) this.#markResolved(tracked);
   }
 
   /** Records a nack. @param isBrokerTold whether the broker knows, and withholds the key's later messages. */
   failed(id: MessageId, isBrokerTold: boolean): void {
-    for (const tracked of this.#coveredBy(id)) this.#fail(tracked, isBrokerTold);
+    for (const tracked of this.#messagesCoveredBy(id)) this.#markFailed(tracked, isBrokerTold);
   }
 
   /** Records a redelivery request, whether immediate or after a nack delay or ack timeout. */
   askedBack(id: MessageId): void {
-    for (const tracked of this.#coveredBy(id)) {
-      this.#fail(tracked, false);
-      if (tracked.returnSequence === Infinity) tracked.returnSequence = this.#nextReturnSequence();
+    for (const tracked of this.#messagesCoveredBy(id)) {
+      this.#markFailed(tracked, false);
+      if (tracked.nackSequence === Infinity) tracked.nackSequence = this.#nextNackSequence();
     }
   }
 
   /** Records that the entry went back to the broker. Messages already admitted are still handled. */
   wentBack(id: MessageId): void {
     const messagesInOrder = this.#trackedInEntry(id).filter(
-      ({ copy }) => copy !== undefined && copy.decision === undefined,
+      ({ localCopy }) => localCopy !== undefined && localCopy.decision === undefined,
     );
-    for (const tracked of messagesInOrder) this.#markReturned(tracked, reasonToReturn(tracked) ?? AWAITING_RETRY);
+    for (const tracked of messagesInOrder)
+      this.#markReturnedToBroker(tracked, reasonToReturn(tracked) ?? KEY_AWAITING_RETRY);
   }
 
   clear(): void {
@@ -188,27 +190,27 @@ export class OrderedAdmission {
     const key = orderKeyOf(message);
     if (key === undefined) return;
     const tracked = this.#findTracked(message.id) ?? this.#startTracking(message.id, topicState, key);
-    const { copy: before, order } = tracked;
+    const { localCopy: before, keyOrder } = tracked;
     const copy: LocalCopy = { tracked, decision: undefined };
-    this.#copies.set(message, copy);
+    this.#localCopies.set(message, copy);
     if (before?.decision === ADMITTED) {
-      copy.decision = UNRESOLVED; // An earlier copy is still being handled.
+      copy.decision = EARLIER_MESSAGE_UNRESOLVED; // An earlier copy is still being handled.
       return;
     }
-    if (before === undefined) this.#resolveEarlierReturns(tracked);
-    else before.decision = AWAITING_RETRY;
-    if (!tracked.retainsKey) order.retainCount += 1;
-    tracked.retainsKey = true;
-    tracked.copy = copy;
+    if (before === undefined) this.#resolveEarlierNacks(tracked);
+    else before.decision = KEY_AWAITING_RETRY;
+    if (!tracked.retainsKeyState) keyOrder.retainCount += 1;
+    tracked.retainsKeyState = true;
+    tracked.localCopy = copy;
     tracked.awaitsRetry = false;
-    tracked.returnSequence = 0;
+    tracked.nackSequence = 0;
   }
 
   #decide(tracked: TrackedMessage, message: ReceivedMessage): Admission {
     const reason = reasonToReturn(tracked);
     if (reason === undefined) return ADMITTED;
     const isRedeliveredWithRetry = this.#trackedInEntry(message.id).some(({ awaitsRetry }) => awaitsRetry);
-    this.#markReturned(tracked, reason);
+    this.#markReturnedToBroker(tracked, reason);
     // Another message of the entry failed, so the entry is redelivered with that retry.
     if (isRedeliveredWithRetry) return reason;
     this.wentBack(message.id);
@@ -219,47 +221,49 @@ export class OrderedAdmission {
   /**
    * If the broker resends a message, earlier messages that were nacked or returned before it no longer block the key.
    */
-  #resolveEarlierReturns({ order, id, returnSequence }: TrackedMessage): void {
-    if (returnSequence === 0 || returnSequence === Infinity) return;
-    const resolved = order.messagesInOrder.filter((one) => one.copy === undefined && compareMessageIds(one.id, id) < 0);
-    for (const one of resolved) if (one.returnSequence < returnSequence) this.#resolve(one);
+  #resolveEarlierNacks({ keyOrder, id, nackSequence }: TrackedMessage): void {
+    if (nackSequence === 0 || nackSequence === Infinity) return;
+    const resolved = keyOrder.messagesInOrder.filter(
+      (one) => one.localCopy === undefined && compareMessageIds(one.id, id) < 0,
+    );
+    for (const one of resolved) if (one.nackSequence < nackSequence) this.#markResolved(one);
   }
 
-  #fail(tracked: TrackedMessage, isBrokerTold: boolean): void {
-    if (tracked.copy === undefined) return;
-    tracked.copy.decision = AWAITING_RETRY;
-    tracked.copy = undefined;
+  #markFailed(tracked: TrackedMessage, isBrokerTold: boolean): void {
+    if (tracked.localCopy === undefined) return;
+    tracked.localCopy.decision = KEY_AWAITING_RETRY;
+    tracked.localCopy = undefined;
     tracked.awaitsRetry = true;
-    tracked.returnSequence = isBrokerTold ? this.#nextReturnSequence() : Infinity;
+    tracked.nackSequence = isBrokerTold ? this.#nextNackSequence() : Infinity;
     // If the broker was notified, keep the state to catch later messages already in transit.
-    if (!isBrokerTold) this.#release(tracked);
+    if (!isBrokerTold) this.#releaseKey(tracked);
   }
 
-  #markReturned(tracked: TrackedMessage, decision: Admission): void {
-    if (tracked.copy === undefined) return;
-    tracked.copy.decision = decision;
-    tracked.copy = undefined;
-    tracked.returnSequence = this.#nextReturnSequence();
-    this.#release(tracked);
+  #markReturnedToBroker(tracked: TrackedMessage, decision: Admission): void {
+    if (tracked.localCopy === undefined) return;
+    tracked.localCopy.decision = decision;
+    tracked.localCopy = undefined;
+    tracked.nackSequence = this.#nextNackSequence();
+    this.#releaseKey(tracked);
   }
 
-  #resolve(tracked: TrackedMessage): void {
-    const { order, copy } = tracked;
-    remove(order.messagesInOrder, tracked);
+  #markResolved(tracked: TrackedMessage): void {
+    const { keyOrder, localCopy } = tracked;
+    remove(keyOrder.messagesInOrder, tracked);
     this.#removeFromEntry(tracked);
     // It is acknowledged: there is nothing to handle.
-    if (copy !== undefined) copy.decision ??= AWAITING_RETRY;
-    this.#release(tracked);
+    if (localCopy !== undefined) localCopy.decision ??= KEY_AWAITING_RETRY;
+    this.#releaseKey(tracked);
   }
 
-  #release(tracked: TrackedMessage): void {
-    if (!tracked.retainsKey) return;
-    tracked.retainsKey = false;
-    tracked.order.retainCount -= 1;
-    if (tracked.order.retainCount === 0) this.#forget(tracked.order);
+  #releaseKey(tracked: TrackedMessage): void {
+    if (!tracked.retainsKeyState) return;
+    tracked.retainsKeyState = false;
+    tracked.keyOrder.retainCount -= 1;
+    if (tracked.keyOrder.retainCount === 0) this.#stopTracking(tracked.keyOrder);
   }
 
-  #forget({ topicState, key, messagesInOrder }: KeyOrder): void {
+  #stopTracking({ topicState, key, messagesInOrder }: KeyOrder): void {
     for (const tracked of messagesInOrder) this.#removeFromEntry(tracked);
     topicState.keys.delete(key);
   }
@@ -269,11 +273,11 @@ export class OrderedAdmission {
     topicState.keys.set(key, order);
     const tracked: TrackedMessage = {
       id,
-      order,
-      copy: undefined,
+      keyOrder: order,
+      localCopy: undefined,
       awaitsRetry: false,
-      retainsKey: false,
-      returnSequence: 0,
+      retainsKeyState: false,
+      nackSequence: 0,
     };
     order.messagesInOrder.splice(
       order.messagesInOrder.findLastIndex((one) => compareMessageIds(one.id, id) < 0) + 1,
@@ -298,7 +302,7 @@ export class OrderedAdmission {
   }
 
   /** Without a batch index `id` means all of its entry. */
-  #coveredBy(id: MessageId): readonly TrackedMessage[] {
+  #messagesCoveredBy(id: MessageId): readonly TrackedMessage[] {
     if (id.batchIndex < 0) return [...this.#trackedInEntry(id)];
     const tracked = this.#findTracked(id);
     return tracked === undefined ? [] : [tracked];
@@ -308,20 +312,20 @@ export class OrderedAdmission {
     return this.#trackedInEntry(id).find((tracked) => tracked.id.batchIndex === id.batchIndex);
   }
 
-  #nextReturnSequence(): number {
-    this.#lastReturnSequence += 1;
-    return this.#lastReturnSequence;
+  #nextNackSequence(): number {
+    this.#lastNackSequence += 1;
+    return this.#lastNackSequence;
   }
 }
 
 /** Undefined for the earliest of its key. */
 function reasonToReturn(tracked: TrackedMessage): Admission | undefined {
-  const { messagesInOrder } = tracked.order;
+  const { messagesInOrder } = tracked.keyOrder;
   if (messagesInOrder[0] === tracked) return undefined;
   const isRetryAwaited = messagesInOrder
     .slice(0, messagesInOrder.indexOf(tracked))
     .some(({ awaitsRetry }) => awaitsRetry);
-  return isRetryAwaited ? AWAITING_RETRY : UNRESOLVED;
+  return isRetryAwaited ? KEY_AWAITING_RETRY : EARLIER_MESSAGE_UNRESOLVED;
 }
 
 /** Fast path for the first element. */

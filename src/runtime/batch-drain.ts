@@ -15,7 +15,7 @@ import type { Disposition } from './state/disposition.js';
 import type { Slots } from './state/slots.js';
 
 /** No run starts after this share of the deadline, so that the last runs can be settled. */
-const DEADLINE_SHARE = 0.9;
+const LAST_START_DEADLINE_FRACTION = 0.9;
 /** Short, because other workers cannot receive this worker's prefetched messages and keys in the meantime. */
 const MAX_RETRY_WAIT_MS = 5_000;
 /** After this many retries in a row have failed, the others are expected to fail too. */
@@ -37,15 +37,15 @@ export interface BatchDrainOptions {
 
 export class BatchDrain {
   readonly #options: BatchDrainOptions;
-  readonly #started: readonly BatchEntry[];
+  readonly #startedBatches: readonly BatchEntry[];
   /** The started batches that can still be finished. */
-  readonly #finishable: Set<BatchEntry>;
-  readonly #abandoned: Set<BatchEntry> = new Set();
+  readonly #finishableBatches: Set<BatchEntry>;
+  readonly #abandonedBatches: Set<BatchEntry> = new Set();
   readonly #byPosition: EntryMap<BatchEntry> = new EntryMap();
   /** The open batches whose last message has not been received, by topic. */
   readonly #partlyReceived: Map<string, BatchEntry> = new Map();
-  readonly #lastStartMs: number;
-  readonly #lastRetryMs: number;
+  readonly #startCutoffMs: number;
+  readonly #retryCutoffMs: number;
   readonly #deadline: Timer | undefined;
   #receiveTimeout: Timer | undefined;
   #longestRunMs = 0;
@@ -54,18 +54,19 @@ export class BatchDrain {
   /** @param deadlineMs the time left for the whole shutdown. */
   constructor(options: BatchDrainOptions, deadlineMs: number) {
     const { registry, receiver, clock, wake } = options;
-    const budgetMs = Math.floor(deadlineMs * DEADLINE_SHARE);
+    const budgetMs = Math.floor(deadlineMs * LAST_START_DEADLINE_FRACTION);
     this.#options = options;
-    this.#lastStartMs = clock.now() + budgetMs;
-    this.#lastRetryMs = clock.now() + Math.min(budgetMs, MAX_RETRY_WAIT_MS);
-    this.#started = registry.batches().filter((batch) => batch.hasStarted);
-    this.#finishable = new Set(this.#started);
-    for (const batch of this.#started) {
+    this.#startCutoffMs = clock.now() + budgetMs;
+    this.#retryCutoffMs = clock.now() + Math.min(budgetMs, MAX_RETRY_WAIT_MS);
+    this.#startedBatches = registry.batches().filter((batch) => batch.hasStarted);
+    this.#finishableBatches = new Set(this.#startedBatches);
+    for (const batch of this.#startedBatches) {
       this.#byPosition.set(batch.id, batch);
       if (receiver.isReceivingBatch(batch.id)) this.#partlyReceived.set(batch.id.topic, batch);
     }
     this.#abandonSlowBatches();
-    this.#deadline = budgetMs === Infinity || this.#finishable.size === 0 ? undefined : clock.setTimer(budgetMs, wake);
+    this.#deadline =
+      budgetMs === Infinity || this.#finishableBatches.size === 0 ? undefined : clock.setTimer(budgetMs, wake);
   }
 
   /** Whether the transport may still hold messages of an open batch. */
@@ -78,18 +79,18 @@ export class BatchDrain {
   /** Whether the delivery may run. All others are left for the next worker. */
   includes(id: MessageId): boolean {
     const batch = this.#byPosition.get(id);
-    return batch !== undefined && this.#finishable.has(batch) && this.#hasTime;
+    return batch !== undefined && this.#finishableBatches.has(batch) && this.#hasTimeLeft;
   }
 
   /** Call when a message arrives from the transport. */
-  received(id: MessageId): void {
+  onReceived(id: MessageId): void {
     if (!this.#partlyReceived.has(id.topic)) return;
     this.#receiveTimeout?.cancel();
     this.#receiveTimeout = undefined;
   }
 
   /** Call after the scheduler has acted on the result of a run or settlement. */
-  completed(record: DeliveryRecord, { kind }: Disposition): void {
+  onCompleted(record: DeliveryRecord, { kind }: Disposition): void {
     const batch = this.#byPosition.get(record.message.id);
     if (batch === undefined) return;
     this.#longestRunMs = Math.max(this.#longestRunMs, this.#options.clock.now() - record.startedMs);
@@ -102,7 +103,7 @@ export class BatchDrain {
   /** Whether waiting can still finish a batch. Call after starting all work that is possible now. */
   shouldContinue(): boolean {
     const { pauses, receiver } = this.#options;
-    if (!this.#hasTime || pauses.stopsRuns) return false;
+    if (!this.#hasTimeLeft || pauses.stopsRuns) return false;
     if (this.wantsMessage() && !pauses.isPaused && !receiver.hasEnded) {
       if (!receiver.isReady) this.#startReceiveTimeout();
       return true;
@@ -113,9 +114,9 @@ export class BatchDrain {
   #hasActiveMember(): boolean {
     const { pauses, slots, scheduler, plan } = this.#options;
     const isWorking = slots.inProgress > 0 || (scheduler.hasReady && !pauses.has('outage'));
-    for (const batch of this.#finishable) {
+    for (const batch of this.#finishableBatches) {
       if (batch.records.size === 0 && this.#partlyReceived.get(batch.id.topic) !== batch)
-        this.#finishable.delete(batch);
+        this.#finishableBatches.delete(batch);
       // With a retry topic, the second phase moves the waiting retries there.
       for (const { state } of batch.records.values())
         if (state === 'queued' ? isWorking : state !== 'delayed' || plan.retry === undefined) return true;
@@ -130,13 +131,13 @@ export class BatchDrain {
     this.#receiveTimeout?.cancel();
     const isUnfinished = ({ state, dueMs }: DeliveryRecord): boolean =>
       state === 'queued' || (state === 'delayed' && (plan.retry === undefined || dueMs === Infinity));
-    const unfinished = this.#started.filter(
+    const unfinished = this.#startedBatches.filter(
       (batch) =>
         (this.#partlyReceived.has(batch.id.topic) && receiver.isReceivingBatch(batch.id)) ||
-        this.#abandoned.has(batch) ||
+        this.#abandonedBatches.has(batch) ||
         [...batch.records.values()].some(isUnfinished),
     );
-    const messages = unfinished.reduce((sum, { acknowledged }) => sum + acknowledged.size, 0);
+    const messages = unfinished.reduce((sum, { acknowledgedIndexes }) => sum + acknowledgedIndexes.size, 0);
     if (messages === 0) return;
     logger.warn(
       'shutting down with unfinished producer batches, whose finished messages may run again; set "retryTopic", raise "drainDeadlineMs" or enable batch index acknowledgement on the brokers',
@@ -144,12 +145,12 @@ export class BatchDrain {
     );
   }
 
-  get #hasTime(): boolean {
-    return this.#options.clock.now() + this.#longestRunMs < this.#lastStartMs;
+  get #hasTimeLeft(): boolean {
+    return this.#options.clock.now() + this.#longestRunMs < this.#startCutoffMs;
   }
 
   #abandonSlowBatches(): void {
-    for (const batch of this.#finishable)
+    for (const batch of this.#finishableBatches)
       if ([...batch.records.values()].some((record) => this.#waitsTooLong(record))) this.#abandon(batch);
   }
 
@@ -159,18 +160,18 @@ export class BatchDrain {
     if (state === 'delayed' && attempt > 1 && this.#failedRetries >= MAX_FAILED_RETRIES) {
       // Only a dead letter would finish the batch. Assume that the delay does not shrink.
       const lastAttemptMs = dueMs + (policy.maxDeliveries - attempt) * (dueMs - startedMs);
-      if (lastAttemptMs > this.#lastRetryMs) return true;
+      if (lastAttemptMs > this.#retryCutoffMs) return true;
     }
     return (
       (state === 'delayed' || state === 'retrying-settlement' || state === 'awaiting-redelivery') &&
-      dueMs > this.#lastRetryMs
+      dueMs > this.#retryCutoffMs
     );
   }
 
   /** The batch is redelivered anyway, so running more of it would only add repeats. */
   #abandon(batch: BatchEntry): void {
-    this.#finishable.delete(batch);
-    this.#abandoned.add(batch);
+    this.#finishableBatches.delete(batch);
+    this.#abandonedBatches.add(batch);
     if (this.#partlyReceived.get(batch.id.topic) === batch) this.#partlyReceived.delete(batch.id.topic);
   }
 

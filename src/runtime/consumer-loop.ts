@@ -4,8 +4,8 @@ import type { PrefetchLimiter } from './prefetch-limiter.js';
 import type { MessageKey } from '../core/message/message.js';
 import type { BatchDrain } from './batch-drain.js';
 import type { RunMeter } from './hooks/run-meter.js';
-import type { Attempt, AttemptRecorder } from './invoke/attempt-recorder.js';
-import type { Invoke } from './invoke/handler-invoker.js';
+import type { AttemptDecision, AttemptRecorder } from './invoke/attempt-recorder.js';
+import type { InvokeHandler } from './invoke/handler-invoker.js';
 import type { Receiver } from './receive/receiver.js';
 import type { Scheduler } from './schedule/scheduler.js';
 import type { AckReceipt } from './settle/ack-groups.js';
@@ -17,7 +17,7 @@ import { POSTPONED, type Disposition, type RunResult } from './state/disposition
 export interface ConsumerLoopOptions {
   readonly receiver: Receiver;
   readonly scheduler: Scheduler;
-  readonly invoke: Invoke;
+  readonly invoke: InvokeHandler;
   readonly settler: Settler;
   readonly meter: RunMeter;
   /** Undefined without an AttemptStore. */
@@ -31,7 +31,7 @@ export interface ConsumerLoopOptions {
 
 interface AcknowledgingDelivery {
   readonly sent: SentAcknowledgement;
-  readonly attempt: Attempt | undefined;
+  readonly attempt: AttemptDecision | undefined;
 }
 
 export class ConsumerLoop {
@@ -71,7 +71,7 @@ export class ConsumerLoop {
 
   #receiveAndSchedule(): void {
     const { receiver, scheduler, settler } = this.#options;
-    if (receiver.arrivedId !== undefined) this.#batchDrain?.received(receiver.arrivedId);
+    if (receiver.arrivedId !== undefined) this.#batchDrain?.onReceived(receiver.arrivedId);
     const arrival = receiver.take();
     if (arrival instanceof DeliveryRecord) scheduler.add(arrival);
     else if (arrival !== undefined) settler.acknowledgeDuplicate(arrival.duplicateId);
@@ -89,14 +89,14 @@ export class ConsumerLoop {
   #requestMessage(): void {
     const { receiver, scheduler, limiter } = this.#options;
     const wantsMessage = receiver.isReady && scheduler.wantsMessage() && this.#batchDrain?.wantsMessage() !== false;
-    if (wantsMessage && limiter?.mayReceive !== false) receiver.request();
-    else limiter?.activity();
+    if (wantsMessage && limiter?.mayReceive !== false) receiver.requestMessage();
+    else limiter?.onActivity();
   }
 
   /** Invokes the handler and settles its outcome. A step is awaited only if it is asynchronous. Never rejects. */
   async #deliver(record: DeliveryRecord): Promise<void> {
     const { invoke, settler, attempts, meter } = this.#options;
-    let attempt: Attempt | undefined;
+    let attempt: AttemptDecision | undefined;
     let disposition: Disposition | undefined;
     try {
       if (attempts !== undefined) attempt = await attempts.begin(record);
@@ -105,7 +105,7 @@ export class ConsumerLoop {
         const { listener } = meter;
         const startedMs = listener === undefined ? 0 : listener.started();
         const invoked = attempt?.outcome ?? invoke(record);
-        const result = this.#invoked(record, invoked instanceof Promise ? await invoked : invoked);
+        const result = this.#onHandlerFinished(record, invoked instanceof Promise ? await invoked : invoked);
         listener?.ended(startedMs);
 
         const settled = settler.settle(record, result);
@@ -116,7 +116,7 @@ export class ConsumerLoop {
         disposition = settled instanceof Promise ? await settled : settled;
       }
     } catch (error) {
-      disposition = settler.internalError(record, error);
+      disposition = settler.retryAfterInternalError(record, error);
     }
     this.#finish(record, attempt, disposition);
   }
@@ -138,29 +138,29 @@ export class ConsumerLoop {
     const { settler } = this.#options;
     let disposition: Disposition;
     try {
-      disposition = settler.acknowledged(sent, receipt);
+      disposition = settler.onAckReceipt(sent, receipt);
     } catch (error) {
-      disposition = settler.internalError(sent.record, error);
+      disposition = settler.retryAfterInternalError(sent.record, error);
     }
     this.#finish(sent.record, attempt, disposition);
   }
 
   /** Frees the delivery's slot once the attempt store, if there is one, has recorded the end of the attempt. */
-  #finish(record: DeliveryRecord, attempt: Attempt | undefined, disposition: Disposition): void {
+  #finish(record: DeliveryRecord, attempt: AttemptDecision | undefined, disposition: Disposition): void {
     const recorded = attempt?.end?.(disposition);
     if (recorded === undefined) this.#release(record, disposition);
     else void recorded.then(() => this.#release(record, disposition));
   }
 
   #release(record: DeliveryRecord, disposition: Disposition): void {
-    this.#options.scheduler.release(record);
+    this.#options.scheduler.releaseSlot(record);
     this.#complete(record, disposition);
   }
 
-  #invoked(record: DeliveryRecord, result: RunResult): RunResult {
+  #onHandlerFinished(record: DeliveryRecord, result: RunResult): RunResult {
     const { scheduler, limiter } = this.#options;
-    if (result !== 'postponed') limiter?.finished(record);
-    return scheduler.invoked(record, result);
+    if (result !== 'postponed') limiter?.onRunFinished(record);
+    return scheduler.onHandlerFinished(record, result);
   }
 
   /** Finishes started producer batches, then calls `stopReceiving`. Resolves when all started deliveries are settled. */
@@ -180,24 +180,24 @@ export class ConsumerLoop {
     this.#batchDrain.end();
     this.#batchDrain = undefined;
     receiver.stop();
-    if (!scheduler.isIdle) limiter?.returnReady();
-    for (const record of scheduler.drain()) void this.#republish(record);
+    if (!scheduler.isIdle) limiter?.returnQueuedToBroker();
+    for (const record of scheduler.drain()) void this.#moveToRetryTopic(record);
     this.wake();
   }
 
   /** Retries the message that blocks `key` with a reset attempt count. @returns false if the key is not blocked. */
-  release(key: MessageKey): boolean {
+  releaseBlockedKey(key: MessageKey): boolean {
     const { blockedKeys } = this.#options.scheduler;
     const wasRunning = blockedKeys.ignoreAbandonedRun(key);
-    const record = blockedKeys.take(key);
+    const record = blockedKeys.takeBlockingRecord(key);
     if (record !== undefined) void this.#resetAttempts(record);
     return wasRunning || record !== undefined;
   }
 
   /** Applies `deadLetter` to the message that blocks `key`. @returns false if the key is not blocked. */
-  skip(key: MessageKey): boolean {
+  skipBlockedMessage(key: MessageKey): boolean {
     const { scheduler, settler } = this.#options;
-    const record = scheduler.blockedKeys.take(key);
+    const record = scheduler.blockedKeys.takeBlockingRecord(key);
     if (record?.blockedBy === undefined) return false;
     void this.#settleInBackground(record, settler.skipBlocked(record, record.blockedBy));
     return true;
@@ -206,7 +206,7 @@ export class ConsumerLoop {
   async #settleInBackground(record: DeliveryRecord, settling: Promise<Disposition>): Promise<void> {
     const { settler, attempts } = this.#options;
     this.#backgroundSettlements++;
-    const disposition = await settling.catch((error: unknown) => settler.internalError(record, error));
+    const disposition = await settling.catch((error: unknown) => settler.retryAfterInternalError(record, error));
     this.#backgroundSettlements--;
     void attempts?.recordEnd(record, disposition);
     this.#complete(record, disposition);
@@ -215,21 +215,21 @@ export class ConsumerLoop {
   async #resetAttempts(record: DeliveryRecord): Promise<void> {
     this.#backgroundSettlements++;
     record.resetAttempts();
-    await this.#options.attempts?.forget(record);
+    await this.#options.attempts?.resetAttempts(record);
     this.#backgroundSettlements--;
     this.#complete(record, POSTPONED);
   }
 
-  async #republish(record: DeliveryRecord): Promise<void> {
+  async #moveToRetryTopic(record: DeliveryRecord): Promise<void> {
     this.#backgroundSettlements++;
-    await this.#options.settler.republish(record);
+    await this.#options.settler.moveToRetryTopic(record);
     this.#backgroundSettlements--;
     this.wake();
   }
 
   /** Leaves a scheduled delivery for the next worker. Its key stays blocked. */
   #leaveUnstarted(record: DeliveryRecord): void {
-    this.#options.scheduler.release(record);
+    this.#options.scheduler.releaseSlot(record);
     this.#complete(record, this.#options.settler.leaveUnacked(record));
   }
 
@@ -239,9 +239,9 @@ export class ConsumerLoop {
       scheduler.complete(record, disposition);
     } catch (error) {
       // A transport threw from an ordered nack.
-      scheduler.complete(record, settler.internalError(record, error));
+      scheduler.complete(record, settler.retryAfterInternalError(record, error));
     }
-    this.#batchDrain?.completed(record, disposition);
+    this.#batchDrain?.onCompleted(record, disposition);
     if (disposition.kind === 'left-unacked' && disposition.fatal !== undefined) {
       onFatal(disposition.fatal);
       this.stopReceiving();

@@ -47,7 +47,9 @@ export function explain(
   options: ExplainOptions = {},
 ): Explanation {
   const internals = internalsOf(target);
-  const { plans, facts } = internals ? { ...internals.startPlan(), facts: internals.facts } : plansOf(target, options);
+  const { plans, facts } = internals
+    ? { ...internals.startPlan(), facts: internals.explanationSettings }
+    : planHandlersToExplain(target, options);
   const handlers = plans.map((plan) => explainHandler(plan, facts));
   return { handlers, text: formatReport(handlers) };
 }
@@ -76,7 +78,7 @@ export const ANY_TRANSPORT: HandlersContext['transport'] & OptionSupport = {
   ]),
 };
 
-function plansOf(handlers: unknown, options: ExplainOptions): PlannedHandlers {
+function planHandlersToExplain(handlers: unknown, options: ExplainOptions): PlannedHandlers {
   const problems = optionProblems(handlers, options);
   if (problems.length > 0) throw new ConfigurationError(problems);
   const { namespace = DEFAULT_NAMESPACE, topics = (name: string) => name, redelivery } = options;

@@ -32,21 +32,22 @@ export interface ExtensionContext {
   readonly fullName: (name: string) => string;
 }
 
-export type ResolverShare = ReturnType<typeof resolverOf>;
+export type SharedResolver = ReturnType<typeof resolverOf>;
 
 /** A runtime and its extensions may be given the same resolver. It closes when the last of them closes its share. */
 export class SharedResolvers {
-  readonly #open: Map<ResolverShare, HandlerResolver | undefined> = new Map();
+  readonly #openResolvers: Map<SharedResolver, HandlerResolver | undefined> = new Map();
 
-  share(given: HandlerResolver | undefined): ResolverShare {
+  share(given: HandlerResolver | undefined): SharedResolver {
     const resolver = resolverOf(given);
-    const share: ResolverShare = {
+    const share: SharedResolver = {
       ...resolver,
       close: async () => {
-        if (this.#open.delete(share) && ![...this.#open.values()].includes(given)) await resolver.close();
+        if (this.#openResolvers.delete(share) && ![...this.#openResolvers.values()].includes(given))
+          await resolver.close();
       },
     };
-    this.#open.set(share, given);
+    this.#openResolvers.set(share, given);
     return share;
   }
 }

@@ -1,13 +1,13 @@
 // Builds the delivery pipeline of one handler: first the state that the stages share, then the stages. A feature that
 // the handler does not use is not constructed.
 import { PrefetchLimiter } from './prefetch-limiter.js';
-import { isClosed } from '../core/base/errors.js';
+import { isClosedError } from '../core/base/errors.js';
 import type { MessageId } from '../core/message/message-id.js';
 import type { Clock } from '../ports/clock.js';
 import { isScalableTopic } from '../core/message/topic-name.js';
 import type { Subscription, Transport } from '../ports/transport.js';
 import type { StallRegistry } from '../system/stall-registry.js';
-import type { PortCalls } from './base/port-calls.js';
+import type { TimedCalls } from './base/port-calls.js';
 import { BatchDrain } from './batch-drain.js';
 import { ConsumerLoop } from './consumer-loop.js';
 import { HandlerLog } from './hooks/handler-log.js';
@@ -16,7 +16,7 @@ import { RunMeter } from './hooks/run-meter.js';
 import type { TelemetryHost } from './hooks/telemetry-host.js';
 import { AckTimeouts } from './invoke/ack-timeouts.js';
 import { AttemptRecorder } from './invoke/attempt-recorder.js';
-import { BusySlots } from './invoke/busy-slots.js';
+import { StuckSlotDetector } from './invoke/busy-slots.js';
 import { HandlerInvoker } from './invoke/handler-invoker.js';
 import { RunTimeouts } from './invoke/run-timeouts.js';
 import type { HandlerPlan } from './plan/handler-plan.js';
@@ -31,7 +31,7 @@ import { Scheduler } from './schedule/scheduler.js';
 import { StalledDeliveries } from './schedule/stalled-deliveries.js';
 import { StartGate } from './schedule/start-gate.js';
 import { DeadLetterPublisher } from './settle/dead-letter-publisher.js';
-import { FollowUps } from './settle/follow-ups.js';
+import { OutgoingMessagePublisher } from './settle/follow-ups.js';
 import { RetryLetterPublisher } from './settle/retry-letter-publisher.js';
 import { SettlementReporter } from './settle/settlement-reporter.js';
 import { Settler } from './settle/settler.js';
@@ -49,7 +49,7 @@ export interface RunnerContext {
   readonly plugins: PluginHost;
   readonly telemetry: TelemetryHost;
   readonly publishers: Publishers;
-  readonly calls: PortCalls;
+  readonly calls: TimedCalls;
   readonly stalls: StallRegistry;
   readonly dependencies: Dependencies;
   readonly fullName: (name: string) => string;
@@ -71,7 +71,7 @@ export interface Pipeline extends SharedState {
 interface SharedState {
   readonly plan: HandlerPlan;
   readonly subscription: Subscription;
-  readonly calls: PortCalls;
+  readonly calls: TimedCalls;
   readonly clock: Clock;
   readonly logger: HandlerLog;
   readonly stalls: SubscriptionStalls;
@@ -86,7 +86,7 @@ interface SharedState {
   readonly stalled: StalledDeliveries;
   readonly gate: StartGate;
   readonly deliveryPause: DeliveryPause | undefined;
-  readonly followUps: FollowUps;
+  readonly followUps: OutgoingMessagePublisher;
   readonly deadLetters: DeadLetterPublisher;
 }
 
@@ -150,7 +150,8 @@ export function createPipeline(plan: HandlerPlan, subscription: Subscription, co
     invoke: invoker.invoke,
     settler,
     meter,
-    attempts: store && new AttemptRecorder({ store, plan, calls, stalls: stalls.attemptStore, clock, logger, gate }),
+    attempts:
+      store && new AttemptRecorder({ store, plan, calls, stalls: stalls.attemptStoreStalls, clock, logger, gate }),
     drainBatches: (deadlineMs) =>
       new BatchDrain({ plan, registry, receiver, scheduler, slots, pauses, clock, logger, wake }, deadlineMs),
     onFatal,
@@ -172,11 +173,18 @@ function createSharedState(
   const pauses = new Pauses(plan.name, logger, {
     pause: () => subscription.pause(),
     resume: () => subscription.resume(),
-    changed: (reason, on) => stalls.pauseChanged(reason, on, outage.down),
+    onReasonChanged: (reason, on) => stalls.pauseChanged(reason, on, outage.downDependencies),
   });
   const names = plan.outage.map(({ dependency }) => dependency);
   const detected = plan.outage.filter(({ errors }) => errors.length > 0).map(({ dependency }) => dependency);
-  const outage: Outage = new Outage({ pauses, dependencies, names, detected, maxInFlight: plan.maxInFlight, wake });
+  const outage: Outage = new Outage({
+    pauses,
+    dependencies,
+    dependencyNames: names,
+    detectableDependencies: detected,
+    maxInFlight: plan.maxInFlight,
+    wake,
+  });
   const orderedNegativeAcks =
     plan.ordering === 'key' ? new OrderedNegativeAcks({ subscription, connections, clock }) : undefined;
   const registry = new DeliveryRegistry({
@@ -212,7 +220,7 @@ function createSharedState(
     slots: new Slots(plan, wake),
     gate: new StartGate(pauses, outage, connections),
     deliveryPause: plan.deliveryPause && new DeliveryPause({ policy: plan.deliveryPause, pauses, clock, wake }),
-    followUps: new FollowUps(plan, { publishers, fullName, clock, calls }),
+    followUps: new OutgoingMessagePublisher(plan, { publishers, fullName, clock, calls }),
     deadLetters: new DeadLetterPublisher({
       plan,
       publishers,
@@ -239,7 +247,7 @@ function createInvoker(
   const services = {
     clock,
     calls,
-    storeStalls: stalls.handlerStore,
+    storeStalls: stalls.handlerStoreStalls,
     logger,
     processName: `${host}:${processId}`,
     random,
@@ -268,7 +276,9 @@ function createInvoker(
       ackTimeoutMs === undefined
         ? undefined
         : new AckTimeouts({ plan, timeoutMs: ackTimeoutMs, registry, clock, random, logger }),
-    busySlots: warnsOfBusySlots ? new BusySlots({ handler: plan.name, limit, clock, logger }) : undefined,
+    stuckSlotDetector: warnsOfBusySlots
+      ? new StuckSlotDetector({ handler: plan.name, concurrencyLimit: limit, clock, logger })
+      : undefined,
     idempotency: (record) => ({
       ...services,
       redact: plan.redact,
@@ -295,7 +305,7 @@ function createSettler(state: SharedState, context: RunnerContext, { limits }: S
     calls,
     telemetry,
     clock,
-    stalled,
+    stalledOutput: stalled,
     limits,
     random: environment.random,
     reporter: new SettlementReporter({ plan, plugins, telemetry, meter, logger, clock, deliveryPause }),
@@ -325,7 +335,7 @@ function transactionsFor({ spec }: HandlerPlan, transport: Transport): Pick<Tran
 }
 
 async function requestRedelivery(
-  calls: PortCalls,
+  calls: TimedCalls,
   subscription: Subscription,
   ids: readonly MessageId[],
 ): Promise<void> {
@@ -333,6 +343,6 @@ async function requestRedelivery(
     await calls.run('asking for redelivery', () => subscription.redeliver(ids));
   } catch (error) {
     // Closing the subscription already causes redelivery.
-    if (!isClosed(error)) throw error;
+    if (!isClosedError(error)) throw error;
   }
 }

@@ -2,7 +2,7 @@
 import { deferred, endsWithin, type Deferred } from '../core/base/waits.js';
 import { ConfigurationError, PulseworkError, toError } from '../core/base/errors.js';
 import { OptionChecker } from '../core/base/options.js';
-import { sourceText } from '../core/message/subscription-spec.js';
+import { describeTopics } from '../core/message/subscription-spec.js';
 import type { Topic } from '../core/message/topic.js';
 import { isScalableTopic } from '../core/message/topic-name.js';
 import { subscribesTo } from '../core/message/topic-pattern.js';
@@ -11,8 +11,8 @@ import type { OutboxHealth, RuntimeControl, StallHealth, SubscriptionHealth } fr
 import type { Subscription } from '../ports/transport.js';
 import { systemGlobalGuard } from '../system/global-guard.js';
 import { StallRegistry } from '../system/stall-registry.js';
-import { SharedResolvers, type ExtensionContext, type ResolverShare, type RuntimeExtension } from './extension.js';
-import { startReport } from './explain/explanation-text.js';
+import { SharedResolvers, type ExtensionContext, type SharedResolver, type RuntimeExtension } from './extension.js';
+import { startupLogFields } from './explain/explanation-text.js';
 import type { HandlerResolver } from './plan/handler-classes.js';
 import { openSubscription } from './receive/joined-subscription.js';
 import { Dependencies } from './schedule/dependencies.js';
@@ -20,7 +20,7 @@ import { warnAboutDestinations } from './plan/destination-warnings.js';
 import { Lifecycle, startFailed, type RuntimeState } from './base/lifecycle.js';
 import { PluginHost } from './hooks/plugin-host.js';
 import { OutboxRelay } from './publish/outbox-relay.js';
-import { PortCalls } from './base/port-calls.js';
+import { TimedCalls } from './base/port-calls.js';
 import { Publishers } from './publish/publishers.js';
 import type { RuntimeOptions } from './plan/runtime-options.js';
 import {
@@ -29,7 +29,7 @@ import {
   type TransactionWork,
 } from './publish/runtime-transactions.js';
 import { Shutdown } from './base/shutdown.js';
-import { planMore, planStart, type StartPlan } from './plan/start-checks.js';
+import { planAdditionalHandlers, planStart, type StartPlan } from './plan/start-checks.js';
 import { StatusReporter } from './status/status-reporter.js';
 import { WorkerActivity } from './status/worker-activity.js';
 import type { SubscriptionHandle } from './subscription-handle.js';
@@ -38,12 +38,12 @@ import { TelemetryHost } from './hooks/telemetry-host.js';
 import { topicPublisher, type TopicPublisher } from './publish/topic-publisher.js';
 import { topologyOf, type TopologyEntry } from './explain/topology.js';
 import { explainHandler } from './explain/explanation.js';
-import type { ExplanationFacts } from './explain/explanation-types.js';
-import { audienceOf } from './plan/audience.js';
+import type { ExplanationSettings } from './explain/explanation-types.js';
+import { createEncodingContext } from './plan/audience.js';
 
 /** A handler that succeeds within this time after its signal aborts is still settled. */
 const ABORT_GRACE_MS = 1_000;
-const EXTENDING = 'starting an extension such as workflows';
+const EXTENSION_START_DESCRIPTION = 'starting an extension such as workflows';
 
 export interface DrainReport {
   /** False if the deadline passed. Interrupted messages are redelivered without using an attempt. */
@@ -55,7 +55,7 @@ export interface DrainReport {
 /** Everything that the workflow engine, the dashboard and the operations may use besides the public API. */
 export interface RuntimeInternals {
   readonly runtime: Runtime;
-  readonly facts: ExplanationFacts;
+  readonly explanationSettings: ExplanationSettings;
   /** Includes the handlers of the extensions that have started. */
   readonly startPlan: () => StartPlan;
   readonly runners: () => readonly SubscriptionRunner[];
@@ -76,7 +76,7 @@ export interface RuntimeInternals {
 }
 
 /** The steps that an application adds to the life of its runtime. */
-export interface ApplicationSteps {
+export interface ApplicationLifecycleHooks {
   /** Runs after validation, before anything is opened. */
   readonly beforeOpen?: () => Promise<void>;
   /** Runs once the runtime can publish. The handlers receive no message until it resolves. */
@@ -109,7 +109,7 @@ export class Runtime {
   }
 
   /** For `startApplication`. @internal */
-  static async startWith(options: RuntimeOptions, steps: ApplicationSteps): Promise<Runtime> {
+  static async startWith(options: RuntimeOptions, steps: ApplicationLifecycleHooks): Promise<Runtime> {
     const runtime = new Runtime(planStart(options), options.resolve, steps);
     await runtime.#whileStarting(() => runtime.#start());
     return runtime;
@@ -120,11 +120,11 @@ export class Runtime {
   /** @internal */
   readonly [INTERNALS]: RuntimeInternals;
   #plan: StartPlan;
-  readonly #steps: ApplicationSteps;
-  readonly #resolver: ResolverShare;
+  readonly #lifecycleHooks: ApplicationLifecycleHooks;
+  readonly #resolver: SharedResolver;
   readonly #lifecycle = new Lifecycle();
   readonly #stalls: StallRegistry;
-  readonly #calls: PortCalls;
+  readonly #calls: TimedCalls;
   readonly #plugins: PluginHost;
   readonly #telemetry: TelemetryHost;
   readonly #publishers: Publishers;
@@ -134,23 +134,23 @@ export class Runtime {
   readonly #extensions: RuntimeExtension[] = [];
   readonly #startingExtensions = new Map<RuntimeExtension, Promise<void>>();
   readonly #relay: OutboxRelay | undefined;
-  readonly #settleClosed: Deferred = deferred();
+  readonly #closedDeferred: Deferred = deferred();
   #activity: WorkerActivity | undefined;
   #status: StatusReporter | undefined;
-  #draining: Promise<DrainReport> | undefined;
+  #drainResult: Promise<DrainReport> | undefined;
   #shutdown: Shutdown | undefined;
   /** Stops waiting for the subscription that is being opened. They open one at a time. */
   #cancelOpen: ((reason: Error) => void) | undefined;
-  #fatal: Error | undefined;
+  #fatalError: Error | undefined;
   #pendingStarts = 0;
 
-  private constructor(plan: StartPlan, resolver: HandlerResolver | undefined, steps: ApplicationSteps) {
+  private constructor(plan: StartPlan, resolver: HandlerResolver | undefined, steps: ApplicationLifecycleHooks) {
     const { clock, callTimeoutMs, logger, transport } = plan.options;
     this.#plan = plan;
-    this.#steps = steps;
+    this.#lifecycleHooks = steps;
     this[INTERNALS] = {
       runtime: this,
-      facts: { recordsAttempts: plan.options.attemptStore !== undefined },
+      explanationSettings: { recordsAttempts: plan.options.attemptStore !== undefined },
       startPlan: () => this.#plan,
       runners: () => this.#runners,
       activity: () => (this.#activity ??= new WorkerActivity(() => this.#runners, clock, plan.fullName)),
@@ -162,13 +162,13 @@ export class Runtime {
     };
     this.#resolver = this[INTERNALS].resolvers.share(resolver);
     this.#stalls = new StallRegistry(clock, logger);
-    this.#calls = new PortCalls(clock, callTimeoutMs, this.#stalls);
+    this.#calls = new TimedCalls(clock, callTimeoutMs, this.#stalls);
     this.#plugins = new PluginHost(plan.plugins, { logger, clock, closeLimitMs: callTimeoutMs });
     this.#telemetry = new TelemetryHost(plan.options.telemetry, logger);
     const parts = { calls: this.#calls, plugins: this.#plugins, telemetry: this.#telemetry };
     const extensionConsumes = (topic: string): boolean =>
       this.#plan.plans.slice(plan.plans.length).some(({ spec }) => subscribesTo(spec, topic));
-    const audience = Object.assign(audienceOf(plan), { extensionConsumes });
+    const audience = Object.assign(createEncodingContext(plan), { extensionConsumes });
     this.#publishers = new Publishers(transport, { ...parts, audience });
     const { outbox, environment } = plan.options;
     const { random } = environment;
@@ -178,7 +178,7 @@ export class Runtime {
       const { fullName } = plan;
       this.#relay = new OutboxRelay({ ...parts, store: outbox.store, transport, clock, logger, random, fullName });
     }
-    this.closed = this.#settleClosed.promise;
+    this.closed = this.#closedDeferred.promise;
     // Awaiting `closed` is optional. The failure is also logged.
     this.closed.catch(() => undefined);
   }
@@ -229,7 +229,7 @@ export class Runtime {
       publishers: this.#publishers,
       clock: this.#plan.options.clock,
       fullName: this.#plan.fullName,
-      requireOpen: () => this.#lifecycle.require('publish()', 'running', 'draining'),
+      requireOpen: () => this.#lifecycle.requireState('publish()', 'running', 'draining'),
     });
   }
 
@@ -248,7 +248,7 @@ export class Runtime {
    * });
    */
   async transaction<T>(work: TransactionWork<T>, options?: RuntimeTransactionOptions): Promise<T> {
-    this.#lifecycle.require('transaction()', 'running', 'draining');
+    this.#lifecycle.requireState('transaction()', 'running', 'draining');
     return this.#transactions.run(work, options);
   }
 
@@ -259,54 +259,55 @@ export class Runtime {
    * @param options.deadlineMs milliseconds, or `Infinity` for no limit. Defaults to `drainDeadlineMs`.
    */
   drain(options: { readonly deadlineMs?: number | undefined } = {}): Promise<DrainReport> {
-    if (this.#draining !== undefined) return this.#draining;
-    this.#lifecycle.require('drain()', 'running');
+    if (this.#drainResult !== undefined) return this.#drainResult;
+    this.#lifecycle.requireState('drain()', 'running');
     const check = new OptionChecker('drain');
     check.options(options, ['deadlineMs']);
     check.durationMs('deadlineMs', options.deadlineMs, { infinite: true });
     check.throwIfAny();
-    this.#lifecycle.move('draining');
+    this.#lifecycle.transitionTo('draining');
     // Set the promise first, in case a plugin calls `drain()` from `onDrain`.
     const report = deferred<DrainReport>();
-    this.#draining = report.promise;
+    this.#drainResult = report.promise;
     this.#drain(options.deadlineMs ?? this.#plan.options.drainDeadlineMs).then(report.resolve, report.reject);
-    return this.#draining;
+    return this.#drainResult;
   }
 
   /** Shuts down and interrupts running handlers at once, even if a drain is in progress. */
   close(): Promise<DrainReport> {
-    if (this.#draining === undefined) return this.drain({ deadlineMs: 0 });
+    if (this.#drainResult === undefined) return this.drain({ deadlineMs: 0 });
     this.#shutdown?.hurry();
-    return this.#draining;
+    return this.#drainResult;
   }
 
   async #start(): Promise<void> {
-    this.#lifecycle.move('starting');
+    this.#lifecycle.transitionTo('starting');
     try {
       const { transport, logger } = this.#plan.options;
-      await this.#steps.beforeOpen?.();
+      await this.#lifecycleHooks.beforeOpen?.();
       transport.observe?.({ logger, stalled: (stall) => this.#status?.stalled(stall) ?? this.#stalls.stalled(stall) });
       this.#openStatusChannel();
       await this.#bindClasses();
       await this.#openAttemptStore();
       await this.#openTables();
       await this.#checkTransactions();
-      for (const plan of this.#plan.plans) this.#runners.push(await this.#open(plan, { isInternal: false }));
+      for (const plan of this.#plan.plans)
+        this.#runners.push(await this.#openSubscriptionRunner(plan, { isInternal: false }));
       if (this.#status !== undefined) await this.#status.commands.ready;
       this.#observeNewRunners();
-      const control = this.#control();
+      const control = this.#createRuntimeControl();
       this.#telemetry.start(control);
       await this.#plugins.start(control);
     } catch (error) {
       const { clock, logger, drainDeadlineMs } = this.#plan.options;
       await this.#closeAll(new Shutdown(clock, logger, drainDeadlineMs));
-      this.#lifecycle.move('failed');
-      this.#settleClosed.reject(toError(error));
+      this.#lifecycle.transitionTo('failed');
+      this.#closedDeferred.reject(toError(error));
       throw error;
     }
-    this.#lifecycle.move('running');
+    this.#lifecycle.transitionTo('running');
     const runners = [...this.#runners];
-    const { beforeDeliveries } = this.#steps;
+    const { beforeDeliveries } = this.#lifecycleHooks;
     if (beforeDeliveries === undefined) for (const runner of runners) runner.start();
     this.#relay?.start();
     this.#status?.enter('running');
@@ -325,7 +326,8 @@ export class Runtime {
     const { options, plans } = this.#plan;
     const { logger, transport } = options;
     logger.info('runtime started', { transport: transport.name, handlers: plans.map(({ name }) => name) });
-    for (const plan of plans) logger.info('handler started', startReport(explainHandler(plan, this[INTERNALS].facts)));
+    for (const plan of plans)
+      logger.info('handler started', startupLogFields(explainHandler(plan, this[INTERNALS].explanationSettings)));
   }
 
   #openStatusChannel(): void {
@@ -352,7 +354,7 @@ export class Runtime {
 
   /** Starts extensions one at a time, so that each is validated against the handlers of the earlier ones. */
   #extend(create: (context: ExtensionContext) => RuntimeExtension): Promise<void> {
-    this.#lifecycle.require(EXTENDING, 'running');
+    this.#lifecycle.requireState(EXTENSION_START_DESCRIPTION, 'running');
     const { options, fullName } = this.#plan;
     const context = { options, publishers: this.#publishers, telemetry: this.#telemetry, fullName };
     const extension = create({
@@ -372,17 +374,17 @@ export class Runtime {
   async #startExtension(extension: RuntimeExtension): Promise<void> {
     const runners: SubscriptionRunner[] = [];
     try {
-      this.#lifecycle.require(EXTENDING, 'running');
-      const { plan, added } = planMore(this.#plan, extension.handlers);
+      this.#lifecycle.requireState(EXTENSION_START_DESCRIPTION, 'running');
+      const { plan, added } = planAdditionalHandlers(this.#plan, extension.handlers);
       for (const each of added) {
-        runners.push(await this.#open(each, { isInternal: true }));
-        this.#lifecycle.require(EXTENDING, 'running');
+        runners.push(await this.#openSubscriptionRunner(each, { isInternal: true }));
+        this.#lifecycle.requireState(EXTENSION_START_DESCRIPTION, 'running');
       }
       this.#plan = plan;
     } catch (error) {
       const { clock, logger } = this.#plan.options;
       await closeHandlers(new Shutdown(clock, logger, Infinity), runners, [extension]);
-      this.#lifecycle.require(EXTENDING, 'running');
+      this.#lifecycle.requireState(EXTENSION_START_DESCRIPTION, 'running');
       throw error;
     }
     // No await from the last state check on: a drain sees either all of the extension or none of it.
@@ -413,7 +415,7 @@ export class Runtime {
       const first = this.#plan.plans.find(
         ({ transactional, spec }) => transactional !== undefined && spec.topics.some(isScalableTopic) === scalable,
       );
-      if (first !== undefined) await this.#transactions.check(first.name, scalable);
+      if (first !== undefined) await this.#transactions.checkSupport(first.name, scalable);
     }
   }
 
@@ -455,9 +457,12 @@ export class Runtime {
       }
   }
 
-  async #open(plan: StartPlan['plans'][number], { isInternal }: { isInternal: boolean }): Promise<SubscriptionRunner> {
+  async #openSubscriptionRunner(
+    plan: StartPlan['plans'][number],
+    { isInternal }: { isInternal: boolean },
+  ): Promise<SubscriptionRunner> {
     const { options, fullName } = this.#plan;
-    const what = `subscription ${JSON.stringify(plan.spec.subscription)} on ${sourceText(plan.spec)}`;
+    const what = `subscription ${JSON.stringify(plan.spec.subscription)} on ${describeTopics(plan.spec)}`;
     let opening: Promise<Subscription> | undefined;
     try {
       // Fails if the client or the broker does not support an output.
@@ -478,7 +483,7 @@ export class Runtime {
       warnAboutDestinations(plan, options);
       return new SubscriptionRunner(plan, subscription, {
         ...shared,
-        onFatal: (error) => this.#stopFor(plan.name, redactedError(error, plan.redact)),
+        onFatal: (error) => this.#stopOnFatalError(plan.name, redactedError(error, plan.redact)),
       });
     } catch (error) {
       // Close a subscription that opens after a timeout or cancellation.
@@ -488,7 +493,7 @@ export class Runtime {
   }
 
   /** The view of the runtime for plugins and telemetry. */
-  #control(): RuntimeControl & Pick<Runtime, typeof INTERNALS> {
+  #createRuntimeControl(): RuntimeControl & Pick<Runtime, typeof INTERNALS> {
     const { clock, logger, transport } = this.#plan.options;
     return {
       [INTERNALS]: this[INTERNALS],
@@ -504,9 +509,9 @@ export class Runtime {
     };
   }
 
-  #stopFor(handler: string, error: Error): void {
+  #stopOnFatalError(handler: string, error: Error): void {
     const message = `handler ${JSON.stringify(handler)} asked to stop: ${error.message}`;
-    this.#fatal ??= new PulseworkError('HANDLER_REQUESTED_STOP', message, { cause: error });
+    this.#fatalError ??= new PulseworkError('HANDLER_REQUESTED_STOP', message, { cause: error });
     this.#plan.options.logger.error('runtime stopping because a handler returned fatal()', { handler, error });
     if (this.#lifecycle.state === 'running') void this.drain();
   }
@@ -525,7 +530,7 @@ export class Runtime {
       ...this.#extensions.map((extension) => extension.drain()),
     ]);
     // Drain the relay last, so that it can still publish messages from the final handlers.
-    const quiet = handled.then(() => Promise.all([this.#transactions.idle(), this.#relay?.drain()]));
+    const quiet = handled.then(() => Promise.all([this.#transactions.whenIdle(), this.#relay?.drain()]));
     const complete = await endsWithin(clock, quiet, Infinity, shutdown.deadline);
     if (!complete) {
       const reason = new PulseworkError(
@@ -536,7 +541,7 @@ export class Runtime {
       await endsWithin(clock, quiet, ABORT_GRACE_MS);
       this.#plugins.warnOfDraining();
     }
-    const stillRunning = this.#runners.filter((runner) => runner.running > 0).map(({ plan }) => plan.name);
+    const stillRunning = this.#runners.filter((runner) => runner.runningCount > 0).map(({ plan }) => plan.name);
     if (stillRunning.length > 0)
       logger.warn('handlers were still running when the runtime closed', { handlers: stillRunning });
     await this.#closeAll(shutdown);
@@ -545,10 +550,10 @@ export class Runtime {
   }
 
   #finish(): void {
-    this.#lifecycle.move(this.#fatal === undefined ? 'closed' : 'failed');
+    this.#lifecycle.transitionTo(this.#fatalError === undefined ? 'closed' : 'failed');
     this.#plan.options.logger.info('runtime closed', { state: this.#lifecycle.state });
-    if (this.#fatal === undefined) this.#settleClosed.resolve();
-    else this.#settleClosed.reject(this.#fatal);
+    if (this.#fatalError === undefined) this.#closedDeferred.resolve();
+    else this.#closedDeferred.reject(this.#fatalError);
   }
 
   /** Closes resources in reverse order of opening. Failures are logged and skipped. */
@@ -570,7 +575,7 @@ export class Runtime {
     if (attemptStore !== undefined) await closePort('attempt store', () => attemptStore.close());
     await closePort('resolver', () => this.#resolver.close());
     await this.#plugins.close(shutdown);
-    const { afterClose } = this.#steps;
+    const { afterClose } = this.#lifecycleHooks;
     if (afterClose !== undefined) await closePort('application', afterClose);
     await shutdown.end();
     for (const extension of [...this.#extensions, ...this.#startingExtensions.keys()]) extension.destroy();

@@ -12,7 +12,7 @@ import type { WaitingRetry } from './state/delivery-registry.js';
 export class SubscriptionRunner {
   readonly plan: HandlerPlan;
   readonly #pipeline: Pipeline;
-  #drained: Promise<void> | undefined;
+  #drainPromise: Promise<void> | undefined;
   #isStarted = false;
   #hasLocalPause = false;
   #hasSharedPause = false;
@@ -56,11 +56,11 @@ export class SubscriptionRunner {
   }
 
   release(key: MessageKey): boolean {
-    return this.#pipeline.loop.release(key);
+    return this.#pipeline.loop.releaseBlockedKey(key);
   }
 
   skip(key: MessageKey): boolean {
-    return this.#pipeline.loop.skip(key);
+    return this.#pipeline.loop.skipBlockedMessage(key);
   }
 
   waitingRetries(): Iterable<WaitingRetry> {
@@ -74,11 +74,11 @@ export class SubscriptionRunner {
   /** The transport's subscription to the source, followed by that to the retry topic, if any. */
   get subscriptions(): readonly Subscription[] {
     const { subscription } = this.#pipeline;
-    return subscription instanceof JoinedSubscription ? subscription.parts : [subscription];
+    return subscription instanceof JoinedSubscription ? subscription.innerSubscriptions : [subscription];
   }
 
   /** Number of deliveries whose handler or settlement is in progress. */
-  get running(): number {
+  get runningCount(): number {
     return this.#pipeline.slots.inProgress;
   }
 
@@ -90,11 +90,11 @@ export class SubscriptionRunner {
     return {
       handler: plan.name,
       subscription: plan.spec.subscription,
-      topics: plan.spec.pattern === undefined ? plan.spec.topics : connections.attached,
-      state: this.#drained === undefined ? working : 'draining',
+      topics: plan.spec.pattern === undefined ? plan.spec.topics : connections.connectedTopics,
+      state: this.#drainPromise === undefined ? working : 'draining',
       reason: degradedBy ?? this.#endReason(),
       pausedBy: pauses.reasons,
-      dependenciesDown: outage.down,
+      dependenciesDown: outage.downDependencies,
       ...counts,
       oldestRunMs: this.#ageMs(registry.oldestRunMs),
       lastDeliveryMs: invoker.lastRunMs,
@@ -107,9 +107,9 @@ export class SubscriptionRunner {
 
   /** Finishes started producer batches and stops receiving. Resolves when all runs and settlements have finished. */
   drain(deadlineMs: number): Promise<void> {
-    this.#drained ??= this.#pipeline.loop.drain(deadlineMs);
+    this.#drainPromise ??= this.#pipeline.loop.drain(deadlineMs);
     this.#pipeline.invoker.flush();
-    return this.#drained;
+    return this.#drainPromise;
   }
 
   /** Aborts the signal of every running handler with `reason`. */
@@ -134,7 +134,7 @@ export class SubscriptionRunner {
     const { pauses, outage, limiter, loop } = this.#pipeline;
     if (this.#hasLocalPause || this.#hasSharedPause) {
       if (pauses.set('operator', true)) outage.releaseProbes();
-      limiter?.activity();
+      limiter?.onActivity();
     } else if (pauses.set('operator', false) && this.#isStarted) loop.wake();
   }
 
@@ -143,10 +143,10 @@ export class SubscriptionRunner {
     if (receiver.hasEnded)
       return 'the transport closed the subscription unexpectedly; restart the worker to resume consuming';
     if (pauses.has('abandoned-runs')) return 'too many timed-out handlers are still running (more than "concurrency")';
-    if (connections.suspended.length > 0)
-      return `the broker of ${connections.suspended.join(', ')} does not support ordered nacks ("orderedNegativeAck: required"), so consumption is suspended; use "best-effort"`;
+    if (connections.suspendedPartitions.length > 0)
+      return `the broker of ${connections.suspendedPartitions.join(', ')} does not support ordered nacks ("orderedNegativeAck: required"), so consumption is suspended; use "best-effort"`;
     if (blocked > 0) return `failed messages that need manual intervention: ${blocked}`;
-    return deadLetters.degraded ?? stalls.reason;
+    return deadLetters.degradedReason ?? stalls.reason;
   }
 
   /** Terminated topics are healthy, but no more messages will arrive. */

@@ -12,13 +12,13 @@ import type { HandlerPlan } from './plan/handler-plan.js';
 import { RECEIVE_RETRY_MS } from './receive/receive-retry.js';
 
 /** A failure that has not recurred within this many retry intervals is over. */
-const EXPIRY_INTERVALS = 3;
+const RETRY_INTERVALS_UNTIL_EXPIRY = 3;
 /** Calls to an idempotency or effect store are retried with their message, at no fixed interval. */
 const HANDLER_STORE_RETRY_MS = 30_000;
 
 /** Full queues pause a healthy worker too. Its runs may be long, so only this long without progress is a stall. */
 const BACKPRESSURE_GRACE_MS = 60_000;
-const BACKPRESSURE: readonly PauseReason[] = ['held-full', 'lane-full'];
+const BACKPRESSURE_REASONS: readonly PauseReason[] = ['held-full', 'lane-full'];
 
 const PAUSE_CAUSES: Readonly<Record<Exclude<PauseReason, 'operator'>, string>> = {
   outage: 'a dependency is down',
@@ -29,10 +29,10 @@ const PAUSE_CAUSES: Readonly<Record<Exclude<PauseReason, 'operator'>, string>> =
 };
 
 export class SubscriptionStalls {
-  readonly attemptStore: OperationStalls;
+  readonly attemptStoreStalls: OperationStalls;
   /** The handler's idempotency or effect store. */
-  readonly handlerStore: OperationStalls;
-  readonly #receiving: OperationStalls;
+  readonly handlerStoreStalls: OperationStalls;
+  readonly #receiveStalls: OperationStalls;
   readonly #plan: HandlerPlan;
   readonly #registry: StallRegistry;
   readonly #scope: Pick<RuntimeStall, 'handler' | 'subscription'>;
@@ -46,10 +46,15 @@ export class SubscriptionStalls {
     this.#registry = stalls;
     this.#scope = { handler: plan.name, subscription: plan.spec.subscription };
     const retried = (kind: RuntimeStall['kind'], intervalMs: number): OperationStalls =>
-      new OperationStalls({ clock, stalls, scope: { ...this.#scope, kind }, expiryMs: EXPIRY_INTERVALS * intervalMs });
-    this.attemptStore = retried('storage', STORE_RETRY_MS);
-    this.handlerStore = retried('storage', HANDLER_STORE_RETRY_MS);
-    this.#receiving = retried('connection', RECEIVE_RETRY_MS);
+      new OperationStalls({
+        clock,
+        stalls,
+        scope: { ...this.#scope, kind },
+        expiryMs: RETRY_INTERVALS_UNTIL_EXPIRY * intervalMs,
+      });
+    this.attemptStoreStalls = retried('storage', STORE_RETRY_MS);
+    this.handlerStoreStalls = retried('storage', HANDLER_STORE_RETRY_MS);
+    this.#receiveStalls = retried('connection', RECEIVE_RETRY_MS);
   }
 
   /** Why the handler is stalled. A pause or a slow call is often the symptom of another stall, which takes precedence. */
@@ -75,7 +80,7 @@ export class SubscriptionStalls {
     if (!paused || reason === 'operator') return;
     const names = reason === 'outage' ? ` (${dependenciesDown.join(', ') || 'the broker or an output topic'})` : '';
     const error = new Error(`the subscription is paused: ${PAUSE_CAUSES[reason]}${names}`);
-    const graceMs = BACKPRESSURE.includes(reason) && !this.#hasDelayed ? BACKPRESSURE_GRACE_MS : undefined;
+    const graceMs = BACKPRESSURE_REASONS.includes(reason) && !this.#hasDelayed ? BACKPRESSURE_GRACE_MS : undefined;
     this.#clearCallbacks.set(reason, this.#registry.stalled({ ...this.#scope, kind: 'paused', error, graceMs }));
   }
 
@@ -83,18 +88,19 @@ export class SubscriptionStalls {
   updateBackpressure(hasProgressed: boolean, hasDelayed: boolean): void {
     if (!hasProgressed && (!hasDelayed || this.#hasDelayed)) return;
     this.#hasDelayed = hasDelayed;
-    for (const reason of BACKPRESSURE) if (this.#clearCallbacks.has(reason)) this.pauseChanged(reason, true, []);
+    for (const reason of BACKPRESSURE_REASONS)
+      if (this.#clearCallbacks.has(reason)) this.pauseChanged(reason, true, []);
   }
 
   receiveFailed(error: Error): void {
-    this.#receiving.failed('receive', error);
+    this.#receiveStalls.failed('receive', error);
   }
 
   close(): void {
     for (const key of this.#clearCallbacks.keys()) this.#clearStall(key);
-    this.attemptStore.close();
-    this.handlerStore.close();
-    this.#receiving.close();
+    this.attemptStoreStalls.close();
+    this.handlerStoreStalls.close();
+    this.#receiveStalls.close();
   }
 
   #clearStall(key: string): void {

@@ -1,13 +1,13 @@
 // Decodes each message by the schema that it was written with, like Java's AUTO_CONSUME.
 import { PulseworkError } from '../core/base/errors.js';
 import { bytesCodec, type Codec, type SchemaBinding } from '../core/message/codec.js';
-import { keyValueParts } from '../core/message/key-value-schema.js';
+import { splitKeyValueSchema } from '../core/message/key-value-schema.js';
 import type { SchemaInfo } from '../core/message/schema-info.js';
 import { jsonFormat } from './json-schema-codec.js';
-import { pairCodec } from './key-value-codec.js';
+import { createKeyValueCodec } from './key-value-codec.js';
 import { losslessJsonCodec } from './lossless-json-codec.js';
 import { PRIMITIVE_CODECS } from './primitive-codecs.js';
-import { perSchema, schemaCodec, type SchemaCodec, type SchemaFormat } from './schema-codec.js';
+import { memoizePerSchema, schemaCodec, type SchemaCodec, type SchemaFormat } from './schema-codec.js';
 import { TIME_CODECS } from './time-codecs.js';
 
 export interface AutoCodec extends Codec {
@@ -31,14 +31,14 @@ const OPTIONAL_FORMATS: Readonly<Record<string, string>> = {
  * const events = topic('events', { codec: autoCodec(avroFormat, protobufFormat) });
  */
 export function autoCodec(...formats: readonly SchemaFormat[]): AutoCodec {
-  const codecFor: AutoCodec['codecFor'] = perSchema((schema) => {
+  const codecFor: AutoCodec['codecFor'] = memoizePerSchema((schema) => {
     for (const format of [...formats, jsonFormat]) {
       const codec = format(schema);
       if (codec !== undefined) return codec;
     }
     if (schema.type === 'key-value') {
-      const { key, value } = keyValueParts(schema);
-      return pairCodec(schema, codecFor(key), codecFor(value));
+      const { key, value } = splitKeyValueSchema(schema);
+      return createKeyValueCodec(schema, codecFor(key), codecFor(value));
     }
     const missing = OPTIONAL_FORMATS[schema.type];
     if (missing !== undefined) throw new PulseworkError('NOT_SUPPORTED', `pass ${missing} to autoCodec()`);
@@ -52,16 +52,16 @@ export function autoCodec(...formats: readonly SchemaFormat[]): AutoCodec {
     encode() {
       throw new TypeError('autoCodec() only reads; publish with a declared codec or with its codecFor(schema)');
     },
-    decode: withoutSchema,
+    decode: decodeWithoutSchema,
     pulsar: {
       schema: undefined,
       needsWriterSchema: true,
-      decoderFor: (writer) => (writer === undefined ? withoutSchema : codecFor(writer).pulsar.decoderFor(writer)),
+      decoderFor: (writer) => (writer === undefined ? decodeWithoutSchema : codecFor(writer).pulsar.decoderFor(writer)),
     },
   };
 }
 
-function withoutSchema(bytes: Uint8Array | null): unknown {
+function decodeWithoutSchema(bytes: Uint8Array | null): unknown {
   try {
     return bytes && losslessJsonCodec.decode(bytes);
   } catch {

@@ -32,7 +32,7 @@ const LONG: avsc.Type = avsc.types.LongType.__with({
 
 /** Items normally take at least one byte. This allows for those that take none, such as empty records. */
 const MAX_EMPTY_ITEMS = 10_000;
-let itemsLeft = 0;
+let remainingItemBudget = 0;
 
 /**
  * A field without bytes that counts the items of the payload being read. avsc trusts the length of an array, so a few
@@ -40,7 +40,8 @@ let itemsLeft = 0;
  */
 class ItemCounter extends avsc.types.LogicalType {
   protected override _fromValue(): null {
-    if (--itemsLeft < 0) throw new RangeError('an array or map declares more items than the payload can hold');
+    if (--remainingItemBudget < 0)
+      throw new RangeError('an array or map declares more items than the payload can hold');
     return null;
   }
 
@@ -90,7 +91,7 @@ export class AvroBinary {
 
   /** Returns avsc's representation; see `avroReader`. */
   decode(bytes: Uint8Array): unknown {
-    itemsLeft = bytes.length + MAX_EMPTY_ITEMS;
+    remainingItemBudget = bytes.length + MAX_EMPTY_ITEMS;
     return this.#type.fromBuffer(asBuffer(this.#offset === 0 ? bytes : bytes.subarray(this.#offset)));
   }
 

@@ -2,12 +2,19 @@
 import { toError } from '../core/base/errors.js';
 import type { AvroType } from '../core/message/avro-schema.js';
 import { memberName, type AvroBinary, type BinaryItem, type BinaryMap } from './avro-binary.js';
-import { UnknownFieldError, definedEntries, inField, isUnchanged, matchItems, unwrapBytes } from './edits.js';
+import {
+  UnknownFieldError,
+  definedEntries,
+  withFieldNameInErrors,
+  isUnchanged,
+  matchItems,
+  unwrapBytes,
+} from './edits.js';
 import { withoutNumberTexts } from './lossless-json-codec.js';
-import { convert, fieldValue, isFields, mapValues, rankBranches, type Fields } from './record-values.js';
+import { convert, fieldValue, isPlainObject, mapValues, rankBranches, type Fields } from './record-values.js';
 
 /** A part of the original, in avsc's representation and as it was shown. */
-interface Original {
+interface OriginalValue {
   readonly stored: unknown;
   readonly shown: unknown;
 }
@@ -18,7 +25,7 @@ export function editAvro(binary: AvroBinary, bytes: Uint8Array, shown: unknown, 
 }
 
 /** @param original undefined for a part that was added. */
-function apply(binary: AvroBinary, original: Original | undefined, edited: unknown, type: AvroType): unknown {
+function apply(binary: AvroBinary, original: OriginalValue | undefined, edited: unknown, type: AvroType): unknown {
   if (original !== undefined && isUnchanged(original.shown, edited)) return original.stored;
   if (type.type === 'union' && edited !== null) return applyToUnion(binary, original, edited, type.branches);
   const container = applyToContainer(binary, original ?? { stored: undefined, shown: {} }, edited, type);
@@ -29,11 +36,13 @@ function apply(binary: AvroBinary, original: Original | undefined, edited: unkno
 }
 
 /** Undefined unless the type is a record, map or array and the value is one too. */
-function applyToContainer(binary: AvroBinary, original: Original, edited: unknown, type: AvroType): unknown {
+function applyToContainer(binary: AvroBinary, original: OriginalValue, edited: unknown, type: AvroType): unknown {
   const shown = original.shown as Fields;
-  const applyToPart = (name: string | number, part: Original, value: unknown, partType: AvroType): unknown =>
-    inField(name, () => apply(binary, part.stored === undefined ? undefined : part, value ?? null, partType));
-  if (type.type === 'record' && isFields(edited)) {
+  const applyToPart = (name: string | number, part: OriginalValue, value: unknown, partType: AvroType): unknown =>
+    withFieldNameInErrors(name, () =>
+      apply(binary, part.stored === undefined ? undefined : part, value ?? null, partType),
+    );
+  if (type.type === 'record' && isPlainObject(edited)) {
     const unknown = definedEntries(edited).find(([key]) => !type.fields.some(({ name }) => name === key));
     if (unknown !== undefined) throw new UnknownFieldError(unknown[0]);
     const stored = (original.stored ?? {}) as Fields;
@@ -43,7 +52,7 @@ function applyToContainer(binary: AvroBinary, original: Original, edited: unknow
     });
     return binary.builder.record(values, type, edited);
   }
-  if (type.type === 'map' && isFields(edited)) {
+  if (type.type === 'map' && isPlainObject(edited)) {
     const stored = new Map((original.stored as BinaryMap | undefined)?.entries.map(({ key, item }) => [key, item]));
     return binary.builder.map?.(
       mapValues(edited, (item, key) =>
@@ -63,7 +72,7 @@ function applyToContainer(binary: AvroBinary, original: Original, edited: unknow
 /** Keeps the stored branch if the edited value fits it. */
 function applyToUnion(
   binary: AvroBinary,
-  original: Original | undefined,
+  original: OriginalValue | undefined,
   edited: unknown,
   branches: readonly AvroType[],
 ): unknown {

@@ -1,8 +1,8 @@
 // Resolves data from the writer's Avro schema to the reader's, as plain objects. As in Java, a union branch or enum symbol
 // that the reader lacks fails only the messages that use it. avsc's own resolver would reject the whole schema.
 import {
-  readingType,
-  writtenField,
+  matchingReaderType,
+  writerFieldIndex,
   type AvroField,
   type AvroRecord,
   type AvroType,
@@ -11,50 +11,50 @@ import { memberName, type AvroBinary, type BinaryItem, type BinaryMap } from './
 import { FieldError, defaultValue, type Fields } from './record-values.js';
 import { scalarOf } from './scalar-values.js';
 
-type Read = (value: unknown) => unknown;
+type ValueReader = (value: unknown) => unknown;
 
 interface FieldReader {
   readonly field: AvroField;
   readonly member: string;
-  readonly read: Read;
+  readonly read: ValueReader;
 }
 
-const unchanged: Read = (value) => value;
+const identityReader: ValueReader = (value) => value;
 
 /** @throws TypeError if no value of the writer's schema can be read. */
 export function avroReader(writer: AvroBinary, reader: AvroType): (bytes: Uint8Array) => unknown {
-  const read = new Resolution(writer).resolve(writer.root, reader);
+  const read = new SchemaResolver(writer).resolve(writer.root, reader);
   return (bytes) => read(writer.decode(bytes));
 }
 
-class Resolution {
+class SchemaResolver {
   readonly #writer: AvroBinary;
-  readonly #records: Map<string, Read> = new Map();
+  readonly #records: Map<string, ValueReader> = new Map();
 
   constructor(writer: AvroBinary) {
     this.#writer = writer;
   }
 
-  resolve(from: AvroType, wanted: AvroType): Read {
+  resolve(from: AvroType, wanted: AvroType): ValueReader {
     if (from.type === 'union') return this.#union(from.branches, wanted);
-    const to = readingType(from, wanted);
+    const to = matchingReaderType(from, wanted);
     if (to === undefined) throw new TypeError(`is written as ${from.name}, which cannot be read as ${wanted.name}`);
     if ('fields' in from && 'fields' in to) return this.#record(from, to);
     if (from.type === 'enum' && to.type === 'enum') return enumReader(from.symbols, to.symbols, to.default);
     if (!('items' in from && 'items' in to)) return scalarReader(from, to);
-    const read = this.#onFirstUse(from.items, to.items);
+    const read = this.#lazyReader(from.items, to.items);
     if (from.type === 'array') return (array) => (array as BinaryItem[]).map(({ item }) => read(item));
     return (map) => Object.fromEntries((map as BinaryMap).entries.map(({ key = '', item }) => [key, read(item)]));
   }
 
   /** Also ends the recursion of a recursive type. */
-  #onFirstUse(from: AvroType, to: AvroType): Read {
-    let read: Read | undefined;
+  #lazyReader(from: AvroType, to: AvroType): ValueReader {
+    let read: ValueReader | undefined;
     return (value) => (read ??= this.resolve(from, to))(value);
   }
 
-  #union(branches: readonly AvroType[], to: AvroType): Read {
-    const readers = branches.map((from) => ({ name: this.#writer.branchName(from), read: this.#onFirstUse(from, to) }));
+  #union(branches: readonly AvroType[], to: AvroType): ValueReader {
+    const readers = branches.map((from) => ({ name: this.#writer.branchName(from), read: this.#lazyReader(from, to) }));
     return (value) => {
       for (const { name, read } of readers) {
         if (value === null ? name === 'null' : name in (value as Fields))
@@ -64,7 +64,7 @@ class Resolution {
     };
   }
 
-  #record(from: AvroRecord, to: AvroRecord): Read {
+  #record(from: AvroRecord, to: AvroRecord): ValueReader {
     const pair = `${from.name} ${to.name}`;
     const read = this.#records.get(pair) ?? recordReader(to.fields.map((field) => this.#field(from, field)));
     this.#records.set(pair, read);
@@ -72,7 +72,7 @@ class Resolution {
   }
 
   #field(from: AvroRecord, field: AvroField): FieldReader {
-    const index = writtenField(from, field);
+    const index = writerFieldIndex(from, field);
     const [written, member] = [from.fields[index], memberName(index)];
     try {
       if (written !== undefined) return { field, member, read: this.resolve(written.type, field.type) };
@@ -84,7 +84,7 @@ class Resolution {
   }
 }
 
-function recordReader(readers: readonly FieldReader[]): Read {
+function recordReader(readers: readonly FieldReader[]): ValueReader {
   return (written) => {
     const record: Fields = {};
     for (const { field, member, read } of readers) {
@@ -99,7 +99,7 @@ function recordReader(readers: readonly FieldReader[]): Read {
   };
 }
 
-function enumReader(written: readonly string[], known: readonly string[], fallback: string | undefined): Read {
+function enumReader(written: readonly string[], known: readonly string[], fallback: string | undefined): ValueReader {
   const symbols = new Map<unknown, string>(written.map((symbol, index) => [memberName(index), symbol]));
   const readable = new Set<unknown>(known);
   return (member) => {
@@ -110,7 +110,7 @@ function enumReader(written: readonly string[], known: readonly string[], fallba
   };
 }
 
-function scalarReader(from: AvroType, to: AvroType): Read {
+function scalarReader(from: AvroType, to: AvroType): ValueReader {
   const { logicalType: written = to.logicalType } = from;
   // Brokers ignore logical types, but microseconds that are read as milliseconds are wrong.
   if (to.logicalType !== undefined && written !== to.logicalType)
@@ -121,7 +121,7 @@ function scalarReader(from: AvroType, to: AvroType): Read {
   // The writer's scale determines the value of a decimal.
   const scaled = from.logicalType === 'decimal' ? from : to;
   if (fromAvro !== undefined) return (value) => fromAvro(value, scaled);
-  if (from.type === to.type) return unchanged;
+  if (from.type === to.type) return identityReader;
   if (to.type === 'float') return (value) => Math.fround(Number(value));
   return to.type === 'string' ? String : Number;
 }

@@ -2,27 +2,29 @@
 import type { StandardJSONSchemaV1 } from '@standard-schema/spec';
 import { isAvroName } from '../core/message/avro-schema.js';
 
-interface Shape {
+interface JsonSchemaNode {
   readonly $ref?: string;
-  readonly $defs?: Readonly<Record<string, Shape>>;
+  readonly $defs?: Readonly<Record<string, JsonSchemaNode>>;
   readonly title?: string;
   readonly type?: string | readonly string[];
-  readonly anyOf?: readonly Shape[];
-  readonly oneOf?: readonly Shape[];
+  readonly anyOf?: readonly JsonSchemaNode[];
+  readonly oneOf?: readonly JsonSchemaNode[];
   readonly enum?: readonly unknown[];
   readonly default?: unknown;
   readonly minimum?: number;
   readonly maximum?: number;
-  readonly items?: Shape;
+  readonly items?: JsonSchemaNode;
   readonly prefixItems?: unknown;
-  readonly properties?: Readonly<Record<string, Shape>>;
+  readonly properties?: Readonly<Record<string, JsonSchemaNode>>;
   readonly required?: readonly string[];
-  readonly additionalProperties?: Shape | boolean;
+  readonly additionalProperties?: JsonSchemaNode | boolean;
   /** Replaces the derived type. */
-  avro?: Derived;
+  avro?: DerivedAvroType;
 }
 
-type Derived = string | { readonly type: string; readonly name?: string; readonly [attribute: string]: unknown };
+type DerivedAvroType =
+  | string
+  | { readonly type: string; readonly name?: string; readonly [attribute: string]: unknown };
 
 interface FieldLocation {
   /** For errors. */
@@ -37,7 +39,7 @@ const SIMPLE_TYPES: Readonly<Record<string, string>> = {
   string: 'string',
   number: 'double',
 };
-const ZOD_TYPES: Readonly<Record<string, Derived>> = {
+const ZOD_TYPES: Readonly<Record<string, DerivedAvroType>> = {
   bigint: 'long',
   date: { type: 'long', logicalType: 'timestamp-millis' },
 };
@@ -45,7 +47,13 @@ const ZOD_TYPES: Readonly<Record<string, Derived>> = {
 /** JSON Schema has no dates or bigints. Other unsupported types become `{}`, which is rejected with the field's name. */
 const ZOD_OPTIONS = {
   unrepresentable: 'any',
-  override({ zodSchema, jsonSchema }: { zodSchema: { _zod: { def: { type: string } } }; jsonSchema: Shape }): void {
+  override({
+    zodSchema,
+    jsonSchema,
+  }: {
+    zodSchema: { _zod: { def: { type: string } } };
+    jsonSchema: JsonSchemaNode;
+  }): void {
     const avro = ZOD_TYPES[zodSchema._zod.def.type];
     if (avro !== undefined) jsonSchema.avro ??= avro;
   },
@@ -58,40 +66,40 @@ export function deriveAvro(validator: unknown, name: string): unknown {
   ] as Partial<StandardJSONSchemaV1.Props>;
   if (jsonSchema === undefined)
     throw new TypeError('this validator does not implement Standard JSON Schema; pass an Avro definition instead');
-  const root: Shape = jsonSchema.input({
+  const root: JsonSchemaNode = jsonSchema.input({
     target: 'draft-2020-12',
     libraryOptions: vendor === 'zod' ? ZOD_OPTIONS : {},
   });
-  const [record, ...others] = new Derivation(root, name).branches(root, { path: 'payload', name });
+  const [record, ...others] = new AvroSchemaDeriver(root, name).branches(root, { path: 'payload', name });
   if (others.length > 0 || kindOf(record ?? '') !== 'record')
     throw new TypeError('the validator must describe an object');
   return record;
 }
 
-class Derivation {
-  readonly #root: Shape;
+class AvroSchemaDeriver {
+  readonly #root: JsonSchemaNode;
   readonly #rootName: string;
   /** The JSON Schema of each named type. */
-  readonly #declared: Map<string, string> = new Map();
-  readonly #names: Map<Shape, string> = new Map();
+  readonly #jsonSchemaByTypeName: Map<string, string> = new Map();
+  readonly #names: Map<JsonSchemaNode, string> = new Map();
 
-  constructor(root: Shape, rootName: string) {
+  constructor(root: JsonSchemaNode, rootName: string) {
     this.#root = root;
     this.#rootName = rootName;
   }
 
   /** Returns several types for a union. */
-  branches(shape: Shape, location: FieldLocation): Derived[] {
+  branches(shape: JsonSchemaNode, location: FieldLocation): DerivedAvroType[] {
     const { $ref, type, avro } = shape;
     if (avro !== undefined) return [avro];
     if ($ref === '#') return this.branches(this.#root, location);
     if ($ref !== undefined) return this.branches(this.#root.$defs?.[$ref.replace('#/$defs/', '')] ?? {}, location);
     const options =
       typeof type === 'object' ? type.map((one) => ({ ...shape, type: one })) : (shape.anyOf ?? shape.oneOf);
-    return options === undefined ? [this.#single(shape, location)] : this.#union(options, location);
+    return options === undefined ? [this.#deriveSingleType(shape, location)] : this.#union(options, location);
   }
 
-  #union(options: readonly Shape[], location: FieldLocation): Derived[] {
+  #union(options: readonly JsonSchemaNode[], location: FieldLocation): DerivedAvroType[] {
     const isNullable = options.filter(({ type }) => type !== 'null').length === 1;
     const all = options.flatMap((option, index) =>
       this.branches(option, isNullable ? location : { ...location, name: `${location.name}${index + 1}` }),
@@ -99,30 +107,30 @@ class Derivation {
     const distinct = [...new Map(all.map((branch) => [JSON.stringify(branch), branch])).values()];
     const kinds = distinct.map((branch) => (typeof branch === 'string' ? branch : (branch.name ?? branch.type)));
     if (new Set(kinds).size < kinds.length)
-      throw inexpressible(location, 'is a union of two types with the same Avro type');
+      throw unsupportedTypeError(location, 'is a union of two types with the same Avro type');
     return distinct;
   }
 
-  #single(shape: Shape, location: FieldLocation): Derived {
+  #deriveSingleType(shape: JsonSchemaNode, location: FieldLocation): DerivedAvroType {
     const { type, enum: symbols, items, minimum = -Infinity, maximum = Infinity } = shape;
     if (symbols?.every(isAvroName) === true)
-      return this.#named(shape, location, (name) => ({ type: 'enum', name, symbols }));
+      return this.#declareNamedType(shape, location, (name) => ({ type: 'enum', name, symbols }));
     if (type === 'integer')
       return minimum >= -(2 ** 31) && maximum < 2 ** 31 ? 'int' : { type: 'long', asNumber: true };
     if (type === 'object') return this.#object(shape, location);
-    if (shape.prefixItems !== undefined) throw inexpressible(location, 'is a tuple');
+    if (shape.prefixItems !== undefined) throw unsupportedTypeError(location, 'is a tuple');
     if (type === 'array') return { type, items: unionOf(this.branches(items ?? {}, location)) };
     const simple = SIMPLE_TYPES[String(type)];
-    if (simple === undefined) throw inexpressible(location, 'has no single JSON type');
+    if (simple === undefined) throw unsupportedTypeError(location, 'has no single JSON type');
     return simple;
   }
 
-  #object(shape: Shape, location: FieldLocation): Derived {
+  #object(shape: JsonSchemaNode, location: FieldLocation): DerivedAvroType {
     const { properties, required = [], additionalProperties: rest = false } = shape;
     if (properties === undefined)
       return { type: 'map', values: unionOf(this.branches(typeof rest === 'object' ? rest : {}, location)) };
-    if (rest !== false) throw inexpressible(location, 'allows undeclared properties');
-    return this.#named(shape, location, (name) => ({
+    if (rest !== false) throw unsupportedTypeError(location, 'allows undeclared properties');
+    return this.#declareNamedType(shape, location, (name) => ({
       type: 'record',
       name,
       fields: Object.entries(properties).map(([field, inner]) =>
@@ -134,8 +142,9 @@ class Derivation {
     }));
   }
 
-  #field(name: string, shape: Shape, isRequired: boolean, location: FieldLocation): object {
-    if (!isAvroName(name)) throw inexpressible(location, 'has a name with characters other than letters, digits and _');
+  #field(name: string, shape: JsonSchemaNode, isRequired: boolean, location: FieldLocation): object {
+    if (!isAvroName(name))
+      throw unsupportedTypeError(location, 'has a name with characters other than letters, digits and _');
     const branches = this.branches(shape, location);
     const others = branches.filter((branch) => branch !== 'null');
     const isNullable = others.length < branches.length;
@@ -147,7 +156,7 @@ class Derivation {
         typeof shape.default === 'object' ||
         shape.anyOf?.some(({ avro }) => avro !== undefined) === true
       )
-        throw inexpressible(location, 'is nullable and has a default that is not a simple value');
+        throw unsupportedTypeError(location, 'is nullable and has a default that is not a simple value');
       return { name, type: [...others, 'null'], default: shape.default };
     }
     // The validator applies other defaults. A generated one would change the schema at every start.
@@ -155,29 +164,34 @@ class Derivation {
   }
 
   /** Avro declares a named type once and then refers to it by name. */
-  #named(shape: Shape, location: FieldLocation, declare: (name: string) => Derived): Derived {
+  #declareNamedType(
+    shape: JsonSchemaNode,
+    location: FieldLocation,
+    declare: (name: string) => DerivedAvroType,
+  ): DerivedAvroType {
     const { title = '' } = shape;
     const titled = title.includes('.') ? title : this.#rootName.replace(/[^.]*$/, () => title);
     const hasTitle = location.name !== this.#rootName && title.split('.').every(isAvroName);
     const name = this.#names.get(shape) ?? (hasTitle ? titled : location.name);
     const content = JSON.stringify([shape.properties, shape.required, shape.enum]);
-    if (this.#declared.get(name) === content) return name;
-    if (this.#declared.has(name)) throw inexpressible(location, `shares the name ${name} with a different type`);
-    this.#declared.set(name, content);
+    if (this.#jsonSchemaByTypeName.get(name) === content) return name;
+    if (this.#jsonSchemaByTypeName.has(name))
+      throw unsupportedTypeError(location, `shares the name ${name} with a different type`);
+    this.#jsonSchemaByTypeName.set(name, content);
     this.#names.set(shape, name);
     return declare(name);
   }
 }
 
-function unionOf(branches: readonly Derived[]): unknown {
+function unionOf(branches: readonly DerivedAvroType[]): unknown {
   return branches.length === 1 ? branches[0] : branches;
 }
 
-function kindOf(type: Derived): string {
+function kindOf(type: DerivedAvroType): string {
   return typeof type === 'string' ? type : type.type;
 }
 
-function inexpressible({ path }: FieldLocation, problem: string): TypeError {
+function unsupportedTypeError({ path }: FieldLocation, problem: string): TypeError {
   return new TypeError(
     `${path} ${problem}, which a Pulsar schema cannot express; change it or pass an Avro definition`,
   );

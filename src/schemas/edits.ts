@@ -1,26 +1,26 @@
 // Compares an edited value with the value that was shown, so that codecs can keep the stored form of all other parts.
 import { NumberText, withoutNumberTexts } from './lossless-json-codec.js';
-import { FieldError, isFields, type Fields } from './record-values.js';
+import { FieldError, isPlainObject, type Fields } from './record-values.js';
 
 /** Ignores the order of keys and the changes of a round trip through JSON, such as a Date that became a string. */
 export function isUnchanged(shown: unknown, edited: unknown): boolean {
-  return canonical(shown) === canonical(edited);
+  return canonicalJson(shown) === canonicalJson(edited);
 }
 
-function canonical(given: unknown): string {
+function canonicalJson(given: unknown): string {
   const value = given instanceof NumberText ? withoutNumberTexts(given) : unwrapBytes(given);
   if (typeof value === 'bigint' || Number.isFinite(value)) return String(value);
   if (typeof value === 'number') return JSON.stringify(String(value));
   if (value instanceof Uint8Array) return JSON.stringify(Buffer.from(value).toString('base64'));
-  if (Array.isArray(value)) return `[${value.map(canonical).join()}]`;
-  if (!isFields(value)) return JSON.stringify(value ?? null);
-  const fields = definedEntries(value).map(([name, field]) => `${JSON.stringify(name)}:${canonical(field)}`);
+  if (Array.isArray(value)) return `[${value.map(canonicalJson).join()}]`;
+  if (!isPlainObject(value)) return JSON.stringify(value ?? null);
+  const fields = definedEntries(value).map(([name, field]) => `${JSON.stringify(name)}:${canonicalJson(field)}`);
   return `{${fields.sort().join()}}`;
 }
 
 /** The commands print bytes as `{ base64 }`. */
 export function unwrapBytes(value: unknown): unknown {
-  const isWrapped = isFields(value) && typeof value['base64'] === 'string' && Object.keys(value).length === 1;
+  const isWrapped = isPlainObject(value) && typeof value['base64'] === 'string' && Object.keys(value).length === 1;
   return isWrapped ? value['base64'] : value;
 }
 
@@ -31,16 +31,16 @@ export function definedEntries(fields: Fields): [string, unknown][] {
 /** For each edited item, the index of an equal shown item, or else of one that it may have been edited from. */
 export function matchItems(shown: readonly unknown[], edited: readonly unknown[]): number[] {
   const unused = new Map<string, number[]>();
-  for (const [index, key] of shown.map(canonical).entries()) {
+  for (const [index, key] of shown.map(canonicalJson).entries()) {
     if (unused.get(key)?.push(index) === undefined) unused.set(key, [index]);
   }
-  const equal = edited.map((item) => unused.get(canonical(item))?.shift());
+  const equal = edited.map((item) => unused.get(canonicalJson(item))?.shift());
   const rest = [...unused.values()].flat().sort((a, b) => a - b);
   return equal.map((index) => index ?? rest.shift() ?? shown.length - 1);
 }
 
 /** Adds the field's name to an error. */
-export function inField<T>(name: string | number, edit: () => T): T {
+export function withFieldNameInErrors<T>(name: string | number, edit: () => T): T {
   try {
     return edit();
   } catch (error) {

@@ -1,10 +1,10 @@
 // Applies an edit to JSON. Unchanged parts are copied as stored, with all their digits and whatever the definition says.
 import type { AvroRecord, AvroType } from '../core/message/avro-schema.js';
 import { textCodec } from '../core/message/codec.js';
-import { UnknownFieldError, definedEntries, inField, isUnchanged, matchItems } from './edits.js';
-import { WRITING, containerType, fittingScalar, memberType } from './json-values.js';
+import { UnknownFieldError, definedEntries, withFieldNameInErrors, isUnchanged, matchItems } from './edits.js';
+import { JSON_WRITER, containerType, firstMatchingScalar, memberType } from './json-values.js';
 import { NumberText, decodeJson, stringifyLossless, withoutNumberTexts } from './lossless-json-codec.js';
-import { convert, fieldValue, isFields, type Fields } from './record-values.js';
+import { convert, fieldValue, isPlainObject, type Fields } from './record-values.js';
 
 interface Definition {
   /** Undefined if nothing describes the value. */
@@ -33,25 +33,25 @@ function apply(
   // An Instant that was copied from the stored JSON may have lost the fraction that marks it as seconds.
   if (stored instanceof NumberText && isUnchanged(stored, edited)) return stored;
   const type = declared && containerType(edited, declared);
-  if (isFields(edited) && (type !== undefined || isFields(stored)))
+  if (isPlainObject(edited) && (type !== undefined || isPlainObject(stored)))
     return applyToObject(stored, shown, edited, { type, addsDefaults });
   if (!Array.isArray(edited) || (type === undefined && !Array.isArray(shown)))
     return writeScalar(stored, edited, declared);
   const [storedItems, shownItems] = [itemsOf(stored), itemsOf(shown)];
   const item = { type: memberType(type, ''), addsDefaults };
   return matchItems(shownItems, edited).map((from, to) =>
-    inField(to, () => apply(storedItems[from], shownItems[from], edited[to], item)),
+    withFieldNameInErrors(to, () => apply(storedItems[from], shownItems[from], edited[to], item)),
   );
 }
 
 function applyToObject(stored: unknown, shown: unknown, edited: Fields, { type, addsDefaults }: Definition): Fields {
   const fields = new Map<string, unknown>();
   for (const [key, part] of definedEntries(edited)) {
-    const [before, definition] = [member(stored, key), { type: memberType(type, key), addsDefaults }];
+    const [before, definition] = [ownProperty(stored, key), { type: memberType(type, key), addsDefaults }];
     if (type === undefined || before !== undefined || definition.type !== undefined)
       fields.set(
         key,
-        inField(key, () => apply(before, member(shown, key), part, definition)),
+        withFieldNameInErrors(key, () => apply(before, ownProperty(shown, key), part, definition)),
       );
     else if (part !== null) throw new UnknownFieldError(key);
   }
@@ -64,9 +64,9 @@ function completeRecord(fields: Map<string, unknown>, stored: unknown, type: Avr
   for (const field of type.fields) {
     const { name, aliases, omitNull } = field;
     if (omitNull && fields.get(name) === null) fields.delete(name);
-    const wasMissing = isFields(stored) && member(stored, name) === undefined;
+    const wasMissing = isPlainObject(stored) && ownProperty(stored, name) === undefined;
     if ([name, ...aliases].some((key) => fields.has(key)) || (wasMissing && !addsDefaults)) continue;
-    const value = inField(name, () => convert(fieldValue({}, field), field.type, WRITING));
+    const value = withFieldNameInErrors(name, () => convert(fieldValue({}, field), field.type, JSON_WRITER));
     if (addsDefaults && (value !== null || !omitNull)) fields.set(name, value);
   }
 }
@@ -75,16 +75,16 @@ function completeRecord(fields: Map<string, unknown>, stored: unknown, type: Avr
 function writeScalar(stored: unknown, edited: unknown, type: AvroType | undefined): unknown {
   if (type === undefined) return edited;
   const hasStored = stored !== undefined && stored !== null;
-  if (hasStored && (containerType(stored, type) ?? fittingScalar(stored, type)) === undefined) return edited;
+  if (hasStored && (containerType(stored, type) ?? firstMatchingScalar(stored, type)) === undefined) return edited;
   // Decimals are shown as digits in a string, so an edited string is never Kafka Connect's base64.
-  const asRead = typeof edited === 'string' ? undefined : fittingScalar(edited, type);
-  return convert(asRead?.value ?? withoutNumberTexts(edited), type, WRITING);
+  const asRead = typeof edited === 'string' ? undefined : firstMatchingScalar(edited, type);
+  return convert(asRead?.value ?? withoutNumberTexts(edited), type, JSON_WRITER);
 }
 
 function itemsOf(list: unknown): readonly unknown[] {
   return Array.isArray(list) ? list : [];
 }
 
-function member(object: unknown, key: string): unknown {
-  return isFields(object) && Object.hasOwn(object, key) ? object[key] : undefined;
+function ownProperty(object: unknown, key: string): unknown {
+  return isPlainObject(object) && Object.hasOwn(object, key) ? object[key] : undefined;
 }

@@ -4,7 +4,7 @@ import type { AvroType } from '../core/message/avro-schema.js';
 import { textCodec } from '../core/message/codec.js';
 import type { SchemaInfo } from '../core/message/schema-info.js';
 import { editJson } from './json-edit.js';
-import { READING, WRITING, WRITING_AS_GIVEN, readAsWritten, type Conversions } from './json-values.js';
+import { JSON_READER, JSON_WRITER, VERBATIM_JSON_WRITER, readAsWritten, type Conversions } from './json-values.js';
 import { decodeJson, stringifyLossless } from './lossless-json-codec.js';
 import { declaredSchema, registeredSchema, type AvroDefinition, type DeriveOptions } from './record-schema.js';
 import { convert, type ValueBuilder } from './record-values.js';
@@ -23,10 +23,10 @@ export function jsonSchemaCodec<S extends StandardJSONSchemaV1>(
 export function jsonSchemaCodec<T = unknown>(definition: AvroDefinition): SchemaCodec<T>;
 export function jsonSchemaCodec(source: unknown, options?: DeriveOptions): SchemaCodec {
   const { schema, root } = declaredSchema('json', source, options);
-  const keepsFractions = needsDigits(schema);
+  const keepsFractions = needsLosslessNumbers(schema);
   return schemaCodec(schema, {
-    encode: (value) => encodeJson(value, root, WRITING),
-    decode: (bytes) => convert(decodeJson(bytes, keepsFractions), root, READING),
+    encode: (value) => encodeJson(value, root, JSON_WRITER),
+    decode: (bytes) => convert(decodeJson(bytes, keepsFractions), root, JSON_READER),
     edit: (bytes, shown, edited) => editJson(bytes, shown, edited, { type: root, addsDefaults: true }),
   });
 }
@@ -40,15 +40,15 @@ export const storedJsonFormat: SchemaFormat = (schema) => registeredCodec(schema
 function registeredCodec(schema: SchemaInfo, conversions: Conversions): SchemaCodec | undefined {
   if (schema.type !== 'json') return undefined;
   const { root } = registeredSchema(schema);
-  const keepsFractions = needsDigits(schema) || 'long';
+  const keepsFractions = needsLosslessNumbers(schema) || 'long';
   return schemaCodec(schema, {
-    encode: (value) => encodeJson(value, root, WRITING_AS_GIVEN),
+    encode: (value) => encodeJson(value, root, VERBATIM_JSON_WRITER),
     decode: (bytes) => readAsWritten(decodeJson(bytes, keepsFractions), root, conversions),
     edit: (bytes, shown, edited) => editJson(bytes, shown, edited, { type: root, addsDefaults: false }),
   });
 }
 
-function needsDigits({ definition }: SchemaInfo): boolean {
+function needsLosslessNumbers({ definition }: SchemaInfo): boolean {
   return /"logicalType"|BigDecimal/.test(definition);
 }
 

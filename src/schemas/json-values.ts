@@ -4,7 +4,7 @@ import { NumberText, parseLossless, stringifyLossless, withoutNumberTexts } from
 import {
   defaultValue,
   fromAvro,
-  isFields,
+  isPlainObject,
   plainRecord,
   rankBranches,
   toAvro,
@@ -19,7 +19,7 @@ export function isOpaque(type: AvroType): boolean {
   return type.logicalType !== undefined && /^(time-|local-timestamp-|timestamp-(?!millis))/.test(type.logicalType);
 }
 
-export const WRITING: ValueBuilder = {
+export const JSON_WRITER: ValueBuilder = {
   isOpaque,
   record: plainRecord,
   scalar(value, type) {
@@ -34,15 +34,15 @@ export const WRITING: ValueBuilder = {
 };
 
 /** A registered schema declares an optional field as nullable, but its consumers may reject null. */
-export const WRITING_AS_GIVEN: ValueBuilder = {
-  ...WRITING,
+export const VERBATIM_JSON_WRITER: ValueBuilder = {
+  ...JSON_WRITER,
   record(values, type, given) {
     const fields = Object.entries(plainRecord(values, type));
     return Object.fromEntries(fields.filter(([name, value]) => value !== null || given[name] === null));
   },
 };
 
-export const READING: ValueBuilder = {
+export const JSON_READER: ValueBuilder = {
   isOpaque,
   record: plainRecord,
   scalar(value, type) {
@@ -93,7 +93,7 @@ export function readAsWritten(value: unknown, declared: AvroType | undefined, co
   if (value === null || declared === undefined) return withoutNumberTexts(value);
   const type = containerType(value, declared);
   if (type === undefined) {
-    const scalar = fittingScalar(value, declared);
+    const scalar = firstMatchingScalar(value, declared);
     const isConverted = scalar !== undefined && (conversions === 'all' || scalar.type.logicalType !== undefined);
     return isConverted ? scalar.value : withoutNumberTexts(value);
   }
@@ -117,7 +117,7 @@ function readObject(value: Fields, type: AvroType, conversions: Conversions): Fi
 
 /** The record, map or array type that describes the value, if any. */
 export function containerType(value: unknown, declared: AvroType): AvroType | undefined {
-  if (!Array.isArray(value) && !isFields(value)) return undefined;
+  if (!Array.isArray(value) && !isPlainObject(value)) return undefined;
   const kinds = Array.isArray(value) ? ['array'] : ['record', 'map'];
   return rankBranches(value, branchesOf(declared)).find((type) => kinds.includes(type.type) && !isOpaque(type));
 }
@@ -128,9 +128,12 @@ export function memberType(container: AvroType | undefined, key: string): AvroTy
 }
 
 /** The first scalar branch that reads the value without changing it, and the result. */
-export function fittingScalar(value: unknown, declared: AvroType): { type: AvroType; value: unknown } | undefined {
+export function firstMatchingScalar(
+  value: unknown,
+  declared: AvroType,
+): { type: AvroType; value: unknown } | undefined {
   for (const type of rankBranches(value, branchesOf(declared))) {
-    if ('fields' in type || 'items' in type || isOpaque(type) || wouldChange(value, type)) continue;
+    if ('fields' in type || 'items' in type || isOpaque(type) || wouldCoerce(value, type)) continue;
     const converted = scalarOf(type).toAvro(fromJava(value, type), type);
     if (converted !== undefined) return { type, value: fromAvro(converted, type) };
   }
@@ -138,7 +141,7 @@ export function fittingScalar(value: unknown, declared: AvroType): { type: AvroT
 }
 
 /** The cases in which a typed codec converts a value of another kind. */
-function wouldChange(value: unknown, type: AvroType): boolean {
+function wouldCoerce(value: unknown, type: AvroType): boolean {
   if (type.type === 'enum') return !type.symbols.includes(value as string);
   if (typeof value === 'bigint' && (type.type === 'float' || type.type === 'double'))
     return BigInt(Number(value)) !== value;

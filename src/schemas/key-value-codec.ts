@@ -1,12 +1,17 @@
 // The codec for Pulsar's KEY_VALUE schema.
 import { OptionChecker } from '../core/base/options.js';
 import type { Codec, SchemaDecoder } from '../core/message/codec.js';
-import { joinPair, keyValueParts, keyValueSchema, splitPair } from '../core/message/key-value-schema.js';
+import {
+  encodeKeyValuePair,
+  splitKeyValueSchema,
+  keyValueSchema,
+  decodeKeyValuePair,
+} from '../core/message/key-value-schema.js';
 import type { MessageKey } from '../core/message/message.js';
 import type { SchemaInfo } from '../core/message/schema-info.js';
-import { UnknownFieldError, inField, isUnchanged } from './edits.js';
-import { isFields } from './record-values.js';
-import { perSchema, requireType, type SchemaCodec } from './schema-codec.js';
+import { UnknownFieldError, withFieldNameInErrors, isUnchanged } from './edits.js';
+import { isPlainObject } from './record-values.js';
+import { memoizePerSchema, requireType, type SchemaCodec } from './schema-codec.js';
 
 /** Pulsar allows null on both sides. A null value usually marks a deleted row. */
 export interface KeyValue<K, V> {
@@ -38,22 +43,26 @@ export function keyValueCodec<K, V>(
   check.oneOf('encoding', options.encoding, ['inline', 'separated']);
   check.throwIfAny();
   const isSeparated = options.encoding === 'separated';
-  return pairCodec(keyValueSchema({ key: schemaOf(key), value: schemaOf(value), isSeparated }), key, value);
+  return createKeyValueCodec(keyValueSchema({ key: schemaOf(key), value: schemaOf(value), isSeparated }), key, value);
 }
 
-export function pairCodec<K, V>(schema: SchemaInfo, key: Codec<K>, value: Codec<V>): SchemaCodec<KeyValue<K, V>> {
-  const decoderFor = perSchema((writer): SchemaDecoder<KeyValue<K, V>> => {
+export function createKeyValueCodec<K, V>(
+  schema: SchemaInfo,
+  key: Codec<K>,
+  value: Codec<V>,
+): SchemaCodec<KeyValue<K, V>> {
+  const decoderFor = memoizePerSchema((writer): SchemaDecoder<KeyValue<K, V>> => {
     requireType(writer, 'key-value');
-    const parts = keyValueParts(writer);
+    const parts = splitKeyValueSchema(writer);
     const [readKey, readValue] = [decoderOf(key, parts.key), decoderOf(value, parts.value)];
     return (payload, messageKey) => {
       if (parts.isSeparated) return { key: readKey(keyBytesOf(messageKey)), value: readValue(payload) };
       if (payload === null) return null;
-      const [keyBytes, valueBytes] = splitPair(payload);
+      const [keyBytes, valueBytes] = decodeKeyValuePair(payload);
       return { key: readKey(keyBytes), value: readValue(valueBytes) };
     };
   });
-  const { isSeparated } = keyValueParts(schema);
+  const { isSeparated } = splitKeyValueSchema(schema);
   const encodeWithKey = (pair: KeyValue<K, V>) => ({
     key: encodePart(key, pair.key) ?? undefined,
     payload: encodePart(value, pair.value),
@@ -61,17 +70,19 @@ export function pairCodec<K, V>(schema: SchemaInfo, key: Codec<K>, value: Codec<
   return {
     name: 'key-value',
     encode: (pair) =>
-      isSeparated ? value.encode(pair.value as V) : joinPair(encodePart(key, pair.key), encodePart(value, pair.value)),
+      isSeparated
+        ? value.encode(pair.value as V)
+        : encodeKeyValuePair(encodePart(key, pair.key), encodePart(value, pair.value)),
     decode: (bytes) => decoderFor(schema)(bytes) as KeyValue<K, V>,
     edit({ payload, key: messageKey }, shown, edited) {
-      if (!isFields(edited)) throw new TypeError('must be an object with a key and a value');
+      if (!isPlainObject(edited)) throw new TypeError('must be an object with a key and a value');
       for (const name of Object.keys(edited)) if (name !== 'key' && name !== 'value') throw new UnknownFieldError(name);
       const before = (shown ?? {}) as Partial<KeyValue<K, V>>;
       const [keyBytes, valueBytes] =
-        isSeparated || payload === null ? [keyBytesOf(messageKey), payload] : splitPair(payload);
-      const newKey = inField('key', () => editPart(key, keyBytes, before.key, edited['key']));
-      const newValue = inField('value', () => editPart(value, valueBytes, before.value, edited['value']));
-      if (!isSeparated) return { payload: joinPair(newKey, newValue) };
+        isSeparated || payload === null ? [keyBytesOf(messageKey), payload] : decodeKeyValuePair(payload);
+      const newKey = withFieldNameInErrors('key', () => editPart(key, keyBytes, before.key, edited['key']));
+      const newValue = withFieldNameInErrors('value', () => editPart(value, valueBytes, before.value, edited['value']));
+      if (!isSeparated) return { payload: encodeKeyValuePair(newKey, newValue) };
       return { key: newKey === keyBytes ? messageKey : (newKey ?? undefined), payload: newValue };
     },
     pulsar: {

@@ -22,8 +22,8 @@ export class NumberText {
   readonly [Symbol.toStringTag]: string = 'NumberText';
 }
 
-const LONG_DIGITS = /\d{16}/;
-const LONG_FRACTION = /[\d.]{17}/;
+const LONG_INTEGER_PATTERN = /\d{16}/;
+const LONG_FRACTION_PATTERN = /[\d.]{17}/;
 const decoder = new TextDecoder();
 
 /** @param keepsFractions whether to return a NumberText for each number that is not written as an integer. With `long`, only if the text may hold a number that a double would round. */
@@ -31,8 +31,8 @@ export function decodeJson(bytes: Uint8Array, keepsFractions: boolean | 'long'):
   // The native parser is several times faster, and its errors are already free of payload text.
   const value = jsonCodec.decode(bytes);
   const text = decoder.decode(bytes);
-  const keeps = keepsFractions === 'long' ? LONG_FRACTION.test(text) : keepsFractions;
-  return keeps || LONG_DIGITS.test(text) ? parseLossless(text, keeps) : value;
+  const keeps = keepsFractions === 'long' ? LONG_FRACTION_PATTERN.test(text) : keepsFractions;
+  return keeps || LONG_INTEGER_PATTERN.test(text) ? parseLossless(text, keeps) : value;
 }
 
 export function parseLossless(text: string, keepsFractions = false): unknown {

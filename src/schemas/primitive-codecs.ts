@@ -3,7 +3,7 @@ import { textCodec } from '../core/message/codec.js';
 import { schemaCodec, type SchemaCodec } from './schema-codec.js';
 import { asBuffer, toLong } from './scalar-values.js';
 
-function fixedSize<T>(
+function fixedSizeCodec<T>(
   type: string,
   size: number,
   read: (bytes: Buffer) => T,
@@ -25,8 +25,8 @@ function fixedSize<T>(
   );
 }
 
-function integer(size: number): SchemaCodec<number> {
-  return fixedSize(
+function integerCodec(size: number): SchemaCodec<number> {
+  return fixedSizeCodec(
     `int${size * 8}`,
     size,
     (bytes) => bytes.readIntBE(0, size),
@@ -37,20 +37,20 @@ function integer(size: number): SchemaCodec<number> {
 /** UTF-8 text with Pulsar's STRING schema. `textCodec` writes the same bytes without a schema. */
 export const stringCodec: SchemaCodec<string> = schemaCodec({ type: 'string', definition: '' }, textCodec);
 /** Java's `Schema.BOOL`. */
-export const booleanCodec: SchemaCodec<boolean> = fixedSize(
+export const booleanCodec: SchemaCodec<boolean> = fixedSizeCodec(
   'boolean',
   1,
   (bytes) => bytes[0] !== 0,
   (bytes, value) => typeof value === 'boolean' && bytes.writeInt8(Number(value)),
 );
 /** Java's `Schema.INT8`. */
-export const int8Codec: SchemaCodec<number> = integer(1);
+export const int8Codec: SchemaCodec<number> = integerCodec(1);
 /** Java's `Schema.INT16`. */
-export const int16Codec: SchemaCodec<number> = integer(2);
+export const int16Codec: SchemaCodec<number> = integerCodec(2);
 /** Java's `Schema.INT32`. */
-export const int32Codec: SchemaCodec<number> = integer(4);
+export const int32Codec: SchemaCodec<number> = integerCodec(4);
 /** Java's `Schema.INT64`. */
-export const int64Codec: SchemaCodec<bigint> = fixedSize(
+export const int64Codec: SchemaCodec<bigint> = fixedSizeCodec(
   'int64',
   8,
   (bytes) => bytes.readBigInt64BE(),
@@ -60,14 +60,14 @@ export const int64Codec: SchemaCodec<bigint> = fixedSize(
   },
 );
 /** Java's `Schema.FLOAT`. */
-export const floatCodec: SchemaCodec<number> = fixedSize(
+export const floatCodec: SchemaCodec<number> = fixedSizeCodec(
   'float',
   4,
   (bytes) => bytes.readFloatBE(),
   (bytes, value) => typeof value === 'number' && bytes.writeFloatBE(value),
 );
 /** Java's `Schema.DOUBLE`. */
-export const doubleCodec: SchemaCodec<number> = fixedSize(
+export const doubleCodec: SchemaCodec<number> = fixedSizeCodec(
   'double',
   8,
   (bytes) => bytes.readDoubleBE(),

@@ -10,9 +10,9 @@ import {
 } from '@bufbuild/protobuf';
 import { isReflectList, isReflectMap, isReflectMessage, reflect } from '@bufbuild/protobuf/reflect';
 import { FeatureSet_FieldPresence, type DescriptorProto, type FieldDescriptorProto } from '@bufbuild/protobuf/wkt';
-import { inField, isUnchanged, matchItems } from './edits.js';
+import { withFieldNameInErrors, isUnchanged, matchItems } from './edits.js';
 import { withoutNumberTexts } from './lossless-json-codec.js';
-import { isFields } from './record-values.js';
+import { isPlainObject } from './record-values.js';
 
 /** The descriptors in generated Java, Python and C++ code omit every JSON name that follows from the field's name. */
 export function addJsonNames(fields: readonly FieldDescriptorProto[], messages: readonly DescriptorProto[]): void {
@@ -64,7 +64,7 @@ export function editMessage(
 ): Message {
   if (isUnchanged(shown, edited)) return stored;
   // The JSON objects of these three types do not consist of their fields.
-  if (!isFields(shown) || !isFields(edited) || /^google\.protobuf\.(Any|Struct|Value)$/.test(type.typeName))
+  if (!isPlainObject(shown) || !isPlainObject(edited) || /^google\.protobuf\.(Any|Struct|Value)$/.test(type.typeName))
     return parseMessage(type, edited, registry);
   const before = reflect(type, stored);
   const isReused = (field: DescField): boolean => {
@@ -88,7 +88,7 @@ export function editMessage(
         : parseMessage(itemType, editedItem, registry);
       return reflect(itemType, result);
     };
-    inField(field.jsonName, () => {
+    withFieldNameInErrors(field.jsonName, () => {
       if (isUnchanged(was, is)) after.set(field, value);
       else if (field.fieldKind !== 'list' || !isReflectList(value)) after.set(field, edit(value, was, is));
       else {

@@ -76,10 +76,12 @@ const EXACT_TYPES: Readonly<Record<string, readonly string[]>> = {
 
 /** The branches other than null, starting with the one that changes the value least. */
 export function rankBranches(value: unknown, branches: readonly AvroType[]): AvroType[] {
-  return branches.filter(({ type }) => type !== 'null').sort((a, b) => distance(value, a) - distance(value, b));
+  return branches
+    .filter(({ type }) => type !== 'null')
+    .sort((a, b) => conversionCost(value, a) - conversionCost(value, b));
 }
 
-function distance(value: unknown, type: AvroType): number {
+function conversionCost(value: unknown, type: AvroType): number {
   if (type.type === 'record' && typeof value === 'object' && value !== null)
     return Object.keys(value).filter((key) => !type.fields.some(({ name }) => name === key)).length;
   // JSON numbers can also be read as strings, but any numeric branch is better.
@@ -87,12 +89,12 @@ function distance(value: unknown, type: AvroType): number {
   return EXACT_TYPES[value instanceof NumberText ? 'number' : typeof value]?.includes(type.type) === true ? 0 : 0.5;
 }
 
-export function isFields(value: unknown): value is Fields {
+export function isPlainObject(value: unknown): value is Fields {
   return Object.prototype.toString.call(value) === '[object Object]';
 }
 
 function asFields(value: unknown): Fields {
-  if (!isFields(value)) throw new TypeError('must be a plain object');
+  if (!isPlainObject(value)) throw new TypeError('must be a plain object');
   return value;
 }
 

@@ -106,7 +106,7 @@ function toDecimal(value: unknown, type: AvroType): Buffer | undefined {
   const parts = isNumeric ? /^(-?)(\d+)(?:\.(\d+))?(?:e([+-]?\d{1,3}))?$/i.exec(String(value)) : null;
   if (parts === null) return undefined;
   const [, sign, whole, fraction, exponent] = parts;
-  const magnitude = shifted(`${whole}`, fraction, scale + Number(exponent ?? 0));
+  const magnitude = shiftDecimalPoint(`${whole}`, fraction, scale + Number(exponent ?? 0));
   if (magnitude === undefined || String(magnitude).length > precision) return undefined;
   const unscaled = sign === '-' ? -magnitude : magnitude;
   // Java writes the shortest form, and a key must have the same bytes to reach the same partition.
@@ -122,7 +122,7 @@ function toDecimal(value: unknown, type: AvroType): Buffer | undefined {
 }
 
 /** Moves the decimal point to the right. Returns undefined if a fraction remains. */
-function shifted(whole: string, fraction: string | undefined, places: number): bigint | undefined {
+function shiftDecimalPoint(whole: string, fraction: string | undefined, places: number): bigint | undefined {
   const digits = BigInt(whole + (fraction ?? ''));
   const shift = places - (fraction?.length ?? 0);
   const factor = 10n ** BigInt(Math.abs(shift));

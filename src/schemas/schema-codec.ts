@@ -27,7 +27,7 @@ interface Serializer<T> extends Pick<Codec<T>, 'encode' | 'decode'> {
 const MAX_CACHED_SCHEMAS = 1_000;
 
 export function schemaCodec<T>(schema: SchemaInfo, { encode, decode, resolve, edit }: Serializer<T>): SchemaCodec<T> {
-  const decoderFor = perSchema((writer): SchemaDecoder<T> => {
+  const decoderFor = memoizePerSchema((writer): SchemaDecoder<T> => {
     requireType(writer, schema.type);
     const read = resolve?.(writer) ?? decode;
     return (payload) => (payload === null ? null : read(payload));
@@ -48,7 +48,7 @@ export function requireType(writer: SchemaInfo, type: string): void {
 }
 
 /** Caches the result for each schema. */
-export function perSchema<T>(create: (schema: SchemaInfo) => T): (schema: SchemaInfo) => T {
+export function memoizePerSchema<T>(create: (schema: SchemaInfo) => T): (schema: SchemaInfo) => T {
   const byObject = new WeakMap<SchemaInfo, T>();
   const byContent = new Map<string, T>();
   return (schema) => {

@@ -2,10 +2,10 @@
 import { asBuffer, fitsDate, toTimestamp } from './scalar-values.js';
 import { schemaCodec, type SchemaCodec } from './schema-codec.js';
 
-const NANOS = 1_000_000_000n;
-const DAY_NANOS = 86_400n * NANOS;
+const NANOS_PER_SECOND = 1_000_000_000n;
+const NANOS_PER_DAY = 86_400n * NANOS_PER_SECOND;
 
-interface Layout {
+interface TimeEncoding {
   readonly size: number;
   /** Returns nanoseconds since the epoch. */
   read(bytes: Buffer): bigint;
@@ -14,31 +14,31 @@ interface Layout {
   readonly missing?: readonly [string, string];
 }
 
-const MILLISECONDS: Layout = {
+const EPOCH_MILLIS_ENCODING: TimeEncoding = {
   size: 8,
   read: (bytes) => bytes.readBigInt64BE() * 1_000_000n,
-  write: (bytes, nanos) => bytes.writeBigInt64BE(divide(nanos, 1_000_000n)[0]),
+  write: (bytes, nanos) => bytes.writeBigInt64BE(floorDivide(nanos, 1_000_000n)[0]),
 };
 
 /** Instants and local times are strings, because a Date would drop their nanoseconds or add a time zone. */
-const LAYOUTS: Readonly<Record<string, Layout>> = {
-  date: MILLISECONDS,
-  time: MILLISECONDS,
-  timestamp: MILLISECONDS,
+const TIME_ENCODINGS: Readonly<Record<string, TimeEncoding>> = {
+  date: EPOCH_MILLIS_ENCODING,
+  time: EPOCH_MILLIS_ENCODING,
+  timestamp: EPOCH_MILLIS_ENCODING,
   instant: {
     size: 12,
     missing: ['', ''],
-    read: (bytes) => bytes.readBigInt64BE() * NANOS + BigInt(bytes.readInt32BE(8)),
+    read: (bytes) => bytes.readBigInt64BE() * NANOS_PER_SECOND + BigInt(bytes.readInt32BE(8)),
     write(bytes, nanos) {
-      const [seconds, rest] = divide(nanos, NANOS);
+      const [seconds, rest] = floorDivide(nanos, NANOS_PER_SECOND);
       bytes.writeInt32BE(Number(rest), bytes.writeBigInt64BE(seconds));
     },
   },
   'local-date': {
     size: 8,
     missing: ['', 'T00:00:00Z'],
-    read: (bytes) => bytes.readBigInt64BE() * DAY_NANOS,
-    write: (bytes, nanos) => bytes.writeBigInt64BE(nanos / DAY_NANOS),
+    read: (bytes) => bytes.readBigInt64BE() * NANOS_PER_DAY,
+    write: (bytes, nanos) => bytes.writeBigInt64BE(nanos / NANOS_PER_DAY),
   },
   'local-time': {
     size: 8,
@@ -49,15 +49,15 @@ const LAYOUTS: Readonly<Record<string, Layout>> = {
   'local-date-time': {
     size: 16,
     missing: ['', 'Z'],
-    read: (bytes) => bytes.readBigInt64BE() * DAY_NANOS + bytes.readBigInt64BE(8),
+    read: (bytes) => bytes.readBigInt64BE() * NANOS_PER_DAY + bytes.readBigInt64BE(8),
     write(bytes, nanos) {
-      const [days, rest] = divide(nanos, DAY_NANOS);
+      const [days, rest] = floorDivide(nanos, NANOS_PER_DAY);
       bytes.writeBigInt64BE(rest, bytes.writeBigInt64BE(days));
     },
   },
 };
 
-export const TIME_CODECS: readonly SchemaCodec[] = Object.entries(LAYOUTS).map(([type, layout]) => {
+export const TIME_CODECS: readonly SchemaCodec[] = Object.entries(TIME_ENCODINGS).map(([type, layout]) => {
   const [before, after] = layout.missing ?? ['', ''];
   return schemaCodec<unknown>(
     { type, definition: '' },
@@ -73,11 +73,14 @@ export const TIME_CODECS: readonly SchemaCodec[] = Object.entries(LAYOUTS).map((
       decode(bytes) {
         if (bytes.length !== layout.size) throw new RangeError(`expected ${layout.size} bytes, got ${bytes.length}`);
         const nanos = layout.read(asBuffer(bytes));
-        const epochMs = Number(divide(nanos, 1_000_000n)[0]);
+        const epochMs = Number(floorDivide(nanos, 1_000_000n)[0]);
         if (!fitsDate(epochMs)) return bytes;
         if (layout.missing === undefined) return new Date(epochMs);
         // Like Java, writes the fraction in groups of three digits.
-        const fraction = `.${String(divide(nanos, NANOS)[1]).padStart(9, '0')}`.replace(/\.?(000)+$/, '');
+        const fraction = `.${String(floorDivide(nanos, NANOS_PER_SECOND)[1]).padStart(9, '0')}`.replace(
+          /\.?(000)+$/,
+          '',
+        );
         const instant = new Date(epochMs).toISOString().replace(/\.\d+/, fraction);
         return instant.slice(before.length, instant.length - after.length);
       },
@@ -92,7 +95,7 @@ function toNanos(value: unknown): bigint | undefined {
 }
 
 /** Rounds down, so that the remainder is never negative. */
-function divide(value: bigint, unit: bigint): [bigint, bigint] {
+function floorDivide(value: bigint, unit: bigint): [bigint, bigint] {
   const rest = ((value % unit) + unit) % unit;
   return [(value - rest) / unit, rest];
 }

@@ -12,12 +12,12 @@ export interface AesGcmCodecOptions {
 }
 
 const ALGORITHM = 'aes-256-gcm';
-const FORMAT = 1;
+const FORMAT_VERSION = 1;
 const KEY_BYTES = 32;
 const NONCE_BYTES = 12;
 const TAG_BYTES = 16;
-const KEY_ID = /^[\w.-]{1,64}$/;
-const BASE64_KEY = /^[\w+/-]{43}=?$/;
+const KEY_ID_PATTERN = /^[\w.-]{1,64}$/;
+const BASE64_KEY_PATTERN = /^[\w+/-]{43}=?$/;
 
 /**
  * Creates a `workflowCodec` that encrypts with AES-256-GCM.
@@ -28,7 +28,7 @@ const BASE64_KEY = /^[\w+/-]{43}=?$/;
 export function aesGcmCodec(options: AesGcmCodecOptions): WorkflowCodec {
   const keys = checkedKeys(options);
   const current = keys.get(options.encryptWith) as KeyObject;
-  const header = Buffer.from([FORMAT, options.encryptWith.length, ...Buffer.from(options.encryptWith)]);
+  const header = Buffer.from([FORMAT_VERSION, options.encryptWith.length, ...Buffer.from(options.encryptWith)]);
   return {
     encode(plain) {
       const nonce = randomBytes(NONCE_BYTES);
@@ -43,7 +43,7 @@ function decrypt(bytes: Buffer, keys: ReadonlyMap<string, KeyObject>): Uint8Arra
   const nonceAt = 2 + (bytes[1] ?? 0);
   const textAt = nonceAt + NONCE_BYTES;
   const tagAt = bytes.length - TAG_BYTES;
-  if (bytes[0] !== FORMAT || tagAt < textAt) throw new Error('it was not encrypted by aesGcmCodec()');
+  if (bytes[0] !== FORMAT_VERSION || tagAt < textAt) throw new Error('it was not encrypted by aesGcmCodec()');
   const id = bytes.toString('latin1', 2, nonceAt);
   const key = keys.get(id);
   if (key === undefined) throw new Error(`it was encrypted with the key ${JSON.stringify(id)}; add that key to "keys"`);
@@ -66,8 +66,9 @@ function checkedKeys(options: AesGcmCodecOptions): ReadonlyMap<string, KeyObject
   check.unknownOptions(options, ['keys', 'encryptWith']);
   const keys = new Map<string, KeyObject>();
   for (const [id, given] of Object.entries(options.keys)) {
-    const bytes = typeof given === 'string' && BASE64_KEY.test(given.trim()) ? Buffer.from(given, 'base64') : given;
-    if (!KEY_ID.test(id)) check.problem('a key id must be 1 to 64 letters, digits, ".", "_" or "-"');
+    const bytes =
+      typeof given === 'string' && BASE64_KEY_PATTERN.test(given.trim()) ? Buffer.from(given, 'base64') : given;
+    if (!KEY_ID_PATTERN.test(id)) check.problem('a key id must be 1 to 64 letters, digits, ".", "_" or "-"');
     else if (bytes instanceof Uint8Array && bytes.length === KEY_BYTES) keys.set(id, createSecretKey(bytes));
     else
       check.problem(

@@ -1,10 +1,10 @@
 // Log lines as JSON, one per line: info and below on standard output, warnings and errors on standard error.
 import { isError } from '../core/base/errors.js';
-import { shownError } from '../core/outcome/failure-report.js';
+import { errorLogFields } from '../core/outcome/failure-report.js';
 import { OptionChecker } from '../core/base/options.js';
 import type { LogFields, Logger } from '../ports/logger.js';
 import { systemEnvironment } from './environment.js';
-import { UNREADABLE, readFields } from './log-fields.js';
+import { UNREADABLE_VALUE_TEXT, readFields } from './log-fields.js';
 import { systemClock } from './system-clock.js';
 
 export type LogLevel = 'debug' | 'info' | 'warn' | 'error' | 'silent';
@@ -82,7 +82,7 @@ function jsonOf(value: unknown): string | undefined {
   try {
     return JSON.stringify(value, withoutCycles());
   } catch {
-    return JSON.stringify(UNREADABLE);
+    return JSON.stringify(UNREADABLE_VALUE_TEXT);
   }
 }
 
@@ -90,7 +90,7 @@ function jsonOf(value: unknown): string | undefined {
 function withoutCycles(): (this: unknown, key: string, value: unknown) => unknown {
   const path: unknown[] = [];
   return function shown(this: unknown, _key: string, value: unknown): unknown {
-    if (isError(value)) return shownError(value);
+    if (isError(value)) return errorLogFields(value);
     if (typeof value === 'bigint') return value.toString();
     if (typeof value !== 'object' || value === null) return value;
     // `this` is the parent of the value. Unwind the path to it.

@@ -4,12 +4,12 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import nodeCrypto from 'node:crypto';
 import { syncBuiltinESMExports } from 'node:module';
 import { performance } from 'node:perf_hooks';
-import type { GlobalGuard, GlobalUse } from '../ports/global-guard.js';
+import type { GlobalGuard, NondeterministicCall } from '../ports/global-guard.js';
 import { SystemPromiseScope } from './promise-scope.js';
 
-type Report = (use: GlobalUse) => void;
+type ReportCall = (use: NondeterministicCall) => void;
 
-interface Watched {
+interface GuardedGlobal {
   readonly owner: object;
   readonly name: string;
   readonly what: string;
@@ -18,10 +18,10 @@ interface Watched {
   readonly always?: true | undefined;
 }
 
-const STEP = 'flow.step() for external calls';
-const RANDOM = 'flow.random() or flow.uuid()';
+const USE_STEP_HINT = 'flow.step() for external calls';
+const USE_RANDOM_HINT = 'flow.random() or flow.uuid()';
 
-const WATCHED: readonly Watched[] = [
+const GUARDED_GLOBALS: readonly GuardedGlobal[] = [
   { owner: Date, name: 'now', what: 'Date.now()', instead: 'flow.now()' },
   { owner: performance, name: 'now', what: 'performance.now()', instead: 'flow.now()' },
   { owner: Math, name: 'random', what: 'Math.random()', instead: 'flow.random()' },
@@ -30,11 +30,11 @@ const WATCHED: readonly Watched[] = [
     owner: globalThis.crypto,
     name: 'getRandomValues',
     what: 'crypto.getRandomValues()',
-    instead: RANDOM,
+    instead: USE_RANDOM_HINT,
     always: true,
   },
   ...['randomUUID', 'randomBytes', 'randomInt'].map(
-    (name) => ({ owner: nodeCrypto, name, what: `crypto.${name}()`, instead: RANDOM, always: true }) as const,
+    (name) => ({ owner: nodeCrypto, name, what: `crypto.${name}()`, instead: USE_RANDOM_HINT, always: true }) as const,
   ),
   ...['setTimeout', 'setInterval', 'setImmediate'].map((name) => ({
     owner: globalThis,
@@ -42,26 +42,26 @@ const WATCHED: readonly Watched[] = [
     what: `${name}()`,
     instead: 'flow.sleep()',
   })),
-  { owner: globalThis, name: 'fetch', what: 'fetch()', instead: STEP },
+  { owner: globalThis, name: 'fetch', what: 'fetch()', instead: USE_STEP_HINT },
 ];
 
 /** The wrapped functions do not call each other, so each use is reported once. */
-const storage = new AsyncLocalStorage<Report | undefined>();
-let installations = 0;
+const storage = new AsyncLocalStorage<ReportCall | undefined>();
+let installCount = 0;
 let restorers: readonly (() => void)[] = [];
 
 export const systemGlobalGuard: GlobalGuard = {
   promiseScope: () => new SystemPromiseScope(),
   install: () => {
-    if (installations++ === 0) {
-      restorers = [...WATCHED.map(watch), watchDate()];
+    if (installCount++ === 0) {
+      restorers = [...GUARDED_GLOBALS.map(watch), watchDate()];
       syncBuiltinESMExports();
     }
     let isInstalled = true;
     return () => {
       if (!isInstalled) return;
       isInstalled = false;
-      if (--installations > 0) return;
+      if (--installCount > 0) return;
       for (const undo of restorers) undo();
       syncBuiltinESMExports();
     };
@@ -70,7 +70,7 @@ export const systemGlobalGuard: GlobalGuard = {
 };
 
 /** Returns a function that restores the original, unless other code has replaced the wrapper. */
-function watch(watched: Watched): () => void {
+function watch(watched: GuardedGlobal): () => void {
   const { owner, name } = watched;
   const own = Object.getOwnPropertyDescriptor(owner, name);
   const original = Reflect.get(owner, name) as (...args: unknown[]) => unknown;
@@ -110,7 +110,7 @@ function watchDate(): () => void {
 }
 
 function reportUse(
-  { what, instead, always }: Pick<Watched, 'what' | 'instead' | 'always'>,
+  { what, instead, always }: Pick<GuardedGlobal, 'what' | 'instead' | 'always'>,
   replacement: ((...args: never[]) => unknown) | undefined,
 ): void {
   const report = storage.getStore();

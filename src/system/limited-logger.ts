@@ -4,12 +4,12 @@ import { PulseworkError, isError } from '../core/base/errors.js';
 import { errorName } from '../core/outcome/failure-report.js';
 import { seconds } from '../core/base/options.js';
 import type { Clock, Timer } from '../ports/clock.js';
-import type { LineLevel, LogFields, Logger } from '../ports/logger.js';
+import type { LogLineLevel, LogFields, Logger } from '../ports/logger.js';
 import { outageWarningCause } from './outage-logger.js';
 
 const DEFAULT_WINDOW_MS = seconds(10);
 /** Bounds memory if error names are generated dynamically. The oldest kind is evicted. */
-const MAX_KINDS = 1_000;
+const MAX_MESSAGE_KINDS = 1_000;
 
 export interface LimitedLoggerOptions {
   readonly logger: Logger;
@@ -25,7 +25,7 @@ export interface LimitedLoggerOptions {
 }
 
 /** Lines of one kind since `startMs`. */
-interface Repeats {
+interface RepeatWindow {
   readonly startMs: number;
   /** The first line, which stands for the others in the summary. */
   readonly example: string;
@@ -37,7 +37,7 @@ interface Repeats {
 export class LimitedLogger implements Logger {
   readonly #options: LimitedLoggerOptions;
   readonly #windowMs: number;
-  readonly #kinds = new Map<string, Repeats>();
+  readonly #windowsByKind = new Map<string, RepeatWindow>();
   #closed = false;
 
   constructor(options: LimitedLoggerOptions) {
@@ -45,7 +45,7 @@ export class LimitedLogger implements Logger {
     this.#windowMs = options.windowMs ?? DEFAULT_WINDOW_MS;
   }
 
-  isEnabled(level: LineLevel): boolean {
+  isEnabled(level: LogLineLevel): boolean {
     return this.#options.logger.isEnabled?.(level) ?? true;
   }
 
@@ -71,21 +71,22 @@ export class LimitedLogger implements Logger {
   /** Logs pending summaries and cancels timers. Later lines are not limited. */
   close(): void {
     this.#closed = true;
-    for (const kind of this.#kinds.keys()) this.#endWindow(kind);
+    for (const kind of this.#windowsByKind.keys()) this.#endWindow(kind);
   }
 
-  #write(level: LineLevel, message: string, fields?: LogFields): void {
+  #write(level: LogLineLevel, message: string, fields?: LogFields): void {
     if (!this.isEnabled(level)) return;
     const { kindOf = (text) => text } = this.#options;
     // The message, error class and code identify a fault without its variable details.
-    const fault = faultOf(fields?.['error']);
+    const fault = errorKindOf(fields?.['error']);
     const kind = `${level} ${kindOf(message)} ${fault}`;
-    if (this.#closed || this.#admit(kind, `${level} ${message} ${fault}`)) this.#options.logger[level](message, fields);
+    if (this.#closed || this.#shouldWrite(kind, `${level} ${message} ${fault}`))
+      this.#options.logger[level](message, fields);
   }
 
-  #admit(kind: string, line: string): boolean {
+  #shouldWrite(kind: string, line: string): boolean {
     const { clock, maxRepeats } = this.#options;
-    let repeats = this.#kinds.get(kind);
+    let repeats = this.#windowsByKind.get(kind);
     if (repeats === undefined || clock.now() >= repeats.startMs + this.#windowMs) repeats = this.#newWindow(kind, line);
     if (repeats.written < maxRepeats) {
       repeats.written++;
@@ -97,17 +98,17 @@ export class LimitedLogger implements Logger {
     return false;
   }
 
-  #newWindow(kind: string, example: string): Repeats {
+  #newWindow(kind: string, example: string): RepeatWindow {
     this.#endWindow(kind);
     const repeats = { startMs: this.#options.clock.now(), example, written: 0, notWritten: 0, timer: undefined };
-    this.#kinds.set(kind, repeats);
-    evictOldest(this.#kinds, MAX_KINDS, (oldest) => this.#endWindow(oldest));
+    this.#windowsByKind.set(kind, repeats);
+    evictOldest(this.#windowsByKind, MAX_MESSAGE_KINDS, (oldest) => this.#endWindow(oldest));
     return repeats;
   }
 
   #endWindow(kind: string): void {
-    const repeats = this.#kinds.get(kind);
-    this.#kinds.delete(kind);
+    const repeats = this.#windowsByKind.get(kind);
+    this.#windowsByKind.delete(kind);
     if (repeats === undefined) return;
     repeats.timer?.cancel();
     if (repeats.notWritten === 0) return;
@@ -117,7 +118,7 @@ export class LimitedLogger implements Logger {
   }
 }
 
-function faultOf(error: unknown): string {
+function errorKindOf(error: unknown): string {
   if (!isError(error)) return '';
   return error instanceof PulseworkError ? `${errorName(error)} ${error.code}` : errorName(error);
 }

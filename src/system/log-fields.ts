@@ -1,7 +1,7 @@
 // Reads log fields one at a time, so that a throwing getter does not lose the others.
 import type { LogFields } from '../ports/logger.js';
 
-export const UNREADABLE = '[could not be shown]';
+export const UNREADABLE_VALUE_TEXT = '[could not be shown]';
 
 /** @param reserved a field with such a name gets a `_` suffix. */
 export function readFields(fields: LogFields | undefined, reserved: ReadonlySet<string>): Record<string, unknown> {
@@ -22,6 +22,6 @@ function valueOf(fields: LogFields | undefined, name: string): unknown {
   try {
     return fields?.[name];
   } catch {
-    return UNREADABLE;
+    return UNREADABLE_VALUE_TEXT;
   }
 }

@@ -4,11 +4,11 @@ import { evictOldest } from '../core/base/bounded.js';
 import type { ErrorCode } from '../core/base/errors.js';
 import { minutes } from '../core/base/options.js';
 import type { Clock } from '../ports/clock.js';
-import type { LineLevel, LogFields, Logger } from '../ports/logger.js';
+import type { LogLineLevel, LogFields, Logger } from '../ports/logger.js';
 
 export const SUMMARY_INTERVAL_MS = minutes(1);
 /** Retries are at most a minute apart, so a cause that stays away for longer has ended. */
-const QUIET_MS = minutes(2);
+const OUTAGE_END_AFTER_MS = minutes(2);
 const MAX_MESSAGES = 100;
 const OUTAGE_CODES: readonly unknown[] = [
   'CONNECTION_LOST',
@@ -25,7 +25,7 @@ export class OutageLogger implements Logger {
   readonly #logger: Logger;
   readonly #clock: Clock;
   /** When each cause last occurred. */
-  readonly #causes: Map<string, number> = new Map();
+  readonly #lastSeenByCause: Map<string, number> = new Map();
   /** The repeats since the last summary, by kind of message, each with its latest message as an example. */
   readonly #repeats: Map<string, readonly [example: string, count: number]> = new Map();
   #summaryDueMs = 0;
@@ -35,7 +35,7 @@ export class OutageLogger implements Logger {
     this.#clock = clock;
   }
 
-  isEnabled(level: LineLevel): boolean {
+  isEnabled(level: LogLineLevel): boolean {
     return this.#logger.isEnabled?.(level) ?? true;
   }
 
@@ -52,17 +52,18 @@ export class OutageLogger implements Logger {
     const cause = outageWarningCause(fields);
     if (cause === undefined) return this.#logger.warn(message, fields);
     const nowMs = this.#clock.elapsedMs();
-    for (const [known, lastMs] of this.#causes) if (nowMs - lastMs >= QUIET_MS) this.#causes.delete(known);
-    if (this.#causes.size === 0) {
+    for (const [known, lastMs] of this.#lastSeenByCause)
+      if (nowMs - lastMs >= OUTAGE_END_AFTER_MS) this.#lastSeenByCause.delete(known);
+    if (this.#lastSeenByCause.size === 0) {
       this.#repeats.clear();
       this.#summaryDueMs = nowMs + SUMMARY_INTERVAL_MS;
     }
-    const isRepeat = this.#causes.has(cause);
-    this.#causes.set(cause, nowMs);
+    const isRepeat = this.#lastSeenByCause.has(cause);
+    this.#lastSeenByCause.set(cause, nowMs);
     if (!isRepeat) return this.#logger.warn(message, fields);
 
     this.#logger.debug(message, fields);
-    const kind = withoutDetails(message);
+    const kind = maskVariableText(message);
     this.#repeats.set(kind, [message, (this.#repeats.get(kind)?.[1] ?? 0) + 1]);
     evictOldest(this.#repeats, MAX_MESSAGES);
     if (nowMs < this.#summaryDueMs) return;
@@ -97,6 +98,6 @@ export function outageCause(error: unknown): string | undefined {
 }
 
 /** Replaces topics, addresses, quoted names and numbers, so that texts about the same event compare equal. */
-export function withoutDetails(text: string): string {
+export function maskVariableText(text: string): string {
   return text.replace(/\S+:\/\/\S+|"[^"]*"|[\w.-]*\d[\w.:-]*/g, '#');
 }

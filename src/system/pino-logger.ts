@@ -1,7 +1,7 @@
 // Adapts the user's pino instance, or a compatible object, without importing pino.
 import { ConfigurationError, describeValue, isError } from '../core/base/errors.js';
-import { shownError } from '../core/outcome/failure-report.js';
-import type { LineLevel, LogFields, Logger } from '../ports/logger.js';
+import { errorLogFields } from '../core/outcome/failure-report.js';
+import type { LogLineLevel, LogFields, Logger } from '../ports/logger.js';
 import { readFields } from './log-fields.js';
 
 type Write = (fields: object, message: string) => void;
@@ -25,7 +25,7 @@ export function pinoLogger(pino: PinoLike): Logger {
   const given: unknown = pino;
   if (!isPinoLike(given))
     throw new ConfigurationError([`pinoLogger expects a pino logger such as pino(), got ${describeValue(given)}`]);
-  const at = (level: LineLevel) => (message: string, fields?: LogFields) => pino[level](withErr(fields), message);
+  const at = (level: LogLineLevel) => (message: string, fields?: LogFields) => pino[level](withErr(fields), message);
   return {
     isEnabled: (level) => pino.isLevelEnabled?.(level) ?? true,
     debug: at('debug'),
@@ -47,7 +47,7 @@ const RESERVED_NAMES: ReadonlySet<string> = new Set(['level', 'time', 'msg']);
 function withErr(fields: LogFields | undefined): object {
   const { error, ...rest } = readFields(fields, RESERVED_NAMES);
   if (error === undefined) return rest;
-  const shown: unknown = isError(error) ? shownError(error) : error;
+  const shown: unknown = isError(error) ? errorLogFields(error) : error;
   // Without a prototype, pino reads the error type from `name` instead of reporting "Object".
   return { ...rest, err: typeof shown === 'object' ? Object.assign(Object.create(null) as object, shown) : shown };
 }

@@ -8,7 +8,7 @@ export class PromiseNode {
   /** Whether `caller` was taken from the functions that were still starting. */
   suspendedCaller = false;
   /** The promise whose `new Promise` executor may have created this subscription. */
-  enclosing: PromiseNode | undefined;
+  enclosingPromise: PromiseNode | undefined;
   /** Where the promise was created. V8 formats the stack only if it is read. */
   readonly origin: { stack?: string } = {};
   /** The context of the code that created the promise. Its callback runs with the same one. */
@@ -17,7 +17,7 @@ export class PromiseNode {
   isRace = false;
   isSettled = false;
   /** Once the function behind this promise has returned another promise: the subscription to that promise. */
-  returned: PromiseNode | undefined;
+  returnedPromise: PromiseNode | undefined;
 }
 
 /**
@@ -26,49 +26,49 @@ export class PromiseNode {
  */
 export class PromiseGraph {
   /** Async functions that started in the current microtask and are not suspended yet, innermost last. */
-  #starting: PromiseNode[] = [];
+  #unsuspendedCalls: PromiseNode[] = [];
   /** All promises without a parent that were created in the current microtask. */
-  #created: PromiseNode[] = [];
-  #running: PromiseNode | undefined;
+  #createdInMicrotask: PromiseNode[] = [];
+  #runningNode: PromiseNode | undefined;
 
   /** A microtask begins that resumes or resolves `node`. */
   enter(node: PromiseNode | undefined): void {
-    this.#starting = [];
-    this.#created = [];
-    this.#running = node;
+    this.#unsuspendedCalls = [];
+    this.#createdInMicrotask = [];
+    this.#runningNode = node;
   }
 
-  started(node: PromiseNode): void {
-    this.#starting.push(node);
-    this.#created.push(node);
+  onStarted(node: PromiseNode): void {
+    this.#unsuspendedCalls.push(node);
+    this.#createdInMicrotask.push(node);
   }
 
-  subscribed(node: PromiseNode, to: readonly PromiseNode[]): void {
+  onSubscribed(node: PromiseNode, to: readonly PromiseNode[]): void {
     for (const source of to) {
       // The source is awaited itself, so it came from `then` or a combinator and suspended nothing.
-      if (source.suspendedCaller && source.caller !== undefined && !this.#starting.includes(source.caller))
-        this.#starting.push(source.caller);
+      if (source.suspendedCaller && source.caller !== undefined && !this.#unsuspendedCalls.includes(source.caller))
+        this.#unsuspendedCalls.push(source.caller);
       source.suspendedCaller = false;
       source.subscribers.push(node);
     }
     node.hasParent = true;
     // The only microtask that runs for a promise without a parent adopts the promise that it was resolved with.
-    if (this.#running?.hasParent === false) this.#running.returned = node;
-    node.enclosing = innermost(this.#created);
-    const suspended = innermost(this.#starting);
-    this.#starting.pop();
+    if (this.#runningNode?.hasParent === false) this.#runningNode.returnedPromise = node;
+    node.enclosingPromise = innermostOpenNode(this.#createdInMicrotask);
+    const suspended = innermostOpenNode(this.#unsuspendedCalls);
+    this.#unsuspendedCalls.pop();
     node.suspendedCaller = suspended !== undefined;
-    node.caller = suspended ?? this.#resumed();
+    node.caller = suspended ?? this.#resumedNode();
   }
 
-  #resumed(): PromiseNode | undefined {
-    const running = this.#running;
+  #resumedNode(): PromiseNode | undefined {
+    const running = this.#runningNode;
     return running?.hasParent === true && running.subscribers.length === 0 ? running.caller : running;
   }
 }
 
 /** Discards promises whose creation is over, and returns the last remaining one. */
-function innermost(nodes: PromiseNode[]): PromiseNode | undefined {
+function innermostOpenNode(nodes: PromiseNode[]): PromiseNode | undefined {
   nodes.length = nodes.findLastIndex((node) => !node.isSettled && node.subscribers.length === 0) + 1;
   return nodes.at(-1);
 }
@@ -80,7 +80,8 @@ export function hasLostRace(start: PromiseNode): boolean {
   for (const node of reached) {
     if (node.isSettled && (node.isRace || isInConstructor(node))) hasLost = true;
     else if (node.subscribers.length > 0) for (const subscriber of node.subscribers) reached.add(subscriber);
-    else if (node.enclosing !== undefined && [node, node.enclosing].every(isInConstructor)) reached.add(node.enclosing);
+    else if (node.enclosingPromise !== undefined && [node, node.enclosingPromise].every(isInConstructor))
+      reached.add(node.enclosingPromise);
     else if (node.caller !== undefined && waitsFor(node.caller, node)) reached.add(node.caller);
     else return false;
   }
@@ -89,7 +90,7 @@ export function hasLostRace(start: PromiseNode): boolean {
 
 function waitsFor(caller: PromiseNode, node: PromiseNode): boolean {
   if (caller.isSettled) return false;
-  if (caller.returned !== undefined) return caller.returned === node;
+  if (caller.returnedPromise !== undefined) return caller.returnedPromise === node;
   // A promise that is resolved by hand has no function body.
   return !isInConstructor(caller);
 }

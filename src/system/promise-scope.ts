@@ -11,9 +11,9 @@ const ORIGIN_FRAMES = 2;
 /** A subscription also has frames for `then` and for the executor. */
 const SUBSCRIPTION_FRAMES = 5;
 
-const tracked = new WeakMap<object, { readonly scope: SystemPromiseScope; readonly node: PromiseNode }>();
+const trackedPromises = new WeakMap<object, { readonly scope: SystemPromiseScope; readonly node: PromiseNode }>();
 /** The scope whose code is running. */
-let current: SystemPromiseScope | undefined;
+let currentScope: SystemPromiseScope | undefined;
 let isInstalled = false;
 
 export class SystemPromiseScope implements PromiseScope {
@@ -25,7 +25,7 @@ export class SystemPromiseScope implements PromiseScope {
     install();
     this.graph.enter(undefined);
     this.context = undefined;
-    within(this, code);
+    runInScope(this, code);
   }
 
   withContext<T>(context: unknown, code: () => T): T {
@@ -39,8 +39,8 @@ export class SystemPromiseScope implements PromiseScope {
   }
 
   leaf<T>(create: () => T, promiseOf: (created: T) => Promise<unknown>): T {
-    const created = within(undefined, create);
-    tracked.set(promiseOf(created), { scope: this, node: new PromiseNode() });
+    const created = runInScope(undefined, create);
+    trackedPromises.set(promiseOf(created), { scope: this, node: new PromiseNode() });
     return created;
   }
 
@@ -59,10 +59,10 @@ export class SystemPromiseScope implements PromiseScope {
   }
 
   combine<T>(entries: readonly unknown[], create: () => Promise<T>, isRace: boolean): Promise<T> {
-    const promise = within(undefined, create);
+    const promise = runInScope(undefined, create);
     const node = this.track(promise);
     node.isRace = isRace;
-    this.graph.subscribed(node, nodesOf(entries));
+    this.graph.onSubscribed(node, nodesOf(entries));
     return promise;
   }
 
@@ -70,14 +70,14 @@ export class SystemPromiseScope implements PromiseScope {
   track(promise: Promise<unknown>): PromiseNode {
     const node = new PromiseNode();
     node.context = this.context;
-    tracked.set(promise, { scope: this, node });
+    trackedPromises.set(promise, { scope: this, node });
     const onRejected = (reason: unknown): void => {
       const { subscribers } = node;
       if (subscribers.every(({ isSettled }) => isSettled))
         this.#rejections.set(node, { reason, subscribers: subscribers.length });
     };
     try {
-      void within(undefined, () => Promise.prototype.then.call(promise, undefined, onRejected));
+      void runInScope(undefined, () => Promise.prototype.then.call(promise, undefined, onRejected));
     } catch {
       // The constructor of a Promise subclass can throw, and an error in a hook would end the process.
     }
@@ -85,25 +85,30 @@ export class SystemPromiseScope implements PromiseScope {
   }
 }
 
-function within<T>(scope: SystemPromiseScope | undefined, code: () => T): T {
-  const outer = current;
-  current = scope;
+function runInScope<T>(scope: SystemPromiseScope | undefined, code: () => T): T {
+  const outer = currentScope;
+  currentScope = scope;
   try {
     return code();
   } finally {
-    current = outer;
+    currentScope = outer;
   }
 }
 
 function nodesOf(values: readonly unknown[]): PromiseNode[] {
-  return values.flatMap((value) => tracked.get(value as object)?.node ?? []);
+  return values.flatMap((value) => trackedPromises.get(value as object)?.node ?? []);
 }
 
 function install(): void {
   if (isInstalled) return;
   isInstalled = true;
-  const stop = promiseHooks.createHook({ init, before, after, settled }) as () => void;
-  const restorers = COMBINATORS.map(wrap);
+  const stop = promiseHooks.createHook({
+    init: onPromiseInit,
+    before: onBeforeCallback,
+    after: onAfterCallback,
+    settled: onPromiseSettled,
+  }) as () => void;
+  const restorers = COMBINATORS.map(wrapCombinator);
   afterMicrotasks(() => {
     isInstalled = false;
     stop();
@@ -111,42 +116,42 @@ function install(): void {
   });
 }
 
-function init(promise: Promise<unknown>, parent: Promise<unknown> | undefined): void {
-  if (current === undefined) return;
-  const node = current.track(promise);
-  if (parent === undefined) current.graph.started(node);
-  else current.graph.subscribed(node, nodesOf([parent]));
-  if (parent !== undefined && node.enclosing === undefined) return;
+function onPromiseInit(promise: Promise<unknown>, parent: Promise<unknown> | undefined): void {
+  if (currentScope === undefined) return;
+  const node = currentScope.track(promise);
+  if (parent === undefined) currentScope.graph.onStarted(node);
+  else currentScope.graph.onSubscribed(node, nodesOf([parent]));
+  if (parent !== undefined && node.enclosingPromise === undefined) return;
   const limit = Error.stackTraceLimit;
   Reflect.set(Error, 'stackTraceLimit', parent === undefined ? ORIGIN_FRAMES : SUBSCRIPTION_FRAMES);
-  Error.captureStackTrace(node.origin, init);
+  Error.captureStackTrace(node.origin, onPromiseInit);
   Reflect.set(Error, 'stackTraceLimit', limit);
 }
 
-function before(promise: Promise<unknown>): void {
-  const known = tracked.get(promise);
-  current = known?.scope;
+function onBeforeCallback(promise: Promise<unknown>): void {
+  const known = trackedPromises.get(promise);
+  currentScope = known?.scope;
   if (known === undefined) return;
   known.scope.context = known.node.context;
   known.scope.graph.enter(known.node);
 }
 
-function after(): void {
-  current = undefined;
+function onAfterCallback(): void {
+  currentScope = undefined;
 }
 
-function settled(promise: Promise<unknown>): void {
-  const known = tracked.get(promise);
+function onPromiseSettled(promise: Promise<unknown>): void {
+  const known = trackedPromises.get(promise);
   if (known !== undefined) known.node.isSettled = true;
 }
 
 /** The hooks do not link a combinator to its entries. @returns a function that restores the original */
-function wrap(name: (typeof COMBINATORS)[number]): () => void {
+function wrapCombinator(name: (typeof COMBINATORS)[number]): () => void {
   const original = Reflect.get(Promise, name) as (this: unknown, values: unknown) => Promise<unknown>;
   function wrapper(this: unknown, values: Iterable<unknown>): Promise<unknown> {
-    if (current === undefined || !(Symbol.iterator in Object(values))) return original.call(this, values);
+    if (currentScope === undefined || !(Symbol.iterator in Object(values))) return original.call(this, values);
     const entries = [...values];
-    return current.combine(entries, () => original.call(this, entries), name === 'race' || name === 'any');
+    return currentScope.combine(entries, () => original.call(this, entries), name === 'race' || name === 'any');
   }
   Reflect.set(Promise, name, wrapper);
   return () => {

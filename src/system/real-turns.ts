@@ -2,14 +2,14 @@
 import { scheduler } from 'node:timers/promises';
 
 /** node:test replaces methods on the scheduler object, but not on its prototype. */
-const original = Object.getPrototypeOf(scheduler) as typeof scheduler;
+const originalScheduler = Object.getPrototypeOf(scheduler) as typeof scheduler;
 
 /** Resolves when a `setImmediate` callback would run. */
 export function realTurn(): Promise<void> {
-  return original.yield.call(scheduler);
+  return originalScheduler.yield.call(scheduler);
 }
 
 /** Lets pending I/O make progress. */
 export function realMillisecond(): Promise<void> {
-  return original.wait.call(scheduler, 1);
+  return originalScheduler.wait.call(scheduler, 1);
 }

@@ -1,15 +1,15 @@
 // Protects callers from failures in a user-supplied logger.
-import { containRejection } from '../core/base/errors.js';
-import { cutText } from '../core/outcome/failure-report.js';
-import type { LineLevel, LogFields, Logger } from '../ports/logger.js';
+import { catchIfPromise } from '../core/base/errors.js';
+import { truncateText } from '../core/outcome/failure-report.js';
+import type { LogLineLevel, LogFields, Logger } from '../ports/logger.js';
 
 /** Swallows logger errors and rejections, so that they cannot affect a message, a connection or the process. */
 export function safeLogger(logger: Logger): Logger {
-  const safe = (level: LineLevel): Logger['info'] => {
+  const safe = (level: LogLineLevel): Logger['info'] => {
     return (message, fields) => {
       try {
         const write: (text: string, fields?: LogFields) => unknown = logger[level].bind(logger);
-        containRejection(write(message, withShortReason(fields)));
+        catchIfPromise(write(message, withShortReason(fields)));
       } catch {
         // The logger failed, so there is nowhere to report this.
       }
@@ -33,5 +33,5 @@ export function safeLogger(logger: Logger): Logger {
 /** A reason comes from user code and can have any length. */
 function withShortReason(fields: LogFields | undefined): LogFields | undefined {
   const reason = fields?.['reason'];
-  return typeof reason === 'string' ? { ...fields, reason: cutText(reason) } : fields;
+  return typeof reason === 'string' ? { ...fields, reason: truncateText(reason) } : fields;
 }

@@ -4,16 +4,16 @@ import type { Clock, Timer } from '../ports/clock.js';
 import type { Logger } from '../ports/logger.js';
 import type { StallHealth } from '../ports/runtime-view.js';
 import type { RuntimeStall, StallReporter } from '../ports/stall-slot.js';
-import { SUMMARY_INTERVAL_MS, outageCause, withoutDetails } from './outage-logger.js';
+import { SUMMARY_INTERVAL_MS, outageCause, maskVariableText } from './outage-logger.js';
 
 /** Longer than a topic unload, and short enough to report a stall within 10 s, detection included. */
 export const STALL_GRACE_MS = 5_000;
 const MAX_SUMMARY_TOPICS = 10;
 
-interface Entry {
+interface StallEntry {
   readonly stall: RuntimeStall;
   readonly startedMs: number;
-  grace: Timer;
+  graceTimer: Timer;
   incident?: Incident;
 }
 
@@ -21,18 +21,18 @@ interface Entry {
 interface Incident {
   readonly stallId: number;
   readonly cause: string;
-  readonly first: Entry;
-  readonly entries: Set<Entry>;
+  readonly firstStall: StallEntry;
+  readonly entries: Set<StallEntry>;
 }
 
 export class StallRegistry implements StallReporter<RuntimeStall> {
   readonly #clock: Clock;
   readonly #logger: Logger;
-  readonly #inGrace = new Set<Entry>();
-  readonly #reported = new Set<Entry>();
+  readonly #stallsInGracePeriod = new Set<StallEntry>();
+  readonly #reportedStalls = new Set<StallEntry>();
   readonly #incidents: Map<string, Incident> = new Map();
   #lastStallId = 0;
-  #summary: Timer | undefined;
+  #summaryTimer: Timer | undefined;
   #closed = false;
 
   constructor(clock: Clock, logger: Logger) {
@@ -44,14 +44,14 @@ export class StallRegistry implements StallReporter<RuntimeStall> {
   stalled(stall: RuntimeStall): () => void {
     if (this.#closed) return () => undefined;
     const grace = this.#clock.setTimer(stall.graceMs ?? STALL_GRACE_MS, () => this.#report(entry));
-    const entry: Entry = { stall, startedMs: this.#clock.elapsedMs(), grace };
-    this.#inGrace.add(entry);
+    const entry: StallEntry = { stall, startedMs: this.#clock.elapsedMs(), graceTimer: grace };
+    this.#stallsInGracePeriod.add(entry);
     return () => this.#end(entry);
   }
 
   /** The stalls that have outlasted the grace period, oldest first. */
   list(): readonly StallHealth[] {
-    return [...this.#reported].map((entry) => {
+    return [...this.#reportedStalls].map((entry) => {
       return { ...scopeOf(entry.stall), reason: entry.stall.error.message, durationMs: this.#durationMs(entry) };
     });
   }
@@ -59,31 +59,36 @@ export class StallRegistry implements StallReporter<RuntimeStall> {
   /** Drops every stall without logging a recovery, and ignores new ones. */
   close(): void {
     this.#closed = true;
-    for (const { grace } of this.#inGrace) grace.cancel();
-    this.#inGrace.clear();
-    this.#reported.clear();
+    for (const { graceTimer } of this.#stallsInGracePeriod) graceTimer.cancel();
+    this.#stallsInGracePeriod.clear();
+    this.#reportedStalls.clear();
     this.#incidents.clear();
-    this.#summary?.cancel();
+    this.#summaryTimer?.cancel();
   }
 
   #isReportedElsewhere({ kind, topic, subscription }: RuntimeStall): boolean {
-    return [...this.#reported, ...this.#inGrace].some(
+    return [...this.#reportedStalls, ...this.#stallsInGracePeriod].some(
       ({ stall }) =>
         stall.fallback !== true && stall.kind === kind && stall.topic === topic && stall.subscription === subscription,
     );
   }
 
-  #report(entry: Entry): void {
+  #report(entry: StallEntry): void {
     const { stall } = entry;
     if (stall.fallback === true && this.#isReportedElsewhere(stall)) {
-      entry.grace = this.#clock.setTimer(STALL_GRACE_MS, () => this.#report(entry));
+      entry.graceTimer = this.#clock.setTimer(STALL_GRACE_MS, () => this.#report(entry));
       return;
     }
-    this.#inGrace.delete(entry);
-    this.#reported.add(entry);
+    this.#stallsInGracePeriod.delete(entry);
+    this.#reportedStalls.add(entry);
     const cause = causeOf(stall);
     const known = this.#incidents.get(cause);
-    const incident = known ?? { stallId: ++this.#lastStallId, cause, first: entry, entries: new Set<Entry>() };
+    const incident = known ?? {
+      stallId: ++this.#lastStallId,
+      cause,
+      firstStall: entry,
+      entries: new Set<StallEntry>(),
+    };
     if (this.#incidents.size === 0) this.#scheduleSummary();
     this.#incidents.set(cause, incident);
     incident.entries.add(entry);
@@ -92,31 +97,35 @@ export class StallRegistry implements StallReporter<RuntimeStall> {
     this.#logger[known === undefined ? 'warn' : 'debug']('progress stalled', fields);
   }
 
-  #end(entry: Entry): void {
-    const { grace, incident } = entry;
-    grace.cancel();
-    this.#inGrace.delete(entry);
-    if (!this.#reported.delete(entry) || incident === undefined) return;
-    const { stallId, cause, first, entries } = incident;
+  #end(entry: StallEntry): void {
+    const { graceTimer, incident } = entry;
+    graceTimer.cancel();
+    this.#stallsInGracePeriod.delete(entry);
+    if (!this.#reportedStalls.delete(entry) || incident === undefined) return;
+    const { stallId, cause, firstStall, entries } = incident;
     entries.delete(entry);
     if (entries.size > 0) return;
     this.#incidents.delete(cause);
-    if (this.#incidents.size === 0) this.#summary?.cancel();
-    this.#logger.info('stall ended', { stallId, ...scopeOf(first.stall), durationMs: this.#durationMs(first) });
+    if (this.#incidents.size === 0) this.#summaryTimer?.cancel();
+    this.#logger.info('stall ended', {
+      stallId,
+      ...scopeOf(firstStall.stall),
+      durationMs: this.#durationMs(firstStall),
+    });
   }
 
   #scheduleSummary(): void {
-    this.#summary = this.#clock.setTimer(SUMMARY_INTERVAL_MS, () => {
+    this.#summaryTimer = this.#clock.setTimer(SUMMARY_INTERVAL_MS, () => {
       this.#scheduleSummary();
-      const stalls = [...this.#incidents.values()].map(({ stallId, first, entries }) => {
+      const stalls = [...this.#incidents.values()].map(({ stallId, firstStall, entries }) => {
         const current = [...entries].map(({ stall }) => stall);
         const topics = [...new Set(current.flatMap(({ topic }) => topic ?? []))].slice(0, MAX_SUMMARY_TOPICS);
         const reason = current[0]?.error.message;
         return {
           stallId,
-          kind: first.stall.kind,
+          kind: firstStall.stall.kind,
           reason,
-          durationMs: this.#durationMs(first),
+          durationMs: this.#durationMs(firstStall),
           count: entries.size,
           topics,
         };
@@ -125,7 +134,7 @@ export class StallRegistry implements StallReporter<RuntimeStall> {
     });
   }
 
-  #durationMs({ startedMs }: Entry): number {
+  #durationMs({ startedMs }: StallEntry): number {
     return Math.round(this.#clock.elapsedMs() - startedMs);
   }
 }
@@ -133,7 +142,7 @@ export class StallRegistry implements StallReporter<RuntimeStall> {
 /** A broker outage shows as several errors in turn, which all count as one cause. */
 function causeOf({ kind, dependency, error }: RuntimeStall): string {
   const isBrokerOutage = (kind === 'connection' || kind === 'publish') && outageCause(error) !== undefined;
-  return `${kind} ${dependency ?? (isBrokerOutage ? '' : withoutDetails(error.message))}`;
+  return `${kind} ${dependency ?? (isBrokerOutage ? '' : maskVariableText(error.message))}`;
 }
 
 function scopeOf({ kind, handler, topic, subscription }: RuntimeStall): Omit<StallHealth, 'reason' | 'durationMs'> {

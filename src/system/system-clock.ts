@@ -12,7 +12,7 @@ const CATCH_UP_SPEED = 0.5;
  * Wall-clock time that never decreases. Forward jumps apply immediately, to stay in step with brokers and other
  * processes. After a backward jump, time runs at half speed until the wall clock catches up.
  */
-export function timeOfDay(wallMs: () => number, elapsedMs: () => number): () => number {
+export function monotonicWallClock(wallMs: () => number, elapsedMs: () => number): () => number {
   let lastReadingMs = -Infinity;
   let elapsed = elapsedMs();
   return () => {
@@ -27,7 +27,7 @@ export function timeOfDay(wallMs: () => number, elapsedMs: () => number): () => 
 
 /** The real clock. Timers use monotonic time and ignore system clock adjustments. */
 export const systemClock: Clock = {
-  now: timeOfDay(
+  now: monotonicWallClock(
     () => Date.now(),
     () => performance.now(),
   ),
@@ -52,11 +52,11 @@ class SystemTimer implements Timer {
   }
 
   #arm(delayMs: number): NodeJS.Timeout {
-    return setTimeout(() => this.#fired(), Math.min(Math.ceil(delayMs), MAX_NODE_DELAY_MS));
+    return setTimeout(() => this.#onFired(), Math.min(Math.ceil(delayMs), MAX_NODE_DELAY_MS));
   }
 
   /** Node may fire up to a millisecond early, and long delays come in pieces: never run before the due time. */
-  #fired(): void {
+  #onFired(): void {
     const remainingMs = this.#dueMs - performance.now();
     if (remainingMs > 0) this.#handle = this.#arm(remainingMs);
     else this.#run();

@@ -7,11 +7,11 @@ import { StallRegistry } from './stall-registry.js';
 export class TransportReports implements TransportObserver {
   /** Writes to the transport's own logger if it has one, otherwise to the runtime's. */
   readonly logger: Logger = {
-    isEnabled: (level) => this.#destination !== undefined && (this.#destination.isEnabled?.(level) ?? true),
-    debug: (message, fields) => this.#destination?.debug(message, fields),
-    info: (message, fields) => this.#destination?.info(message, fields),
-    warn: (message, fields) => this.#destination?.warn(message, fields),
-    error: (message, fields) => this.#destination?.error(message, fields),
+    isEnabled: (level) => this.#targetLogger !== undefined && (this.#targetLogger.isEnabled?.(level) ?? true),
+    debug: (message, fields) => this.#targetLogger?.debug(message, fields),
+    info: (message, fields) => this.#targetLogger?.info(message, fields),
+    warn: (message, fields) => this.#targetLogger?.warn(message, fields),
+    error: (message, fields) => this.#targetLogger?.error(message, fields),
   };
   readonly #ownLogger: Logger | undefined;
   readonly #ownStalls: StallRegistry | undefined;
@@ -36,7 +36,7 @@ export class TransportReports implements TransportObserver {
     this.#ownStalls?.close();
   }
 
-  get #destination(): Logger | undefined {
+  get #targetLogger(): Logger | undefined {
     return this.#ownLogger ?? this.#observer?.logger;
   }
 }

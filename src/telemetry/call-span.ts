@@ -2,7 +2,7 @@
 import { SpanStatusCode, context as contextApi, type Attributes, type Context, type Span } from '@opentelemetry/api';
 import { errorMessage } from '../core/outcome/failure-report.js';
 import type { Redact } from '../core/outcome/redaction.js';
-import { exceptionOf, readableText, typeOfError } from './failure-facts.js';
+import { exceptionOf, redactAndTruncate, typeOfError } from './failure-facts.js';
 import type { OpenSpans, TrackedSpan } from './open-spans.js';
 import * as names from './semconv.js';
 
@@ -20,22 +20,22 @@ export class CallSpan {
     this.#redact = redact;
   }
 
-  within<T>(run: () => T): T {
+  runInContext<T>(run: () => T): T {
     return contextApi.with(this.#context, run);
   }
 
   /** @param attributes called only if the span is recording. */
-  done(attributes?: () => Attributes): void {
+  end(attributes?: () => Attributes): void {
     if (attributes !== undefined && this.#tracked.isOpen) this.#span.setAttributes(attributes());
     this.#tracked.end();
   }
 
-  failed(error: Error): void {
+  endWithError(error: Error): void {
     if (!this.#tracked.isOpen) return;
     this.#span.setAttribute(names.ERROR_TYPE, typeOfError(error));
-    const message = readableText(errorMessage(error), this.#redact, error);
+    const message = redactAndTruncate(errorMessage(error), this.#redact, error);
     this.#span.setStatus({ code: SpanStatusCode.ERROR, message });
     this.#span.recordException(exceptionOf(error, this.#redact));
-    this.done();
+    this.end();
   }
 }

@@ -1,9 +1,9 @@
 // Derives error types and messages for telemetry. Tolerates user errors with throwing getters.
 import type { Exception } from '@opentelemetry/api';
 import { PulseworkError } from '../core/base/errors.js';
-import { cutText, errorName, redactorFor, shownError } from '../core/outcome/failure-report.js';
+import { truncateText, errorName, redactorFor, errorLogFields } from '../core/outcome/failure-report.js';
 import type { Redact } from '../core/outcome/redaction.js';
-import { cutToBytes } from '../core/base/text.js';
+import { truncateToBytes } from '../core/base/text.js';
 import type { SettlementReport } from '../ports/telemetry.js';
 
 /** Keeps dynamically generated class names from bloating the backend's index. */
@@ -27,16 +27,16 @@ export function typeOfError(error: Error): string {
   } catch {
     // `instanceof` can throw for a proxy.
   }
-  return cutToBytes(errorName(error), MAX_TYPE_BYTES);
+  return truncateToBytes(errorName(error), MAX_TYPE_BYTES);
 }
 
 /** @param error the error that the text describes, if any. */
-export function readableText(text: string, redact: Redact | undefined, error?: Error): string {
-  return cutText(redactorFor(error, redact)(text));
+export function redactAndTruncate(text: string, redact: Redact | undefined, error?: Error): string {
+  return truncateText(redactorFor(error, redact)(text));
 }
 
 /** A plain object in place of the error. */
 export function exceptionOf(error: Error, redact: Redact | undefined): Exception {
-  const { message, stack } = shownError(error, redact);
+  const { message, stack } = errorLogFields(error, redact);
   return { name: typeOfError(error), message, stack };
 }

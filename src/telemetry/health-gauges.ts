@@ -22,7 +22,7 @@ const PAUSE_REASONS: Readonly<Record<PauseReason, true>> = {
   'abandoned-runs': true,
   'broad-failure': true,
 };
-const REASONS = Object.keys(PAUSE_REASONS) as readonly PauseReason[];
+const PAUSE_REASON_NAMES = Object.keys(PAUSE_REASONS) as readonly PauseReason[];
 
 const NO_STALLS: Readonly<Record<StallHealth['kind'], number>> = {
   connection: 0,
@@ -40,11 +40,11 @@ export class HealthGauges {
   readonly #gauges: ReadonlyMap<GaugeName, Observable>;
   readonly #sources = new Set<HealthSource>();
   /** Every series so far, and whether it has reported a backlog. */
-  readonly #series = new Map<Attributes, boolean>();
+  readonly #subscriptionSeries = new Map<Attributes, boolean>();
   /** Every outbox series so far. */
-  readonly #outboxes = new Set<Attributes>();
+  readonly #outboxSeries = new Set<Attributes>();
   /** The series of every runtime so far. */
-  readonly #runtimes = new Set<Attributes>();
+  readonly #runtimeSeries = new Set<Attributes>();
 
   constructor(gauges: ReadonlyMap<GaugeName, Observable>) {
     this.#gauges = gauges;
@@ -69,8 +69,8 @@ export class HealthGauges {
     const instrument = this.#gauges.get('stalls');
     if (instrument === undefined) return;
     for (const { runtime, attributes } of this.#sources)
-      if (runtime.stalls !== undefined) this.#runtimes.add(attributes);
-    for (const attributes of this.#runtimes) {
+      if (runtime.stalls !== undefined) this.#runtimeSeries.add(attributes);
+    for (const attributes of this.#runtimeSeries) {
       const counts = { ...NO_STALLS };
       const sources = [...this.#sources].filter((source) => source.attributes === attributes);
       for (const { kind } of sources.flatMap(({ runtime }) => runtime.stalls?.() ?? [])) counts[kind] += 1;
@@ -85,7 +85,7 @@ export class HealthGauges {
    */
   #observeSubscriptions(result: BatchObservableResult): void {
     const bySeries = this.#healthBySeries();
-    for (const [attributes, hadBacklog] of this.#series) {
+    for (const [attributes, hadBacklog] of this.#subscriptionSeries) {
       const observe: Observe = (gauge, value, more) => {
         const instrument = this.#gauges.get(gauge);
         if (instrument !== undefined) result.observe(instrument, value, more ? { ...attributes, ...more } : attributes);
@@ -103,10 +103,10 @@ export class HealthGauges {
       const health = runtime.outboxHealth?.();
       if (health === undefined) continue;
       const attributes = outboxAttributesOf(health.store);
-      this.#outboxes.add(attributes);
+      this.#outboxSeries.add(attributes);
       bySeries.set(attributes, [...(bySeries.get(attributes) ?? []), health]);
     }
-    for (const attributes of this.#outboxes) {
+    for (const attributes of this.#outboxSeries) {
       const healths = bySeries.get(attributes) ?? [];
       const observe: Observe = (gauge, value) => {
         const instrument = this.#gauges.get(gauge);
@@ -127,7 +127,10 @@ export class HealthGauges {
         const others = bySeries.get(attributes);
         if (others === undefined) bySeries.set(attributes, [health]);
         else others.push(health);
-        this.#series.set(attributes, (this.#series.get(attributes) ?? false) || health.backlog !== undefined);
+        this.#subscriptionSeries.set(
+          attributes,
+          (this.#subscriptionSeries.get(attributes) ?? false) || health.backlog !== undefined,
+        );
       }
     }
     return bySeries;
@@ -142,7 +145,7 @@ function observeSeries(observe: Observe, healths: readonly SubscriptionHealth[])
   observe('oldestFailure', oldestSeconds(healths.map(({ oldestFailureMs }) => oldestFailureMs)));
   observe('degraded', Number(healths.some(({ state }) => state === 'degraded')));
   // Report inactive reasons too, so that an alert ends with a 0.
-  for (const reason of REASONS) {
+  for (const reason of PAUSE_REASON_NAMES) {
     const paused = healths.some(({ pausedBy }) => pausedBy.includes(reason));
     observe('paused', Number(paused), { [PAUSE_REASON]: reason });
   }

@@ -2,7 +2,7 @@
 import type { Histogram, Meter, MetricOptions, Observable } from '@opentelemetry/api';
 import { DURATION_BOUNDARIES } from './semconv.js';
 
-interface Description {
+interface MetricDescriptor {
   readonly name: string;
   readonly unit: string;
   readonly description: string;
@@ -10,27 +10,31 @@ interface Description {
 
 /** Counted in plain numbers and read when metrics are collected. */
 export const COUNTERS = {
-  sent: described('messaging.client.sent.messages', '{message}', 'Publish attempts.'),
-  consumed: described('messaging.client.consumed.messages', '{message}', 'Messages delivered to a handler.'),
-  attempts: described('pulsework.attempts', '{attempt}', 'Handler runs, by attempt number (5+ means 5 or more).'),
-  outcomes: described('pulsework.outcomes', '{outcome}', 'Outcomes returned by handlers.'),
-  settlements: described(
+  sent: metricDescriptor('messaging.client.sent.messages', '{message}', 'Publish attempts.'),
+  consumed: metricDescriptor('messaging.client.consumed.messages', '{message}', 'Messages delivered to a handler.'),
+  attempts: metricDescriptor(
+    'pulsework.attempts',
+    '{attempt}',
+    'Handler runs, by attempt number (5+ means 5 or more).',
+  ),
+  outcomes: metricDescriptor('pulsework.outcomes', '{outcome}', 'Outcomes returned by handlers.'),
+  settlements: metricDescriptor(
     'pulsework.settlements',
     '{settlement}',
     'Deliveries by action taken, such as acknowledge or redeliver.',
   ),
-  settlementFailures: described(
+  settlementFailures: metricDescriptor(
     'pulsework.settlement.failures',
     '{failure}',
     'Broker calls that failed after a handler returned and will be retried.',
   ),
-  transactionCalls: described(
+  transactionCalls: metricDescriptor(
     'pulsework.transaction.calls',
     '{call}',
     'Begin, commit and abort requests for transactional handlers.',
   ),
-  deadLetters: described('pulsework.dead_letters', '{message}', 'Dead letters, by cause.'),
-  dropped: described(
+  deadLetters: metricDescriptor('pulsework.dead_letters', '{message}', 'Dead letters, by cause.'),
+  dropped: metricDescriptor(
     'pulsework.dropped_runs',
     '{run}',
     'Handler runs that ended without an outcome, for example at the shutdown deadline.',
@@ -39,58 +43,66 @@ export const COUNTERS = {
 
 /** Current values from runtime health. Counts can be summed across processes; ages and states cannot. */
 export const GAUGES = {
-  running: described('pulsework.deliveries.running', '{delivery}', 'Handler runs in progress.'),
-  held: described(
+  running: metricDescriptor('pulsework.deliveries.running', '{delivery}', 'Handler runs in progress.'),
+  held: metricDescriptor(
     'pulsework.deliveries.held',
     '{delivery}',
     'Unacknowledged messages waiting for a delayed redelivery.',
   ),
-  kept: described('pulsework.deliveries.kept', '{delivery}', 'Messages waiting in memory for a retry.'),
-  blocked: described('pulsework.deliveries.blocked', '{delivery}', 'Failed messages that need manual intervention.'),
-  waitingKeys: described('pulsework.keys.waiting', '{key}', 'Keys with messages queued behind an unfinished message.'),
-  dependenciesDown: described(
+  kept: metricDescriptor('pulsework.deliveries.kept', '{delivery}', 'Messages waiting in memory for a retry.'),
+  blocked: metricDescriptor(
+    'pulsework.deliveries.blocked',
+    '{delivery}',
+    'Failed messages that need manual intervention.',
+  ),
+  waitingKeys: metricDescriptor(
+    'pulsework.keys.waiting',
+    '{key}',
+    'Keys with messages queued behind an unfinished message.',
+  ),
+  dependenciesDown: metricDescriptor(
     'pulsework.dependencies.down',
     '{dependency}',
     'Dependencies of the handler that are down.',
   ),
-  backlog: described(
+  backlog: metricDescriptor(
     'pulsework.subscription.backlog',
     '{message}',
     'Unacknowledged entries of the whole subscription. Every worker reports the same value.',
   ),
-  paused: described(
+  paused: metricDescriptor(
     'pulsework.subscription.paused',
     '{subscription}',
     '1 while the subscription is paused, labelled with the reason for the pause.',
   ),
-  degraded: described(
+  degraded: metricDescriptor(
     'pulsework.subscription.degraded',
     '{subscription}',
     '1 while the subscription is stalled or needs manual intervention.',
   ),
-  oldestRun: described(
+  oldestRun: metricDescriptor(
     'pulsework.run.oldest_age',
     's',
     'Age of the oldest handler run in progress; 0 if there is none.',
   ),
-  oldestFailure: described(
+  oldestFailure: metricDescriptor(
     'pulsework.failure.oldest_age',
     's',
     'Time since the longest-failing message first failed; 0 if there is none.',
   ),
-  stalls: described('pulsework.stalls', '{stall}', 'Conditions that currently stop progress, by kind.'),
-  outboxLeading: described('pulsework.outbox.leading', '{relay}', '1 if this process relays the outbox.'),
-  outboxWaiting: described(
+  stalls: metricDescriptor('pulsework.stalls', '{stall}', 'Conditions that currently stop progress, by kind.'),
+  outboxLeading: metricDescriptor('pulsework.outbox.leading', '{relay}', '1 if this process relays the outbox.'),
+  outboxWaiting: metricDescriptor(
     'pulsework.outbox.waiting',
     '{message}',
     'Outbox messages waiting to be published, capped at 100,000. Reported by the relaying process.',
   ),
-  outboxRefused: described(
+  outboxRefused: metricDescriptor(
     'pulsework.outbox.refused',
     '{message}',
     'Rejected outbox messages that need manual intervention. Reported by the relaying process.',
   ),
-  outboxOldest: described(
+  outboxOldest: metricDescriptor(
     'pulsework.outbox.oldest_age',
     's',
     'Age of the oldest waiting outbox message; 0 if there is none or another process is the relay.',
@@ -98,20 +110,30 @@ export const GAUGES = {
 } as const;
 
 export const HISTOGRAMS = {
-  process: described('messaging.process.duration', 's', 'Time to process a message, including its acknowledgement.'),
-  operation: described(
+  process: metricDescriptor(
+    'messaging.process.duration',
+    's',
+    'Time to process a message, including its acknowledgement.',
+  ),
+  operation: metricDescriptor(
     'messaging.client.operation.duration',
     's',
     'Duration of publishes and, if enabled, acknowledgements.',
   ),
-  drain: described('pulsework.drain.duration', 's', 'Duration of a graceful shutdown.'),
+  drain: metricDescriptor('pulsework.drain.duration', 's', 'Duration of a graceful shutdown.'),
 } as const;
 
 export type CounterName = keyof typeof COUNTERS;
 export type GaugeName = keyof typeof GAUGES;
 
 /** The gauges that do not add up. */
-const STATES: ReadonlySet<GaugeName> = new Set(['paused', 'degraded', 'oldestRun', 'oldestFailure', 'outboxOldest']);
+const NON_ADDITIVE_GAUGES: ReadonlySet<GaugeName> = new Set([
+  'paused',
+  'degraded',
+  'oldestRun',
+  'oldestFailure',
+  'outboxOldest',
+]);
 
 /** A drain is seconds to minutes, not milliseconds. */
 const DRAIN_BOUNDARIES: readonly number[] = [0.1, 0.5, 1, 2.5, 5, 10, 20, 30, 60, 120, 300, 600];
@@ -121,11 +143,11 @@ export interface Instruments {
   readonly gauges: ReadonlyMap<GaugeName, Observable>;
   readonly process: Histogram;
   readonly operation: Histogram;
-  readonly drain: Histogram;
+  readonly drainDuration: Histogram;
 }
 
 export function createInstruments(meter: Meter): Instruments {
-  const entries = <T extends object>(table: T) => Object.entries(table) as [keyof T, Description][];
+  const entries = <T extends object>(table: T) => Object.entries(table) as [keyof T, MetricDescriptor][];
   return {
     counters: new Map(
       entries(COUNTERS).map(([key, { name, ...options }]) => [key, meter.createObservableCounter(name, options)]),
@@ -133,22 +155,22 @@ export function createInstruments(meter: Meter): Instruments {
     gauges: new Map(
       entries(GAUGES).map(([key, { name, ...options }]) => [
         key,
-        STATES.has(key)
+        NON_ADDITIVE_GAUGES.has(key)
           ? meter.createObservableGauge(name, options)
           : meter.createObservableUpDownCounter(name, options),
       ]),
     ),
     process: histogram(meter, HISTOGRAMS.process, DURATION_BOUNDARIES),
     operation: histogram(meter, HISTOGRAMS.operation, DURATION_BOUNDARIES),
-    drain: histogram(meter, HISTOGRAMS.drain, DRAIN_BOUNDARIES),
+    drainDuration: histogram(meter, HISTOGRAMS.drain, DRAIN_BOUNDARIES),
   };
 }
 
-function histogram(meter: Meter, { name, ...rest }: Description, boundaries: readonly number[]): Histogram {
+function histogram(meter: Meter, { name, ...rest }: MetricDescriptor, boundaries: readonly number[]): Histogram {
   const options: MetricOptions = { ...rest, advice: { explicitBucketBoundaries: [...boundaries] } };
   return meter.createHistogram(name, options);
 }
 
-function described(name: string, unit: string, description: string): Description {
+function metricDescriptor(name: string, unit: string, description: string): MetricDescriptor {
   return { name, unit, description };
 }

@@ -21,40 +21,40 @@ const TRACEPARENT = 'traceparent';
 const W3C_FIELDS = [TRACEPARENT, 'tracestate', 'baggage'];
 
 /** Space for the new and the original `traceparent` in a letter that was already trimmed to the broker's limit. */
-const LETTER_CONTEXT_BYTES = 256;
+const LETTER_TRACE_CONTEXT_BYTES = 256;
 
 /** Own properties only: a property may have any name, and its object any prototype. */
-const GETTER: TextMapGetter<MessageProperties> = {
+const PROPERTY_GETTER: TextMapGetter<MessageProperties> = {
   keys: (properties) => Object.keys(properties),
   get: (properties, key) => (Object.hasOwn(properties, key) ? properties[key] : undefined),
 };
 
 export class MessageCarrier {
   readonly #propagator: TextMapPropagator;
-  readonly #failed: (hook: string, error: unknown) => void;
+  readonly #onError: (hook: string, error: unknown) => void;
   /** In lower case. */
-  readonly #fields: ReadonlySet<string>;
+  readonly #propagatorFields: ReadonlySet<string>;
 
   /** @param failed receives propagator errors. The context is lost, but spans and metrics are still recorded. */
   constructor(propagator: TextMapPropagator, failed: (hook: string, error: unknown) => void) {
     this.#propagator = propagator;
-    this.#failed = failed;
-    this.#fields = new Set([...propagator.fields().map((field) => field.toLowerCase()), ...W3C_FIELDS]);
+    this.#onError = failed;
+    this.#propagatorFields = new Set([...propagator.fields().map((field) => field.toLowerCase()), ...W3C_FIELDS]);
   }
 
   /** The context a message was created in: its span and its baggage. */
   extract(properties: MessageProperties): Context {
     try {
-      return this.#propagator.extract(ROOT_CONTEXT, properties, GETTER);
+      return this.#propagator.extract(ROOT_CONTEXT, properties, PROPERTY_GETTER);
     } catch (error) {
-      this.#failed('extract', error);
+      this.#onError('extract', error);
       return ROOT_CONTEXT;
     }
   }
 
   /** The original publish span of a republished message. */
   originOf(properties: MessageProperties): SpanContext | undefined {
-    const traceparent = GETTER.get(properties, ORIGIN_TRACEPARENT);
+    const traceparent = PROPERTY_GETTER.get(properties, ORIGIN_TRACEPARENT);
     return typeof traceparent === 'string' ? this.#spanOf({ [TRACEPARENT]: traceparent }) : undefined;
   }
 
@@ -65,7 +65,9 @@ export class MessageCarrier {
 
   /** Returns only the trace context properties. */
   contextOf(properties: MessageProperties): MessageProperties {
-    return Object.fromEntries(Object.entries(properties).filter(([name]) => this.#fields.has(name.toLowerCase())));
+    return Object.fromEntries(
+      Object.entries(properties).filter(([name]) => this.#propagatorFields.has(name.toLowerCase())),
+    );
   }
 
   /** A copy of `properties` with this context and no other. */
@@ -77,10 +79,10 @@ export class MessageCarrier {
   /** Like `inject`, but preserves the origin and adds only the fields that fit, smallest first. */
   injectIntoLetter(context: Context, properties: MessageProperties): MessageProperties {
     const [copy, replacedBytes] = this.#withoutContext(properties);
-    const carried = GETTER.get(properties, TRACEPARENT);
+    const carried = PROPERTY_GETTER.get(properties, TRACEPARENT);
     if (typeof carried === 'string') copy[ORIGIN_TRACEPARENT] ??= carried;
     const bySize = Object.entries(this.#fieldsOf(context)).sort((a, b) => sizeOf(...a) - sizeOf(...b));
-    let room = Math.max(replacedBytes, LETTER_CONTEXT_BYTES);
+    let room = Math.max(replacedBytes, LETTER_TRACE_CONTEXT_BYTES);
     for (const [name, value] of bySize) {
       room -= sizeOf(name, value);
       if (room >= 0) copy[name] = value;
@@ -95,7 +97,7 @@ export class MessageCarrier {
       this.#propagator.inject(context, fields, defaultTextMapSetter);
       return fields;
     } catch (error) {
-      this.#failed('inject', error);
+      this.#onError('inject', error);
       return {};
     }
   }
@@ -105,7 +107,7 @@ export class MessageCarrier {
     const copy = emptyProperties();
     let bytes = 0;
     for (const [name, value] of Object.entries(properties)) {
-      if (this.#fields.has(name.toLowerCase())) bytes += sizeOf(name, value);
+      if (this.#propagatorFields.has(name.toLowerCase())) bytes += sizeOf(name, value);
       else copy[name] = value;
     }
     return [copy, bytes];

@@ -15,28 +15,33 @@ const MAX_ERROR_TYPES = 50;
 
 export class Metering {
   readonly #metrics: MetricRegistry;
-  readonly #common: Attributes;
+  readonly #commonAttributes: Attributes;
   readonly #maxHandlers: number;
-  readonly #source: HealthSource;
-  readonly #runs = new Map<string, Map<string, RunSeries>>();
-  #pairs = 0;
-  readonly #publishes = new Map<string, PublishSeries>();
+  readonly #healthSource: HealthSource;
+  readonly #runSeries = new Map<string, Map<string, RunSeries>>();
+  #runSeriesCount = 0;
+  readonly #publishSeries = new Map<string, PublishSeries>();
   readonly #gaugeHandlers: BoundedValues;
-  readonly #errorTypes = new BoundedValues(MAX_ERROR_TYPES, names.OTHER_ERROR);
+  readonly #errorTypes = new BoundedValues(MAX_ERROR_TYPES, names.OVERFLOW_ERROR_TYPE);
   readonly #runtime: RuntimeView;
 
   constructor(metrics: MetricRegistry, runtime: RuntimeView, options: ResolvedOptions) {
     this.#metrics = metrics;
     this.#runtime = runtime;
-    this.#common = commonAttributes(options);
+    this.#commonAttributes = commonAttributes(options);
     this.#maxHandlers = options.maxHandlers;
-    this.#gaugeHandlers = new BoundedValues(options.maxHandlers, names.OTHER);
+    this.#gaugeHandlers = new BoundedValues(options.maxHandlers, names.OVERFLOW_VALUE);
     const attributesOf = (handler: string, subscription: string): Attributes =>
       this.#gaugeAttributes(handler, subscription);
     const outboxAttributesOf = (store: string): Attributes =>
-      metrics.intern({ ...this.#common, [names.OUTBOX_STORE]: store });
-    this.#source = { runtime, attributes: metrics.intern(this.#common), attributesOf, outboxAttributesOf };
-    metrics.health.open(this.#source);
+      metrics.intern({ ...this.#commonAttributes, [names.OUTBOX_STORE]: store });
+    this.#healthSource = {
+      runtime,
+      attributes: metrics.intern(this.#commonAttributes),
+      attributesOf,
+      outboxAttributesOf,
+    };
+    metrics.health.open(this.#healthSource);
   }
 
   /** Epoch milliseconds. */
@@ -58,7 +63,7 @@ export class Metering {
     const series = this.#publishSeriesOf(topic);
     const errorType = this.errorType(error && typeOfError(error));
     series.sent(errorType);
-    this.record('operation', this.now() - startedMs, series.operation.of(errorType));
+    this.record('operation', this.now() - startedMs, series.operationAttributes.forErrorType(errorType));
   }
 
   record(histogram: 'process' | 'operation', durationMs: number, attributes: Attributes): void {
@@ -66,48 +71,54 @@ export class Metering {
   }
 
   errorType(type: string | undefined): string | undefined {
-    return type === undefined ? undefined : this.#errorTypes.of(type);
+    return type === undefined ? undefined : this.#errorTypes.valueOrOverflow(type);
   }
 
   /** @param drainedMs how long the drain took; undefined where there was none */
   close(drainedMs: number | undefined): void {
-    if (drainedMs !== undefined) recordMs(this.#metrics.instruments.drain, drainedMs, this.#common);
-    this.#metrics.health.close(this.#source);
+    if (drainedMs !== undefined) recordMs(this.#metrics.instruments.drainDuration, drainedMs, this.#commonAttributes);
+    this.#metrics.health.close(this.#healthSource);
   }
 
   #seriesOf(facts: Pick<RunStart, 'handler' | 'topic' | 'topicTemplate' | 'subscription'>): RunSeries {
     const { handler, subscription, topicTemplate } = facts;
     const topic = topicTemplate ?? facts.topic;
-    const known = this.#runs.get(handler)?.get(topic);
+    const known = this.#runSeries.get(handler)?.get(topic);
     if (known !== undefined) return known;
-    const bounded = this.#pairs >= this.#maxHandlers && handler !== names.OTHER;
-    if (bounded) return this.#seriesOf({ handler: names.OTHER, topic: names.OTHER, subscription: names.OTHER });
-    this.#pairs += 1;
+    const bounded = this.#runSeriesCount >= this.#maxHandlers && handler !== names.OVERFLOW_VALUE;
+    if (bounded)
+      return this.#seriesOf({
+        handler: names.OVERFLOW_VALUE,
+        topic: names.OVERFLOW_VALUE,
+        subscription: names.OVERFLOW_VALUE,
+      });
+    this.#runSeriesCount += 1;
     const destination = topicTemplate === undefined ? names.DESTINATION_NAME : names.DESTINATION_TEMPLATE;
     const own = { [destination]: topic, [names.SUBSCRIPTION_NAME]: subscription, [names.HANDLER]: handler };
-    const series = new RunSeries(this.#metrics, { ...this.#common, ...own });
-    let topics = this.#runs.get(handler);
-    if (topics === undefined) this.#runs.set(handler, (topics = new Map<string, RunSeries>()));
+    const series = new RunSeries(this.#metrics, { ...this.#commonAttributes, ...own });
+    let topics = this.#runSeries.get(handler);
+    if (topics === undefined) this.#runSeries.set(handler, (topics = new Map<string, RunSeries>()));
     topics.set(topic, series);
     return series;
   }
 
   #publishSeriesOf(topic: string): PublishSeries {
-    const known = this.#publishes.get(topic);
+    const known = this.#publishSeries.get(topic);
     if (known !== undefined) return known;
-    if (this.#publishes.size >= this.#maxHandlers && topic !== names.OTHER) return this.#publishSeriesOf(names.OTHER);
-    const series = new PublishSeries(this.#metrics, this.#common, topic);
-    this.#publishes.set(topic, series);
+    if (this.#publishSeries.size >= this.#maxHandlers && topic !== names.OVERFLOW_VALUE)
+      return this.#publishSeriesOf(names.OVERFLOW_VALUE);
+    const series = new PublishSeries(this.#metrics, this.#commonAttributes, topic);
+    this.#publishSeries.set(topic, series);
     return series;
   }
 
   #gaugeAttributes(handler: string, subscription: string): Attributes {
-    const bounded = this.#gaugeHandlers.of(handler);
+    const bounded = this.#gaugeHandlers.valueOrOverflow(handler);
     const own = {
       [names.HANDLER]: bounded,
-      [names.SUBSCRIPTION_NAME]: bounded === handler ? subscription : names.OTHER,
+      [names.SUBSCRIPTION_NAME]: bounded === handler ? subscription : names.OVERFLOW_VALUE,
     };
-    return this.#metrics.intern({ ...this.#common, ...own });
+    return this.#metrics.intern({ ...this.#commonAttributes, ...own });
   }
 }
 
@@ -128,7 +139,7 @@ export class RunMeter {
   ended(errorType: string | undefined): void {
     if (this.#recorded) return;
     this.#recorded = true;
-    const attributes = this.#series.process.of(this.#metering.errorType(errorType));
+    const attributes = this.#series.processAttributes.forErrorType(this.#metering.errorType(errorType));
     this.#metering.record('process', this.#metering.now() - this.#startedMs, attributes);
   }
 
@@ -148,7 +159,11 @@ export class RunMeter {
 
   acknowledged(startedMs: number, error: Error | undefined): void {
     const errorType = this.#metering.errorType(error && typeOfError(error));
-    this.#metering.record('operation', this.#metering.now() - startedMs, this.#series.acknowledge.of(errorType));
+    this.#metering.record(
+      'operation',
+      this.#metering.now() - startedMs,
+      this.#series.ackAttributes.forErrorType(errorType),
+    );
   }
 }
 

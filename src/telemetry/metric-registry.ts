@@ -5,7 +5,7 @@ import { VERSION } from '../core/base/version.js';
 import { HealthGauges } from './health-gauges.js';
 import { createInstruments, type CounterName, type Instruments } from './instruments.js';
 
-export interface Tally {
+export interface CounterValue {
   readonly attributes: Attributes;
   value: number;
 }
@@ -15,11 +15,11 @@ const registries = new WeakMap<MeterProvider, MetricRegistry>();
 export class MetricRegistry {
   readonly instruments: Instruments;
   readonly health: HealthGauges;
-  readonly #tallies = new Map<CounterName, Map<Attributes, Tally>>();
-  readonly #interned = new Map<string, Attributes>();
+  readonly #counterValues = new Map<CounterName, Map<Attributes, CounterValue>>();
+  readonly #internedAttributes = new Map<string, Attributes>();
 
   /** Returns the shared instance for `provider`. */
-  static of(provider: MeterProvider): MetricRegistry {
+  static forProvider(provider: MeterProvider): MetricRegistry {
     const known = registries.get(provider);
     if (known !== undefined) return known;
     const registry = new MetricRegistry(provider);
@@ -40,25 +40,25 @@ export class MetricRegistry {
   /** Interns attributes, because series are compared by object identity. */
   intern(attributes: Attributes): Attributes {
     const key = JSON.stringify(Object.entries(attributes).sort(([a], [b]) => (a < b ? -1 : 1)));
-    const known = this.#interned.get(key);
+    const known = this.#internedAttributes.get(key);
     if (known !== undefined) return known;
     const frozen = Object.freeze({ ...attributes });
-    this.#interned.set(key, frozen);
+    this.#internedAttributes.set(key, frozen);
     return frozen;
   }
 
   /** Returns the shared counter for these attributes. */
-  tally(counter: CounterName, attributes: Attributes): Tally {
+  counterValue(counter: CounterName, attributes: Attributes): CounterValue {
     const interned = this.intern(attributes);
-    let tallies = this.#tallies.get(counter);
-    if (tallies === undefined) this.#tallies.set(counter, (tallies = new Map<Attributes, Tally>()));
+    let tallies = this.#counterValues.get(counter);
+    if (tallies === undefined) this.#counterValues.set(counter, (tallies = new Map<Attributes, CounterValue>()));
     let tally = tallies.get(interned);
     if (tally === undefined) tallies.set(interned, (tally = { attributes: interned, value: 0 }));
     return tally;
   }
 
   #observeCounts(result: BatchObservableResult): void {
-    for (const [counter, tallies] of this.#tallies) {
+    for (const [counter, tallies] of this.#counterValues) {
       const instrument = this.instruments.counters.get(counter);
       if (instrument === undefined) continue;
       for (const { attributes, value } of tallies.values()) result.observe(instrument, value, attributes);

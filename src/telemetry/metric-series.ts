@@ -3,36 +3,36 @@ import type { Attributes } from '@opentelemetry/api';
 import type { RedeliveryStrategy } from '../core/outcome/settlement.js';
 import type { SettlementReport, TransactionCall } from '../ports/telemetry.js';
 import type { CounterName } from './instruments.js';
-import type { MetricRegistry, Tally } from './metric-registry.js';
+import type { MetricRegistry, CounterValue } from './metric-registry.js';
 import * as names from './semconv.js';
 
 /** Limits the number of distinct values of an attribute. */
 export class BoundedValues {
   readonly #values = new Set<string>();
   readonly #max: number;
-  readonly #other: string;
+  readonly #overflowValue: string;
 
-  constructor(max: number, other: string) {
+  constructor(max: number, overflowValue: string) {
     this.#max = max;
-    this.#other = other;
+    this.#overflowValue = overflowValue;
   }
 
   /** Returns `word`, or the overflow value once the limit is reached. */
-  of(value: string): string {
+  valueOrOverflow(value: string): string {
     if (this.#values.has(value)) return value;
-    if (this.#values.size >= this.#max) return this.#other;
+    if (this.#values.size >= this.#max) return this.#overflowValue;
     this.#values.add(value);
     return value;
   }
 }
 
 /** Counters keyed by one attribute value, such as the outcome. */
-class Tallies {
+class LabelledCounter {
   readonly #registry: MetricRegistry;
   readonly #counter: CounterName;
   readonly #attributes: Attributes;
   readonly #attributesOf: (value: string) => Attributes;
-  readonly #byValue = new Map<string | undefined, Tally>();
+  readonly #byValue = new Map<string | undefined, CounterValue>();
 
   /** @param by the attribute name, or a function that maps a value to attributes. */
   constructor(
@@ -52,7 +52,7 @@ class Tallies {
     let tally = this.#byValue.get(value);
     if (tally === undefined) {
       const more = value === undefined ? undefined : this.#attributesOf(value);
-      tally = this.#registry.tally(this.#counter, { ...this.#attributes, ...more });
+      tally = this.#registry.counterValue(this.#counter, { ...this.#attributes, ...more });
       this.#byValue.set(value, tally);
     }
     tally.value += 1;
@@ -62,51 +62,51 @@ class Tallies {
 /** Attributes with and without an error type, each made once. */
 class DurationAttributes {
   readonly #attributes: Attributes;
-  readonly #failed = new Map<string, Attributes>();
+  readonly #attributesByErrorType = new Map<string, Attributes>();
 
   constructor(attributes: Attributes) {
     this.#attributes = attributes;
   }
 
-  of(errorType: string | undefined): Attributes {
+  forErrorType(errorType: string | undefined): Attributes {
     if (errorType === undefined) return this.#attributes;
-    let attributes = this.#failed.get(errorType);
+    let attributes = this.#attributesByErrorType.get(errorType);
     if (attributes === undefined) {
       attributes = { ...this.#attributes, [names.ERROR_TYPE]: errorType };
-      this.#failed.set(errorType, attributes);
+      this.#attributesByErrorType.set(errorType, attributes);
     }
     return attributes;
   }
 }
 
 export class RunSeries {
-  readonly process: DurationAttributes;
-  readonly acknowledge: DurationAttributes;
-  readonly #consumed: Tallies;
-  readonly #attempts: Tallies;
-  readonly #outcomes: Tallies;
-  readonly #settlements: Tallies;
-  readonly #failures: Tallies;
-  readonly #transactionCalls: Readonly<Record<TransactionCall, Tallies>>;
-  readonly #deadLetters: Tallies;
-  readonly #dropped: Tallies;
+  readonly processAttributes: DurationAttributes;
+  readonly ackAttributes: DurationAttributes;
+  readonly #consumed: LabelledCounter;
+  readonly #attempts: LabelledCounter;
+  readonly #outcomes: LabelledCounter;
+  readonly #settlements: LabelledCounter;
+  readonly #failures: LabelledCounter;
+  readonly #transactionCalls: Readonly<Record<TransactionCall, LabelledCounter>>;
+  readonly #deadLetters: LabelledCounter;
+  readonly #dropped: LabelledCounter;
 
   /** @param own the handler, topic, subscription and common attributes. */
   constructor(registry: MetricRegistry, own: Attributes) {
     const processing = { ...own, [names.OPERATION_NAME]: 'process' };
     const acknowledge = { ...own, [names.OPERATION_NAME]: 'ack', [names.OPERATION_TYPE]: 'settle' };
-    this.process = new DurationAttributes(processing);
-    this.acknowledge = new DurationAttributes(acknowledge);
-    this.#consumed = new Tallies(registry, 'consumed', processing, names.ERROR_TYPE);
-    this.#attempts = new Tallies(registry, 'attempts', own, names.ATTEMPT);
-    this.#outcomes = new Tallies(registry, 'outcomes', own, names.OUTCOME);
-    this.#settlements = new Tallies(registry, 'settlements', own, settlementAttributes);
-    this.#failures = new Tallies(registry, 'settlementFailures', own, names.SETTLEMENT_CALL);
-    const calls = (call: TransactionCall): Tallies =>
-      new Tallies(registry, 'transactionCalls', { ...own, [names.OPERATION_NAME]: call }, names.ERROR_TYPE);
+    this.processAttributes = new DurationAttributes(processing);
+    this.ackAttributes = new DurationAttributes(acknowledge);
+    this.#consumed = new LabelledCounter(registry, 'consumed', processing, names.ERROR_TYPE);
+    this.#attempts = new LabelledCounter(registry, 'attempts', own, names.ATTEMPT);
+    this.#outcomes = new LabelledCounter(registry, 'outcomes', own, names.OUTCOME);
+    this.#settlements = new LabelledCounter(registry, 'settlements', own, settlementAttributes);
+    this.#failures = new LabelledCounter(registry, 'settlementFailures', own, names.SETTLEMENT_CALL);
+    const calls = (call: TransactionCall): LabelledCounter =>
+      new LabelledCounter(registry, 'transactionCalls', { ...own, [names.OPERATION_NAME]: call }, names.ERROR_TYPE);
     this.#transactionCalls = { begin: calls('begin'), commit: calls('commit'), abort: calls('abort') };
-    this.#deadLetters = new Tallies(registry, 'deadLetters', own, names.DEAD_LETTER_CAUSE);
-    this.#dropped = new Tallies(registry, 'dropped', own, '');
+    this.#deadLetters = new LabelledCounter(registry, 'deadLetters', own, names.DEAD_LETTER_CAUSE);
+    this.#dropped = new LabelledCounter(registry, 'dropped', own, '');
   }
 
   started(attempt: number): void {
@@ -143,13 +143,13 @@ function settlementAttributes(value: string): Attributes {
 const STRATEGIES: Readonly<Record<RedeliveryStrategy, true>> = { hold: true, local: true, republish: true };
 
 export class PublishSeries {
-  readonly operation: DurationAttributes;
-  readonly #sent: Tallies;
+  readonly operationAttributes: DurationAttributes;
+  readonly #sent: LabelledCounter;
 
   constructor(registry: MetricRegistry, common: Attributes, topic: string) {
     const sent = { ...common, [names.OPERATION_NAME]: 'send', [names.DESTINATION_NAME]: topic };
-    this.operation = new DurationAttributes({ ...sent, [names.OPERATION_TYPE]: 'send' });
-    this.#sent = new Tallies(registry, 'sent', sent, names.ERROR_TYPE);
+    this.operationAttributes = new DurationAttributes({ ...sent, [names.OPERATION_TYPE]: 'send' });
+    this.#sent = new LabelledCounter(registry, 'sent', sent, names.ERROR_TYPE);
   }
 
   sent(errorType: string | undefined): void {

@@ -14,7 +14,7 @@ import type { RunMeter } from './metering.js';
 import type { ProcessSpan } from './process-span.js';
 
 /** Creates observers for the calls that settle a run. */
-export interface SettlingCalls {
+export interface SettlementObserverFactory {
   /** Undefined if acknowledgements are not observed. */
   readonly acknowledge: ((run: ObservedRun) => CallObserver | undefined) | undefined;
   readonly transaction: (run: ObservedRun, call: TransactionCall, others: readonly ObservedRun[]) => CallObserver;
@@ -24,13 +24,18 @@ export class ObservedRun implements RunObserver {
   readonly start: RunStart;
   readonly span: ProcessSpan | undefined;
   readonly meter: RunMeter | undefined;
-  readonly #calls: SettlingCalls;
+  readonly #observerFactory: SettlementObserverFactory;
 
-  constructor(start: RunStart, span: ProcessSpan | undefined, meter: RunMeter | undefined, calls: SettlingCalls) {
+  constructor(
+    start: RunStart,
+    span: ProcessSpan | undefined,
+    meter: RunMeter | undefined,
+    observerFactory: SettlementObserverFactory,
+  ) {
     this.start = start;
     this.span = span;
     this.meter = meter;
-    this.#calls = calls;
+    this.#observerFactory = observerFactory;
   }
 
   get logFields(): LogFields | undefined {
@@ -42,11 +47,11 @@ export class ObservedRun implements RunObserver {
   }
 
   startAcknowledge(): CallObserver | undefined {
-    return this.#calls.acknowledge?.(this);
+    return this.#observerFactory.acknowledge?.(this);
   }
 
   startTransaction(call: TransactionCall, others: readonly RunObserver[] = []): CallObserver {
-    return this.#calls.transaction(
+    return this.#observerFactory.transaction(
       this,
       call,
       others.filter((other) => other instanceof ObservedRun),
@@ -81,11 +86,11 @@ export class ObservedBatch implements BatchObserver {
   }
 
   within<T>(run: () => T): T {
-    return this.#span === undefined ? run() : this.#span.within(run);
+    return this.#span === undefined ? run() : this.#span.runInContext(run);
   }
 
   ended(error: Error | undefined): void {
-    if (error === undefined) this.#span?.done();
-    else this.#span?.failed(error);
+    if (error === undefined) this.#span?.end();
+    else this.#span?.endWithError(error);
   }
 }

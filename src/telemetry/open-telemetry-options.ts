@@ -1,7 +1,7 @@
 // OpenTelemetry options and their validation.
 import type { MeterProvider, TextMapPropagator, TracerProvider } from '@opentelemetry/api';
 import { describeValue } from '../core/base/errors.js';
-import { OptionChecker, withoutAbsent } from '../core/base/options.js';
+import { OptionChecker, withoutUndefined } from '../core/base/options.js';
 import { checkRedact, type Redact } from '../core/outcome/redaction.js';
 
 export interface OpenTelemetryOptions {
@@ -78,7 +78,7 @@ export function resolveOpenTelemetryOptions(options: OpenTelemetryOptions): Reso
     checkValues(options, check);
   }
   check.throwIfAny();
-  return { ...DEFAULTS, ...withoutAbsent(options) };
+  return { ...DEFAULTS, ...withoutUndefined(options) };
 }
 
 function checkValues(options: OpenTelemetryOptions, check: OptionChecker): void {

@@ -23,7 +23,7 @@ import type { CallSpan } from './call-span.js';
 import { MessageCarrier } from './message-carrier.js';
 import { Metering } from './metering.js';
 import { MetricRegistry } from './metric-registry.js';
-import { ObservedBatch, ObservedRun, type SettlingCalls } from './observed-run.js';
+import { ObservedBatch, ObservedRun, type SettlementObserverFactory } from './observed-run.js';
 import {
   resolveOpenTelemetryOptions,
   type OpenTelemetryOptions,
@@ -47,34 +47,34 @@ export function openTelemetry(options: OpenTelemetryOptions = {}): Telemetry {
 
 class OpenTelemetry implements Telemetry {
   readonly #options: ResolvedOptions;
-  readonly #settling: SettlingCalls;
-  #open = 0;
+  readonly #settlementObservers: SettlementObserverFactory;
+  #openRuntimeCount = 0;
   #tracing: Tracing | undefined;
   #metering: Metering | undefined;
   #workflows: WorkflowMetering | undefined;
   #now: () => number = () => 0;
   #drainStartedMs: number | undefined;
-  #failed: (hook: string, error: unknown) => void = () => undefined;
+  #onError: (hook: string, error: unknown) => void = () => undefined;
 
   constructor(options: ResolvedOptions) {
     this.#options = options;
     const asks = options.settleSpans !== 'off' || options.acknowledgeDuration;
-    this.#settling = {
+    this.#settlementObservers = {
       acknowledge: asks ? (run) => this.#startAcknowledge(run) : undefined,
       transaction: (run, call, others) => this.#startTransaction(run, call, others),
     };
   }
 
   onStart(runtime: RuntimeView): void {
-    this.#open += 1;
-    if (this.#open > 1) {
+    this.#openRuntimeCount += 1;
+    if (this.#openRuntimeCount > 1) {
       runtime.logger.error(
         'one openTelemetry() instance is shared by two runtimes, so gauges show only the first; create one per runtime',
       );
       return;
     }
     this.#now = () => runtime.clock.now();
-    this.#failed = (hook, error) => runtime.logger.error('telemetry failed', { hook, error: toError(error) });
+    this.#onError = (hook, error) => runtime.logger.error('telemetry failed', { hook, error: toError(error) });
     this.#drainStartedMs = undefined;
     // Set up metrics first, because a propagator may throw.
     this.#metering = this.#newMetering(runtime);
@@ -88,14 +88,15 @@ class OpenTelemetry implements Telemetry {
   startRun(start: RunStart): RunObserver | undefined {
     if (this.#tracing === undefined && this.#metering === undefined) return undefined;
     const span = this.#tryCreate('startRun', () => this.#tracing?.startRun(start));
-    return new ObservedRun(start, span, this.#metering?.runStarted(start), this.#settling);
+    return new ObservedRun(start, span, this.#metering?.runStarted(start), this.#settlementObservers);
   }
 
   startBatch(start: BatchStart): BatchObserver | undefined {
     if (this.#tracing === undefined && this.#metering === undefined) return undefined;
     const spans = this.#tryCreate('startBatch', () => this.#tracing?.startBatch(start));
     const runs = start.deliveries.map(
-      (delivery, i) => new ObservedRun(delivery, spans?.runs[i], this.#metering?.runStarted(delivery), this.#settling),
+      (delivery, i) =>
+        new ObservedRun(delivery, spans?.runs[i], this.#metering?.runStarted(delivery), this.#settlementObservers),
     );
     return new ObservedBatch(spans?.batch, runs);
   }
@@ -111,11 +112,11 @@ class OpenTelemetry implements Telemetry {
       properties: span?.properties ?? message.properties,
       done: (id) => {
         metering?.published(topic, startedMs, undefined);
-        span?.call.done(() => storedAttributes(id));
+        span?.call.end(() => storedAttributes(id));
       },
       failed: (error) => {
         metering?.published(topic, startedMs, error);
-        span?.call.failed(error);
+        span?.call.endWithError(error);
       },
     };
   }
@@ -125,23 +126,23 @@ class OpenTelemetry implements Telemetry {
   }
 
   contextOf(properties: MessageProperties, direct?: DirectEvent): MessageProperties {
-    if (this.#open > 0) return this.#tracing?.workflows.contextOf(properties, direct) ?? {};
+    if (this.#openRuntimeCount > 0) return this.#tracing?.workflows.contextOf(properties, direct) ?? {};
     // An outbox can be used without a runtime.
-    return new MessageCarrier(this.#options.propagator ?? propagation, this.#failed).inject(context.active(), {});
+    return new MessageCarrier(this.#options.propagator ?? propagation, this.#onError).inject(context.active(), {});
   }
 
   startActivation(start: ActivationStart): ActivationObserver | undefined {
     const ended = this.#workflows?.activationStarted(start.workflow);
     const span = this.#tryCreate('startActivation', () => this.#tracing?.workflows.startActivation(start));
-    return ended === undefined ? span : withEnd(span, ended);
+    return ended === undefined ? span : withEndCallback(span, ended);
   }
 
   onWorkflow(progress: WorkflowProgress): void {
-    this.#workflows?.happened(progress);
+    this.#workflows?.recordProgress(progress);
   }
 
   onWorkflowCounts(counts: readonly WorkflowCount[]): void {
-    this.#workflows?.counted(counts);
+    this.#workflows?.recordCounts(counts);
   }
 
   onDrain(): void {
@@ -149,8 +150,8 @@ class OpenTelemetry implements Telemetry {
   }
 
   onClose(): void {
-    this.#open = Math.max(0, this.#open - 1);
-    if (this.#open > 0) return;
+    this.#openRuntimeCount = Math.max(0, this.#openRuntimeCount - 1);
+    if (this.#openRuntimeCount > 0) return;
     const [tracing, metering, started] = [this.#tracing, this.#metering, this.#drainStartedMs];
     this.#tracing = undefined;
     this.#metering = undefined;
@@ -164,7 +165,7 @@ class OpenTelemetry implements Telemetry {
     try {
       return make();
     } catch (error) {
-      this.#failed(hook, error);
+      this.#onError(hook, error);
       return undefined;
     }
   }
@@ -190,14 +191,14 @@ class OpenTelemetry implements Telemetry {
         `no OpenTelemetry context manager is registered, so spans created in handlers have no parent; call ${rule}`,
       );
     }
-    return new Tracing(tracer, new MessageCarrier(used, this.#failed), this.#options);
+    return new Tracing(tracer, new MessageCarrier(used, this.#onError), this.#options);
   }
 
   #newMetering(runtime: RuntimeView): Metering | undefined {
     const provider = this.#options.meterProvider ?? metrics.getMeterProvider();
     if (!recordsMetrics(provider.getMeter('pulsework', VERSION))) return undefined;
     this.#workflows = new WorkflowMetering(provider.getMeter('pulsework', VERSION), this.#options);
-    return new Metering(MetricRegistry.of(provider), runtime, this.#options);
+    return new Metering(MetricRegistry.forProvider(provider), runtime, this.#options);
   }
 
   #startAcknowledge({ start, span, meter }: ObservedRun): CallObserver {
@@ -213,11 +214,11 @@ class OpenTelemetry implements Telemetry {
     return {
       done: () => {
         measure(undefined);
-        created?.done();
+        created?.end();
       },
       failed: (error) => {
         measure(error);
-        (created ?? open(startedMs))?.failed(error);
+        (created ?? open(startedMs))?.endWithError(error);
       },
     };
   }
@@ -233,18 +234,18 @@ class OpenTelemetry implements Telemetry {
     return {
       done: () => {
         meter?.transactionCall(call, undefined);
-        created?.done();
+        created?.end();
       },
       failed: (error) => {
         meter?.transactionCall(call, error);
-        created?.failed(error);
+        created?.endWithError(error);
       },
     };
   }
 }
 
 /** Records the metric first, because a span processor may throw. */
-function withEnd(span: ActivationObserver | undefined, ended: () => void): ActivationObserver {
+function withEndCallback(span: ActivationObserver | undefined, ended: () => void): ActivationObserver {
   return {
     propertiesOf: (properties) => span?.propertiesOf(properties) ?? properties,
     event: (what, name) => span?.event?.(what, name),

@@ -4,11 +4,11 @@ import { errorMessage } from '../core/outcome/failure-report.js';
 import type { Redact } from '../core/outcome/redaction.js';
 import type { LogFields } from '../ports/logger.js';
 import type { SettlementReport } from '../ports/telemetry.js';
-import { exceptionOf, readableText, typeOfError } from './failure-facts.js';
+import { exceptionOf, redactAndTruncate, typeOfError } from './failure-facts.js';
 import type { OpenSpans, TrackedSpan } from './open-spans.js';
 import * as names from './semconv.js';
 
-export interface ProcessSpanParts {
+export interface ProcessSpanDependencies {
   readonly span: Span;
   /** Contains the span and the message's baggage. */
   readonly context: Context;
@@ -23,7 +23,7 @@ export class ProcessSpan {
   readonly #redact: Redact | undefined;
   #logFields: LogFields | undefined;
 
-  constructor(parts: ProcessSpanParts) {
+  constructor(parts: ProcessSpanDependencies) {
     this.#redact = parts.redact;
     this.#span = parts.span;
     this.context = parts.context;
@@ -46,7 +46,7 @@ export class ProcessSpan {
   settled(report: SettlementReport, errorType: string | undefined): void {
     if (!this.#tracked.isOpen) return;
     setOutcomeAttributes(this.#span, report);
-    if (errorType !== undefined) this.#failed(report, errorType);
+    if (errorType !== undefined) this.#recordFailure(report, errorType);
     this.#tracked.end();
   }
 
@@ -56,7 +56,7 @@ export class ProcessSpan {
     this.#span.addEvent('pulsework.settlement_failed', {
       [names.SETTLEMENT_CALL]: call,
       [names.ERROR_TYPE]: typeOfError(error),
-      'exception.message': readableText(errorMessage(error), this.#redact),
+      'exception.message': redactAndTruncate(errorMessage(error), this.#redact),
     });
     this.settled(report, errorType);
   }
@@ -67,9 +67,9 @@ export class ProcessSpan {
     this.#tracked.end();
   }
 
-  #failed({ failure, cause }: SettlementReport, errorType: string): void {
+  #recordFailure({ failure, cause }: SettlementReport, errorType: string): void {
     const redact = this.#redact;
-    const reason = readableText(failure?.reason ?? cause ?? errorType, redact, failure?.error);
+    const reason = redactAndTruncate(failure?.reason ?? cause ?? errorType, redact, failure?.error);
     this.#span.setAttribute(names.ERROR_TYPE, errorType);
     this.#span.setStatus({ code: SpanStatusCode.ERROR, message: reason });
     if (failure?.error !== undefined) this.#span.recordException(exceptionOf(failure.error, redact));

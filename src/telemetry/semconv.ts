@@ -39,9 +39,9 @@ export const STALL_KIND = 'pulsework.stall.kind';
 export const OUTBOX_STORE = 'pulsework.outbox.store';
 
 /** Replaces values beyond a cardinality limit. */
-export const OTHER = '_other';
+export const OVERFLOW_VALUE = '_other';
 /** The conventions' overflow value for error types. */
-export const OTHER_ERROR = '_OTHER';
+export const OVERFLOW_ERROR_TYPE = '_OTHER';
 
 /** Seconds; the conventions advise these for every messaging duration. */
 export const DURATION_BOUNDARIES: readonly number[] = [

@@ -18,27 +18,27 @@ export function commonAttributes({ semconv, serverAddress, serverPort }: Resolve
 }
 
 export class SpanAttributes {
-  readonly #common: Attributes;
+  readonly #commonAttributes: Attributes;
   /** By handler, topic and partition + 1. */
-  readonly #runs = new Map<string, Map<string, Attributes[]>>();
-  readonly #publishes = new Map<string, Attributes>();
+  readonly #runAttributeCache = new Map<string, Map<string, Attributes[]>>();
+  readonly #publishAttributeCache = new Map<string, Attributes>();
 
   constructor(options: ResolvedOptions) {
-    this.#common = commonAttributes(options);
+    this.#commonAttributes = commonAttributes(options);
   }
 
   /** Includes the attempt number, so that a sampler can keep all retries. */
   run(start: RunStart): Attributes {
     const { handler, topic, attempt } = start;
-    const partitions = cached(cached(this.#runs, handler, newMap), topic, newList);
+    const partitions = getOrCreate(getOrCreate(this.#runAttributeCache, handler, newMap), topic, newList);
     const partition = partitionOf(start);
-    const first = (partitions[partition + 1] ??= Object.freeze(this.#run(start, partition)));
+    const first = (partitions[partition + 1] ??= Object.freeze(this.#createRunAttributes(start, partition)));
     return attempt === 1 ? first : { ...first, [names.ATTEMPT]: attempt };
   }
 
   batch({ handler, subscription, deliveries }: BatchStart, topic: string | undefined): Attributes {
     return {
-      ...this.#operation('process', 'process'),
+      ...this.#operationAttributes('process', 'process'),
       ...(topic !== undefined && { [names.DESTINATION_NAME]: topic }),
       [names.SUBSCRIPTION_NAME]: subscription,
       [names.HANDLER]: handler,
@@ -47,9 +47,9 @@ export class SpanAttributes {
   }
 
   publish(topic: string, kind: PublishKind): Attributes {
-    return cached(this.#publishes, `${kind} ${topic}`, () =>
+    return getOrCreate(this.#publishAttributeCache, `${kind} ${topic}`, () =>
       Object.freeze({
-        ...this.#operation('send', 'send'),
+        ...this.#operationAttributes('send', 'send'),
         [names.DESTINATION_NAME]: topic,
         [names.PUBLISH_KIND]: kind,
       }),
@@ -58,15 +58,15 @@ export class SpanAttributes {
 
   settle(call: 'ack' | TransactionCall, { topic, subscription }: RunStart): Attributes {
     return {
-      ...this.#operation(call, 'settle'),
+      ...this.#operationAttributes(call, 'settle'),
       [names.DESTINATION_NAME]: topic,
       [names.SUBSCRIPTION_NAME]: subscription,
     };
   }
 
-  #run({ handler, subscription, topic, topicTemplate }: RunStart, partition: number): Attributes {
+  #createRunAttributes({ handler, subscription, topic, topicTemplate }: RunStart, partition: number): Attributes {
     return {
-      ...this.#operation('process', 'process'),
+      ...this.#operationAttributes('process', 'process'),
       [names.DESTINATION_NAME]: topic,
       ...(topicTemplate !== undefined && { [names.DESTINATION_TEMPLATE]: topicTemplate }),
       ...(partition >= 0 && { [names.DESTINATION_PARTITION_ID]: String(partition) }),
@@ -76,8 +76,8 @@ export class SpanAttributes {
     };
   }
 
-  #operation(name: string, type: string): Attributes {
-    return { ...this.#common, [names.OPERATION_NAME]: name, [names.OPERATION_TYPE]: type };
+  #operationAttributes(name: string, type: string): Attributes {
+    return { ...this.#commonAttributes, [names.OPERATION_NAME]: name, [names.OPERATION_TYPE]: type };
   }
 }
 
@@ -89,7 +89,7 @@ function partitionOf({ topic, id }: RunStart): number {
 const newMap = (): Map<string, Attributes[]> => new Map();
 const newList = (): Attributes[] => [];
 
-function cached<T>(map: Map<string, T>, key: string, make: () => T): T {
+function getOrCreate<T>(map: Map<string, T>, key: string, make: () => T): T {
   const known = map.get(key);
   if (known !== undefined) return known;
   if (map.size >= MAX_CACHED) map.clear();

@@ -79,13 +79,13 @@ export class Tracing {
   startBatch(start: BatchStart): BatchSpans {
     const { deliveries } = start;
     const created = deliveries.map(({ properties }) => validSpanOf(this.#carrier.extract(properties)));
-    const topic = onlyOne(deliveries.map((delivery) => delivery.topic));
+    const topic = singleTopicOf(deliveries.map((delivery) => delivery.topic));
     const attributes = this.#attributes.batch(start, topic);
     const destination = deliveries[0]?.topicTemplate ?? topic;
     const name = destination === undefined ? 'process' : `process ${destination}`;
     const links = linksTo(...created);
     const span = this.#tracer.startSpan(name, { kind: SpanKind.CONSUMER, attributes, links }, ROOT_CONTEXT);
-    const batch = this.#call(span, ROOT_CONTEXT);
+    const batch = this.#wrapCallSpan(span, ROOT_CONTEXT);
     return { batch, runs: deliveries.map((delivery) => this.startRun(delivery, span.spanContext())) };
   }
 
@@ -112,7 +112,7 @@ export class Tracing {
   startAcknowledge(start: RunStart, run: ProcessSpan, startedMs?: number): CallSpan {
     const attributes = this.#attributes.settle('ack', start);
     const options = { kind: SpanKind.CLIENT, attributes, ...(startedMs !== undefined && { startTime: startedMs }) };
-    return this.#call(this.#tracer.startSpan(`ack ${start.topic}`, options, run.context), run.context);
+    return this.#wrapCallSpan(this.#tracer.startSpan(`ack ${start.topic}`, options, run.context), run.context);
   }
 
   /** @param others the other runs of a grouped transaction, which the span links to. */
@@ -122,7 +122,7 @@ export class Tracing {
       return context !== undefined && isSpanContextValid(context) ? { context } : [];
     });
     const options = { kind: SpanKind.CLIENT, attributes: this.#attributes.settle(call, start), links };
-    return this.#call(this.#tracer.startSpan(`${call} transaction`, options, run.context), run.context);
+    return this.#wrapCallSpan(this.#tracer.startSpan(`${call} transaction`, options, run.context), run.context);
   }
 
   /** Ends all open spans. */
@@ -141,7 +141,7 @@ export class Tracing {
     return this.#options.traceMode === 'parent' ? created : trace.deleteSpan(created);
   }
 
-  #call(span: Span, parent: Context): CallSpan {
+  #wrapCallSpan(span: Span, parent: Context): CallSpan {
     return new CallSpan(span, trace.setSpan(parent, span), this.#openSpans, this.#options.redact);
   }
 
@@ -161,6 +161,6 @@ function linksTo(...spans: readonly (SpanContext | undefined)[]): Link[] {
   return links;
 }
 
-function onlyOne(topics: readonly string[]): string | undefined {
+function singleTopicOf(topics: readonly string[]): string | undefined {
   return topics.every((topic) => topic === topics[0]) ? topics[0] : undefined;
 }

@@ -1,25 +1,25 @@
 // Workflow metric names, units and descriptions. A test compares them with docs/reference/telemetry.md.
 import type { Meter, MetricOptions } from '@opentelemetry/api';
 
-interface Description {
+interface MetricDescriptor {
   readonly name: string;
   readonly unit: string;
   readonly description: string;
 }
 
 export const WORKFLOW_METRICS = {
-  started: described('pulsework.workflows.started', '{workflow}', 'Workflows started.'),
-  ended: described('pulsework.workflows.ended', '{workflow}', 'Workflows ended, by status.'),
-  active: described('pulsework.workflows.active', '{workflow}', 'Workflows executing in this process.'),
-  open: described(
+  started: metricDescriptor('pulsework.workflows.started', '{workflow}', 'Workflows started.'),
+  ended: metricDescriptor('pulsework.workflows.ended', '{workflow}', 'Workflows ended, by status.'),
+  active: metricDescriptor('pulsework.workflows.active', '{workflow}', 'Workflows executing in this process.'),
+  open: metricDescriptor(
     'pulsework.workflows.open',
     '{workflow}',
     'Unfinished workflows in the store, by status. Every process reports the total.',
   ),
-  attempts: described('pulsework.step.attempts', '{attempt}', 'Finished step attempts, by outcome.'),
-  duration: described('pulsework.workflow.duration', 's', 'Duration of a workflow from start to end.'),
-  stepDuration: described('pulsework.step.duration', 's', 'Duration of a step attempt.'),
-  lateness: described('pulsework.workflow.timer.lateness', 's', 'How late a workflow sleep or timeout fired.'),
+  attempts: metricDescriptor('pulsework.step.attempts', '{attempt}', 'Finished step attempts, by outcome.'),
+  duration: metricDescriptor('pulsework.workflow.duration', 's', 'Duration of a workflow from start to end.'),
+  stepDuration: metricDescriptor('pulsework.step.duration', 's', 'Duration of a step attempt.'),
+  lateness: metricDescriptor('pulsework.workflow.timer.lateness', 's', 'How late a workflow sleep or timeout fired.'),
 } as const;
 
 /** Steps are calls to other services. */
@@ -35,7 +35,7 @@ export type WorkflowInstruments = ReturnType<typeof createWorkflowInstruments>;
 
 export function createWorkflowInstruments(meter: Meter) {
   const { started, ended, active, open, attempts, duration, stepDuration, lateness } = WORKFLOW_METRICS;
-  const histogram = ({ name, ...rest }: Description, boundaries: readonly number[]) => {
+  const histogram = ({ name, ...rest }: MetricDescriptor, boundaries: readonly number[]) => {
     const options: MetricOptions = { ...rest, advice: { explicitBucketBoundaries: [...boundaries] } };
     return meter.createHistogram(name, options);
   };
@@ -51,6 +51,6 @@ export function createWorkflowInstruments(meter: Meter) {
   };
 }
 
-function described(name: string, unit: string, description: string): Description {
+function metricDescriptor(name: string, unit: string, description: string): MetricDescriptor {
   return { name, unit, description };
 }

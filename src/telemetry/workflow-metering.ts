@@ -2,7 +2,7 @@
 import type { Attributes, Meter } from '@opentelemetry/api';
 import type { WorkflowCount, WorkflowProgress } from '../ports/workflow-progress.js';
 import { BoundedValues } from './metric-series.js';
-import { OTHER } from './semconv.js';
+import { OVERFLOW_VALUE } from './semconv.js';
 import { createWorkflowInstruments, type WorkflowInstruments } from './workflow-instruments.js';
 import * as names from './workflow-semconv.js';
 
@@ -12,13 +12,13 @@ const OPEN_STATUSES = ['running', 'stuck', 'blocked'] as const;
 export class WorkflowMetering {
   readonly #instruments: WorkflowInstruments;
   /** Bounded, because workflows can generate step names. */
-  readonly #steps: BoundedValues;
+  readonly #stepNames: BoundedValues;
   /** Every workflow name counted so far. */
-  readonly #counted = new Set<string>();
+  readonly #countedWorkflows = new Set<string>();
 
   constructor(meter: Meter, { maxHandlers }: { readonly maxHandlers: number }) {
     this.#instruments = createWorkflowInstruments(meter);
-    this.#steps = new BoundedValues(maxHandlers, OTHER);
+    this.#stepNames = new BoundedValues(maxHandlers, OVERFLOW_VALUE);
   }
 
   /** Returns the function to call when the activation ends. */
@@ -28,7 +28,7 @@ export class WorkflowMetering {
     return () => this.#instruments.active.add(-1, attributes);
   }
 
-  happened(progress: WorkflowProgress): void {
+  recordProgress(progress: WorkflowProgress): void {
     const workflow = { [names.WORKFLOW_NAME]: progress.workflow };
     if (progress.kind === 'started') this.#instruments.started.add(1, workflow);
     if (progress.kind === 'ended') {
@@ -38,14 +38,14 @@ export class WorkflowMetering {
     }
     if (progress.kind === 'completed' && progress.lateMs !== undefined)
       this.#instruments.lateness.record(progress.lateMs / 1_000, workflow);
-    if (progress.kind === 'attempt-failed') this.#attempt(progress, 'retry');
+    if (progress.kind === 'attempt-failed') this.#recordStepAttempt(progress, 'retry');
     if (progress.kind === 'completed' || progress.kind === 'failed' || progress.kind === 'stuck')
-      this.#attempt(progress, progress.kind);
+      this.#recordStepAttempt(progress, progress.kind);
   }
 
-  counted(counts: readonly WorkflowCount[]): void {
-    for (const { name } of counts) this.#counted.add(name);
-    for (const name of this.#counted)
+  recordCounts(counts: readonly WorkflowCount[]): void {
+    for (const { name } of counts) this.#countedWorkflows.add(name);
+    for (const name of this.#countedWorkflows)
       for (const status of OPEN_STATUSES) {
         const found = counts.find((each) => each.name === name && each.status === status);
         const attributes = { [names.WORKFLOW_NAME]: name, [names.WORKFLOW_STATUS]: status };
@@ -54,14 +54,14 @@ export class WorkflowMetering {
   }
 
   /** Ignores events that are not step attempts, such as the end of a sleep. */
-  #attempt(
+  #recordStepAttempt(
     progress: Extract<WorkflowProgress, { kind: 'attempt-failed' | 'completed' | 'failed' | 'stuck' }>,
     outcome: string,
   ): void {
     if (progress.attempt === undefined) return;
     const { workflow, command, name, durationMs } = progress;
     const own = command === 'compensate' ? `compensate ${name}` : name;
-    const step = this.#steps.of(`${workflow} ${own}`) === OTHER ? OTHER : own;
+    const step = this.#stepNames.valueOrOverflow(`${workflow} ${own}`) === OVERFLOW_VALUE ? OVERFLOW_VALUE : own;
     const attributes: Attributes = {
       [names.WORKFLOW_NAME]: workflow,
       [names.STEP_NAME]: step,

@@ -11,7 +11,7 @@ import {
   type Span,
   type Tracer,
 } from '@opentelemetry/api';
-import { cutStack } from '../core/outcome/failure-report.js';
+import { truncateStack } from '../core/outcome/failure-report.js';
 import type { MessageProperties } from '../core/message/properties.js';
 import { redactText, type Redact } from '../core/outcome/redaction.js';
 import type { JournalError } from '../core/records/workflow-journal.js';
@@ -24,13 +24,13 @@ import type {
   StepStart,
   DirectEvent,
 } from '../ports/workflow-telemetry.js';
-import { readableText } from './failure-facts.js';
+import { redactAndTruncate } from './failure-facts.js';
 import { validSpanOf, type MessageCarrier } from './message-carrier.js';
 import type { OpenSpans } from './open-spans.js';
 import { ATTEMPT, ERROR_TYPE } from './semconv.js';
 import * as names from './workflow-semconv.js';
 
-export interface WorkflowTracingParts {
+export interface WorkflowTracingDependencies {
   readonly tracer: Tracer;
   readonly carrier: MessageCarrier;
   readonly openSpans: OpenSpans;
@@ -39,25 +39,25 @@ export interface WorkflowTracingParts {
 }
 
 /** Results that mark the span as an error. */
-const ERRORS: ReadonlySet<string> = new Set(['failed', 'blocked', 'stuck', 'retry']);
+const ERROR_RESULTS: ReadonlySet<string> = new Set(['failed', 'blocked', 'stuck', 'retry']);
 
 export class WorkflowTracing {
-  readonly #parts: WorkflowTracingParts;
+  readonly #deps: WorkflowTracingDependencies;
 
-  constructor(parts: WorkflowTracingParts) {
-    this.#parts = parts;
+  constructor(deps: WorkflowTracingDependencies) {
+    this.#deps = deps;
   }
 
   /** Uses the active run's context, or the message's if there is no context manager. */
   contextOf(properties: MessageProperties, direct?: DirectEvent): MessageProperties {
     if (direct !== undefined) return this.#directContext(properties, direct);
-    const { carrier } = this.#parts;
+    const { carrier } = this.#deps;
     const active = contextApi.active();
     return validSpanOf(active) === undefined ? carrier.contextOf(properties) : carrier.inject(active, {});
   }
 
   startActivation({ workflow, id, run, version, context, causes }: ActivationStart): ActivationObserver {
-    const { tracer, carrier, openSpans, redact } = this.#parts;
+    const { tracer, carrier, openSpans, redact } = this.#deps;
     const parent = carrier.extract(context);
     const own = { [names.WORKFLOW_NAME]: workflow, [names.WORKFLOW_ID]: id, [names.WORKFLOW_RUN]: run };
     const attributes = { ...own, [names.WORKFLOW_VERSION]: version };
@@ -75,7 +75,7 @@ export class WorkflowTracing {
       ended: ({ status, error }: ActivationEnd) => {
         if (!tracked.isOpen) return;
         span.setAttribute(names.WORKFLOW_STATUS, status);
-        if (error !== undefined && ERRORS.has(status)) setError(span, error, redact);
+        if (error !== undefined && ERROR_RESULTS.has(status)) setError(span, error, redact);
         tracked.end();
       },
     };
@@ -83,12 +83,12 @@ export class WorkflowTracing {
 
   /** Records a span for the event, so that a workflow has one trace even if its caller has none. */
   #directContext(properties: MessageProperties, { workflow, id, kind }: DirectEvent): MessageProperties {
-    const { tracer, carrier } = this.#parts;
+    const { tracer, carrier } = this.#deps;
     const parent = Object.keys(properties).length === 0 ? contextApi.active() : carrier.extract(properties);
     const attributes = { [names.WORKFLOW_NAME]: workflow, [names.WORKFLOW_ID]: id };
     const span = tracer.startSpan(`${kind} ${workflow}`, { kind: SpanKind.PRODUCER, attributes }, parent);
     span.end();
-    if (this.#parts.traceMode === 'parent' || kind !== 'start') return carrier.inject(trace.setSpan(parent, span), {});
+    if (this.#deps.traceMode === 'parent' || kind !== 'start') return carrier.inject(trace.setSpan(parent, span), {});
     const links = [{ context: span.spanContext() }];
     const root = tracer.startSpan(
       `create ${workflow}`,
@@ -100,7 +100,7 @@ export class WorkflowTracing {
   }
 
   #startStep({ command, name, attempt }: StepStart, workflow: Attributes, parent: Context): StepObserver {
-    const { tracer, openSpans, redact } = this.#parts;
+    const { tracer, openSpans, redact } = this.#deps;
     const attributes = { ...workflow, [names.STEP_NAME]: name, [ATTEMPT]: attempt };
     const span = tracer.startSpan(`${command} ${name}`, { kind: SpanKind.INTERNAL, attributes }, parent);
     const tracked = openSpans.track(span);
@@ -111,7 +111,7 @@ export class WorkflowTracing {
       ended: ({ outcome, error }: StepEnd) => {
         if (!tracked.isOpen) return;
         span.setAttribute(names.STEP_OUTCOME, outcome);
-        if (error !== undefined && ERRORS.has(outcome)) setError(span, error, redact);
+        if (error !== undefined && ERROR_RESULTS.has(outcome)) setError(span, error, redact);
         tracked.end();
       },
     };
@@ -120,9 +120,9 @@ export class WorkflowTracing {
 
 function setError(span: Span, { name, code, message, stack }: JournalError, redact: Redact | undefined): void {
   const type = code ?? name;
-  const readable = readableText(message, redact);
+  const readable = redactAndTruncate(message, redact);
   span.setAttribute(ERROR_TYPE, type);
   span.setStatus({ code: SpanStatusCode.ERROR, message: readable });
-  const shown = stack === undefined ? {} : { stack: cutStack(redactText(stack, redact)) };
+  const shown = stack === undefined ? {} : { stack: truncateStack(redactText(stack, redact)) };
   span.recordException({ name: type, message: readable, ...shown });
 }

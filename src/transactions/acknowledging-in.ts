@@ -1,6 +1,6 @@
 // Acknowledges on one or more topics in a transaction. Errors report whether anything was sent, because only then does
 // an abort redeliver the messages.
-import { notSent } from '../core/base/errors.js';
+import { markNotSent } from '../core/base/errors.js';
 import type { OpenTransaction } from './open-transaction.js';
 
 /** Acknowledges on one topic. Calls `sending` just before the request. */
@@ -10,7 +10,7 @@ export type TopicAcknowledgement = (sending: () => void) => Promise<void>;
  * @param prepare returns the acknowledgements, or throws if they are invalid.
  * @throws TransportError as `Subscription.acknowledge`.
  */
-export async function acknowledgingIn(
+export async function acknowledgeInTransaction(
   transaction: OpenTransaction,
   prepare: () => readonly TopicAcknowledgement[],
 ): Promise<void> {
@@ -24,6 +24,6 @@ export async function acknowledgingIn(
       await Promise.all(results);
     });
   } catch (error) {
-    throw call.isSent ? error : notSent(error);
+    throw call.isSent ? error : markNotSent(error);
   }
 }

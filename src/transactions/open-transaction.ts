@@ -1,6 +1,6 @@
 // A client-side transaction. It tracks pending operations, because a message that reaches the broker after the
 // transaction ends would block its topic.
-import { ConfigurationError, TransportError, containRejection, describeValue } from '../core/base/errors.js';
+import { ConfigurationError, TransportError, catchIfPromise, describeValue } from '../core/base/errors.js';
 import { OptionChecker } from '../core/base/options.js';
 import { isScalableTopic, isSegmentPart, withoutPartition } from '../core/message/topic-name.js';
 import type { TransactionId } from '../core/message/transaction-id.js';
@@ -9,7 +9,7 @@ import type { InTransaction, Transaction, TransactionState } from '../ports/tran
 import { mixedTopicKinds, transactionAborted, transactionEnded } from './transaction-errors.js';
 
 /** A consumer with acknowledgements in the transaction. */
-export interface TransactionMember {
+export interface TransactionParticipant {
   committed(): void;
   /** The acknowledgements were rolled back. */
   aborted(): void;
@@ -25,7 +25,7 @@ export interface CoordinatorCalls {
   abort(id: TransactionId, once?: boolean): Promise<void>;
 }
 
-export interface TransactionParts {
+export interface TransactionDependencies {
   readonly id: TransactionId;
   readonly coordinator: CoordinatorCalls;
   /** The owning broker or client. Elsewhere, the same id could identify an unrelated transaction. */
@@ -42,7 +42,7 @@ export interface TransactionParts {
 
 export class OpenTransaction implements Transaction {
   readonly id: TransactionId;
-  readonly #parts: TransactionParts;
+  readonly #deps: TransactionDependencies;
   readonly #timer: Timer;
   #state: TransactionState = 'open';
   /** Set once commit or abort is sent. Later operations must not reach the broker. */
@@ -52,20 +52,20 @@ export class OpenTransaction implements Transaction {
   readonly #partitions = new Map<string, Promise<void>>();
   readonly #readyPartitions = new Set<string>();
   readonly #subscriptions = new Map<string, Promise<void>>();
-  readonly #pending = new Set<Promise<unknown>>();
-  readonly #members = new Set<TransactionMember>();
+  readonly #pendingOperations = new Set<Promise<unknown>>();
+  readonly #participants = new Set<TransactionParticipant>();
   readonly #publishers = new Set<{ flush(): void }>();
   #failure: Error | undefined;
 
-  constructor(parts: TransactionParts) {
-    this.id = parts.id;
-    this.#parts = parts;
-    const leftMs = Math.max(0, parts.deadlineMs - parts.clock.now());
-    this.#timer = parts.clock.setTimer(leftMs, () => this.#onTimeout());
+  constructor(deps: TransactionDependencies) {
+    this.id = deps.id;
+    this.#deps = deps;
+    const leftMs = Math.max(0, deps.deadlineMs - deps.clock.now());
+    this.#timer = deps.clock.setTimer(leftMs, () => this.#onTimeout());
   }
 
   get place(): object {
-    return this.#parts.place;
+    return this.#deps.place;
   }
 
   get state(): TransactionState {
@@ -73,13 +73,13 @@ export class OpenTransaction implements Transaction {
   }
 
   /** Whether a send or an acknowledgement may still go to a broker: after the end it would do harm. */
-  get mayChange(): boolean {
-    return !this.#endSent && this.#parts.clock.now() < this.#parts.deadlineMs;
+  get acceptsOperations(): boolean {
+    return !this.#endSent && this.#deps.clock.now() < this.#deps.deadlineMs;
   }
 
   /** @throws TransportError TRANSACTION_ENDED */
-  checkMayChange(): void {
-    if (!this.mayChange) throw this.#ended();
+  checkAcceptsOperations(): void {
+    if (!this.acceptsOperations) throw this.#endedError();
   }
 
   /**
@@ -87,7 +87,7 @@ export class OpenTransaction implements Transaction {
    * @throws TransportError NOT_ALLOWED for a topic of the other kind.
    */
   checkTopic(topic: string): void {
-    const { scalable = false } = this.#parts;
+    const { scalable = false } = this.#deps;
     const isAllowed = scalable ? isScalableTopic(topic) : !isScalableTopic(topic) && !isSegmentPart(topic);
     if (!isAllowed) throw mixedTopicKinds(withoutPartition(topic), scalable);
   }
@@ -97,21 +97,21 @@ export class OpenTransaction implements Transaction {
    * @throws TransportError TRANSACTION_ENDED, and what `work` throws.
    */
   run<T>(work: () => Promise<T>): Promise<T> {
-    if (this.#state !== 'open') return Promise.reject(this.#ended());
+    if (this.#state !== 'open') return Promise.reject(this.#endedError());
     const outcome = work();
-    this.#pending.add(outcome);
+    this.#pendingOperations.add(outcome);
     outcome.then(
-      () => this.#pending.delete(outcome),
+      () => this.#pendingOperations.delete(outcome),
       (error: unknown) => {
         this.#failure ??= error as Error;
-        this.#pending.delete(outcome);
+        this.#pendingOperations.delete(outcome);
       },
     );
     return outcome;
   }
 
   /** Registers a publisher to flush before the transaction ends. */
-  publishesBy(publisher: { flush(): void }): void {
+  registerPublisher(publisher: { flush(): void }): void {
     this.#publishers.add(publisher);
   }
 
@@ -125,8 +125,8 @@ export class OpenTransaction implements Transaction {
     const known = this.#partitions.get(topic);
     if (known !== undefined) return known;
     // Do not wait for the coordinator if the transaction has ended.
-    if (!this.mayChange) return Promise.reject(this.#ended());
-    const adding = this.#parts.coordinator.addPartition(this.id, topic).then(() => {
+    if (!this.acceptsOperations) return Promise.reject(this.#endedError());
+    const adding = this.#deps.coordinator.addPartition(this.id, topic).then(() => {
       this.#readyPartitions.add(topic);
     });
     this.#partitions.set(topic, adding);
@@ -139,14 +139,14 @@ export class OpenTransaction implements Transaction {
     const key = `${topic} ${subscription}`;
     const known = this.#subscriptions.get(key);
     if (known !== undefined) return known;
-    const adding = this.#parts.coordinator.addSubscription(this.id, topic, subscription);
+    const adding = this.#deps.coordinator.addSubscription(this.id, topic, subscription);
     this.#subscriptions.set(key, adding);
     return adding;
   }
 
   /** Registers a member to notify of the outcome. */
-  join(member: TransactionMember): void {
-    this.#members.add(member);
+  join(member: TransactionParticipant): void {
+    this.#participants.add(member);
   }
 
   commit(): Promise<void> {
@@ -173,7 +173,7 @@ export class OpenTransaction implements Transaction {
 
   /** Concurrent calls for the same ending share one promise. */
   #end(state: 'committing' | 'aborting', end: () => Promise<void>): Promise<void> {
-    if (!this.#mayEnd(state)) return Promise.reject(this.#ended());
+    if (!this.#mayEnd(state)) return Promise.reject(this.#endedError());
     this.#state = state;
     this.#timer.cancel();
     this.#ending ??= end().finally(() => (this.#ending = undefined));
@@ -181,7 +181,7 @@ export class OpenTransaction implements Transaction {
   }
 
   async #commit(): Promise<void> {
-    await this.#settled();
+    await this.#awaitOperations();
     const failure = this.#failure;
     if (failure !== undefined) {
       // If the abort fails too, the broker aborts the transaction on timeout.
@@ -190,7 +190,7 @@ export class OpenTransaction implements Transaction {
     }
     this.#endSent = true;
     try {
-      await this.#parts.coordinator.commit(this.id);
+      await this.#deps.coordinator.commit(this.id);
     } catch (error) {
       if (error instanceof TransportError && error.retriable) throw error;
       const ended = error instanceof TransportError && error.code === 'TRANSACTION_ENDED';
@@ -201,10 +201,10 @@ export class OpenTransaction implements Transaction {
   }
 
   async #abort(once = false): Promise<void> {
-    await this.#settled();
+    await this.#awaitOperations();
     this.#endSent = true;
     try {
-      await this.#parts.coordinator.abort(this.id, once);
+      await this.#deps.coordinator.abort(this.id, once);
     } catch (error) {
       // An earlier commit succeeded although it reported an error.
       if (error instanceof TransportError && error.code === 'TRANSACTION_ENDED') this.#finish('committed');
@@ -217,29 +217,29 @@ export class OpenTransaction implements Transaction {
     if (this.#state !== 'open') return;
     this.#state = 'timed-out';
     // The broker aborts it anyway, but an explicit abort tells us when the messages can be redelivered.
-    const aborting = this.#settled().then(() => this.#parts.coordinator.abort(this.id));
-    containRejection(aborting.catch(() => undefined).then(() => this.#finish('timed-out')));
+    const aborting = this.#awaitOperations().then(() => this.#deps.coordinator.abort(this.id));
+    catchIfPromise(aborting.catch(() => undefined).then(() => this.#finish('timed-out')));
   }
 
   /** Waits until every operation is confirmed or has failed. */
-  async #settled(): Promise<void> {
+  async #awaitOperations(): Promise<void> {
     for (const publisher of this.#publishers) publisher.flush();
-    while (this.#pending.size > 0) await Promise.allSettled([...this.#pending]);
+    while (this.#pendingOperations.size > 0) await Promise.allSettled([...this.#pendingOperations]);
   }
 
   #finish(state: 'committed' | 'aborted' | 'timed-out' | 'error'): void {
     this.#state = state;
     this.#endSent = true;
-    for (const member of this.#members) {
+    for (const member of this.#participants) {
       if (state === 'committed') member.committed();
       else if (state !== 'error') member.aborted();
     }
-    this.#members.clear();
-    this.#parts.forget(this);
+    this.#participants.clear();
+    this.#deps.forget(this);
   }
 
-  #ended(): TransportError {
-    const { clock, deadlineMs, timeoutMs } = this.#parts;
+  #endedError(): TransportError {
+    const { clock, deadlineMs, timeoutMs } = this.#deps;
     const isLate = this.#state === 'timed-out' || (!this.#endSent && clock.now() >= deadlineMs);
     return transactionEnded(this.id, isLate ? `it timed out after ${timeoutMs} ms` : `its state is ${this.#state}`);
   }

@@ -3,21 +3,25 @@ import { TransportError } from '../core/base/errors.js';
 import { transactionText, type TransactionId } from '../core/message/transaction-id.js';
 
 export function transactionEnded(id: TransactionId, why: string): TransportError {
-  return final('TRANSACTION_ENDED', `transaction ${transactionText(id)} is not open any more: ${why}`);
+  return nonRetriableError('TRANSACTION_ENDED', `transaction ${transactionText(id)} is not open any more: ${why}`);
 }
 
 export function transactionAborted(id: TransactionId, cause: Error): TransportError {
   const text = `transaction ${transactionText(id)} was aborted, not committed, because a publish or acknowledgement in it failed: ${cause.message}`;
-  return final('TRANSACTION_ABORTED', text, cause);
+  return nonRetriableError('TRANSACTION_ABORTED', text, cause);
 }
 
 export function outcomeUnknown(id: TransactionId, cause: unknown): TransportError {
   const text = `transaction ${transactionText(id)}: the broker did not confirm the commit`;
-  return final('TRANSACTION_OUTCOME_UNKNOWN', `${text}; whether it is committed or aborted is unknown`, cause);
+  return nonRetriableError(
+    'TRANSACTION_OUTCOME_UNKNOWN',
+    `${text}; whether it is committed or aborted is unknown`,
+    cause,
+  );
 }
 
 export function transactionsUnavailable(why: string, cause?: unknown): TransportError {
-  return final('TRANSACTIONS_UNAVAILABLE', `transactions: ${why}`, cause);
+  return nonRetriableError('TRANSACTIONS_UNAVAILABLE', `transactions: ${why}`, cause);
 }
 
 export function mixedTopicKinds(topic: string, isScalableTransaction: boolean): TransportError {
@@ -26,7 +30,7 @@ export function mixedTopicKinds(topic: string, isScalableTransaction: boolean): 
     : 'is scalable, but the transaction is not';
   const remedy =
     'use "topic://" names for all of its topics or for none, and set "scalable: true" if you begin it yourself';
-  return final('NOT_ALLOWED', `${topic} ${kinds}; ${remedy}`);
+  return nonRetriableError('NOT_ALLOWED', `${topic} ${kinds}; ${remedy}`);
 }
 
 type TransactionCode =
@@ -36,6 +40,6 @@ type TransactionCode =
   | 'TRANSACTION_OUTCOME_UNKNOWN'
   | 'TRANSACTIONS_UNAVAILABLE';
 
-function final(code: TransactionCode, text: string, cause?: unknown): TransportError {
+function nonRetriableError(code: TransactionCode, text: string, cause?: unknown): TransportError {
   return new TransportError(code, text, { retriable: false, cause });
 }

@@ -1,23 +1,23 @@
-// The services behind `WorkflowClient`. A worker has them too; `ClientMachine` provides them without a worker.
+// The services behind `WorkflowClient`. A worker has them too; `StandaloneClientHost` provides them without a worker.
 import type { WorkflowKey, WorkflowStore, WorkflowStoreCapabilities } from '../ports/workflow-store.js';
-import { PortCalls } from '../runtime/base/port-calls.js';
+import { TimedCalls } from '../runtime/base/port-calls.js';
 import type { ExtensionContext, RuntimeExtension } from '../runtime/extension.js';
 import { internalsOf, type Runtime } from '../runtime/runtime.js';
 import type { DeclaredWorkflow } from './define/planned-workflow.js';
 import { encodedStore } from './encoded-store.js';
 import { EndWatchers } from './end-watchers.js';
-import { WAKE_ONLY } from './events/marker-event.js';
+import { WAKE_ONLY_MARKER_TIME } from './events/marker-event.js';
 import { randomSeed } from './events/workflow-ids.js';
 import { openStore } from './open-store.js';
-import type { ActivationParts } from './worker/activation-parts.js';
+import type { ActivationDependencies } from './worker/activation-parts.js';
 import { DirectEvents } from './worker/direct-events.js';
-import type { IntakeParts } from './worker/event-intake.js';
+import type { IntakeDependencies } from './worker/event-intake.js';
 import { MarkerPublisher } from './worker/marker-publisher.js';
 import { ProgressFeed } from './worker/progress-feed.js';
 import { WorkflowTelemetry } from './worker/workflow-telemetry.js';
 import { DEFAULT_WORKFLOWS_OPTIONS } from './workflows-options.js';
 
-export interface ClientHost extends IntakeParts, Pick<ActivationParts, 'names' | 'changes'> {
+export interface ClientHost extends IntakeDependencies, Pick<ActivationDependencies, 'names' | 'changes'> {
   /** The source of ids and seeds. */
   readonly idRandom: () => number;
   readonly capabilities: WorkflowStoreCapabilities;
@@ -35,17 +35,17 @@ export async function connectClientHost(
 ): Promise<ClientHost> {
   const withStoreTime = await openStore(runtime, store);
   const { extend } = internalsOf(runtime);
-  let host: ClientMachine | undefined;
-  await extend((context) => (host = new ClientMachine(store, declared, withStoreTime(context)))).catch(
+  let host: StandaloneClientHost | undefined;
+  await extend((context) => (host = new StandaloneClientHost(store, declared, withStoreTime(context)))).catch(
     async (error: unknown) => {
       if (host === undefined) await Promise.allSettled([store.close()]);
       throw error;
     },
   );
-  return host as ClientMachine;
+  return host as StandaloneClientHost;
 }
 
-export class ClientMachine implements ClientHost, RuntimeExtension {
+export class StandaloneClientHost implements ClientHost, RuntimeExtension {
   readonly handlers: RuntimeExtension['handlers'] = [];
   readonly scanIntervalMs: number = DEFAULT_WORKFLOWS_OPTIONS.scanIntervalMs;
   readonly retentionMs: number = DEFAULT_WORKFLOWS_OPTIONS.retentionMs;
@@ -60,20 +60,20 @@ export class ClientMachine implements ClientHost, RuntimeExtension {
   readonly feed: ProgressFeed;
   readonly ends: EndWatchers;
   readonly directEvents: DirectEvents;
-  readonly outgoing: ActivationParts['outgoing'];
+  readonly outgoing: ActivationDependencies['outgoing'];
   readonly #store: WorkflowStore;
-  readonly #declared: readonly DeclaredWorkflow[];
-  readonly #calls: PortCalls;
-  readonly #markers: MarkerPublisher;
-  readonly #sending: Set<Promise<unknown>> = new Set();
+  readonly #declaredWorkflows: readonly DeclaredWorkflow[];
+  readonly #calls: TimedCalls;
+  readonly #markerPublisher: MarkerPublisher;
+  readonly #pendingSends: Set<Promise<unknown>> = new Set();
 
-  constructor(store: WorkflowStore, declared: readonly DeclaredWorkflow[], context: ExtensionContext) {
+  constructor(store: WorkflowStore, declaredWorkflows: readonly DeclaredWorkflow[], context: ExtensionContext) {
     const { clock, logger, environment, callTimeoutMs, transport } = context.options;
     this.clock = clock;
     this.logger = logger;
     this.changes = store.changes;
     this.idRandom = environment.idRandom;
-    this.names = [...new Set(declared.map(({ name }) => name))];
+    this.names = [...new Set(declaredWorkflows.map(({ name }) => name))];
     this.storeName = store.name;
     this.capabilities = store.capabilities ?? {};
     this.telemetry = new WorkflowTelemetry(context.telemetry);
@@ -83,9 +83,9 @@ export class ClientMachine implements ClientHost, RuntimeExtension {
     const { audience } = context.publishers;
     this.outgoing = { clock, audience, fullName: context.fullName, maxMessageBytes: () => transport.maxMessageBytes };
     this.#store = encodedStore(store, context.options.workflowCodec);
-    this.#declared = declared.toSorted((a, b) => b.options.version - a.options.version);
-    this.#calls = new PortCalls(clock, callTimeoutMs, context.stalls);
-    this.#markers = new MarkerPublisher(context, `client-${this.newSeed()}`);
+    this.#declaredWorkflows = declaredWorkflows.toSorted((a, b) => b.options.version - a.options.version);
+    this.#calls = new TimedCalls(clock, callTimeoutMs, context.stalls);
+    this.#markerPublisher = new MarkerPublisher(context, `client-${this.newSeed()}`);
   }
 
   readonly start = (): void => undefined;
@@ -93,13 +93,13 @@ export class ClientMachine implements ClientHost, RuntimeExtension {
 
   /** Without its wake-up, a workflow would wait for the next scan. */
   async drain(): Promise<void> {
-    await Promise.allSettled(this.#sending);
+    await Promise.allSettled(this.#pendingSends);
   }
 
   async close(): Promise<void> {
     this.feed.close();
     this.ends.close();
-    this.#markers.close();
+    this.#markerPublisher.close();
     await this.storeOnce('closing the workflow store', (store) => store.close()).finally(() => this.destroy());
   }
 
@@ -117,7 +117,7 @@ export class ClientMachine implements ClientHost, RuntimeExtension {
   }
 
   versions(name: string): readonly DeclaredWorkflow[] {
-    return this.#declared.filter((workflow) => workflow.name === name);
+    return this.#declaredWorkflows.filter((workflow) => workflow.name === name);
   }
 
   newSeed(): string {
@@ -125,8 +125,10 @@ export class ClientMachine implements ClientHost, RuntimeExtension {
   }
 
   wake(key: WorkflowKey): void {
-    const sending: Promise<unknown> = this.#markers.send(key, WAKE_ONLY).finally(() => this.#sending.delete(sending));
-    this.#sending.add(sending);
+    const sending: Promise<unknown> = this.#markerPublisher
+      .send(key, WAKE_ONLY_MARKER_TIME)
+      .finally(() => this.#pendingSends.delete(sending));
+    this.#pendingSends.add(sending);
   }
 
   dispatch(key: WorkflowKey): void {

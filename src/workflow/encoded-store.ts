@@ -15,7 +15,7 @@ import { encodeRow } from './events/encoded-rows.js';
 import { SCHEDULE_PREFIX } from './schedules/schedule-state.js';
 
 /** The fields with user data that records, new workflows and changes share. */
-interface Summary {
+interface RecordPayloads {
   readonly input?: unknown;
   readonly result?: unknown;
   readonly error?: JournalError | undefined;
@@ -24,8 +24,8 @@ interface Summary {
 
 /** Wraps the calls. Read `changes`, `capabilities` and the time from the store itself. */
 export function encodedStore(store: WorkflowStore, codec: WorkflowCodec | undefined): WorkflowStore {
-  const decoder = new Decoder(codec);
-  const encoder = codec && new Encoder(codec);
+  const decoder = new PayloadDecoder(codec);
+  const encoder = codec && new PayloadEncoder(codec);
   const restore = store.restore?.bind(store);
   const remove = store.delete?.bind(store);
   return {
@@ -39,8 +39,9 @@ export function encodedStore(store: WorkflowStore, codec: WorkflowCodec | undefi
     count: (names) => store.count(names),
     purge: (times) => store.purge(times),
     start: (key, workflow, nowMs) =>
-      store.start(key, encoder?.summary(workflow) ?? unambiguous(workflow, workflow.input), nowMs),
-    append: (key, event, times) => store.append(key, encoder?.event(event) ?? unambiguous(event, event.payload), times),
+      store.start(key, encoder?.summary(workflow) ?? escapeEncodedLookalike(workflow, workflow.input), nowMs),
+    append: (key, event, times) =>
+      store.append(key, encoder?.event(event) ?? escapeEncodedLookalike(event, event.payload), times),
     write: (key, write) => store.write(key, encoder?.write(write) ?? write),
     acquire: (key, lease) => store.acquire(key, lease).then(decoder.snapshot),
     read: (key) => store.read(key).then(decoder.snapshot),
@@ -55,7 +56,7 @@ export function encodedStore(store: WorkflowStore, codec: WorkflowCodec | undefi
 }
 
 /** Another service can send any JSON. If this were stored, no worker could read the workflow again. */
-function unambiguous<T>(holder: T, value: unknown): T {
+function escapeEncodedLookalike<T>(holder: T, value: unknown): T {
   if (!isEncoded(value)) return holder;
   throw new PulseworkError('CONFIGURATION_INVALID', 'a workflow value must not have the field "$pulsework": "encoded"');
 }
@@ -69,7 +70,7 @@ function mapProgress(waits: readonly WorkflowWait[], map: (progress: unknown) =>
   });
 }
 
-class Encoder {
+class PayloadEncoder {
   readonly #codec: WorkflowCodec;
 
   constructor(codec: WorkflowCodec) {
@@ -79,7 +80,7 @@ class Encoder {
   readonly #value = (value: unknown): unknown => encodeValue(value, this.#codec);
 
   summary<T extends object>(summary: T): T {
-    const { input, result, error, waits } = summary as Summary;
+    const { input, result, error, waits } = summary as RecordPayloads;
     const message = 'the error is encoded; set the "workflowCodec" option to read it';
     return {
       ...summary,
@@ -116,7 +117,7 @@ class Encoder {
 }
 
 /** Copies only what is encoded, so plain data costs one check per value. */
-class Decoder {
+class PayloadDecoder {
   readonly #codec: WorkflowCodec | undefined;
 
   constructor(codec: WorkflowCodec | undefined) {

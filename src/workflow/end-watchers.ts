@@ -1,6 +1,6 @@
 // Wakes the callers that wait for a workflow to end, whichever worker runs it.
 import type { WorkflowChanges, WorkflowKey } from '../ports/workflow-store.js';
-import { keyText } from './events/workflow-ids.js';
+import { workflowKeyString } from './events/workflow-ids.js';
 
 export class EndWatchers {
   readonly #changes: WorkflowChanges | undefined;
@@ -17,7 +17,7 @@ export class EndWatchers {
 
   /** Calls `listener` when the workflow ends or the runtime closes. @returns the function that stops watching */
   watch(key: WorkflowKey, listener: () => void): () => void {
-    const text = keyText(key);
+    const text = workflowKeyString(key);
     const listeners = this.#listeners.get(text) ?? new Set();
     this.#listeners.set(text, listeners.add(listener));
     const unwatch = this.#changes?.watch(key, 0, ({ ended }) => {
@@ -31,7 +31,7 @@ export class EndWatchers {
 
   /** Reports a workflow that ended on this worker. */
   ended(key: WorkflowKey): void {
-    for (const listener of this.#listeners.get(keyText(key)) ?? []) listener();
+    for (const listener of this.#listeners.get(workflowKeyString(key)) ?? []) listener();
   }
 
   close(): void {

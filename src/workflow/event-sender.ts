@@ -7,14 +7,14 @@ import type { Runtime } from '../runtime/runtime.js';
 import { WorkflowError, describeKey } from './define/workflow-errors.js';
 import { eventBytes, exceededLimit } from './events/event-limits.js';
 import { eventTopic, type EventMessage } from './events/event-message.js';
-import { keyText } from './events/workflow-ids.js';
-import { storeEvent, type Intake } from './worker/event-intake.js';
+import { workflowKeyString } from './events/workflow-ids.js';
+import { storeEvent, type IntakeResult } from './worker/event-intake.js';
 import { operationOf } from './events/update-events.js';
 import type { ClientHost } from './client-host.js';
 
 /** Limits on the memory of published events. Beyond them, a later event can overtake one that is still on the topic. */
-const MAX_REMEMBERED_BYTES = 16 * 1024 * 1024;
-const REMEMBER_MS = hours(1);
+const MAX_PUBLISHED_CACHE_BYTES = 16 * 1024 * 1024;
+const PUBLISHED_CACHE_TTL_MS = hours(1);
 
 interface SentEvent {
   readonly event: EventMessage;
@@ -22,21 +22,21 @@ interface SentEvent {
 }
 
 /** Why the store ignored an event, if it did. */
-type Ignored = 'exists' | 'ended' | undefined;
+type IgnoreReason = 'exists' | 'ended' | undefined;
 
-interface Published {
+interface PublishedEvents {
   readonly events: SentEvent[];
   bytes: number;
-  untilMs: number;
+  expiresAtMs: number;
 }
 
 export class EventSender {
   readonly #runtime: Runtime;
   readonly #host: ClientHost;
   /** The latest unfinished call for each workflow. */
-  readonly #sending: Map<string, Promise<unknown>> = new Map();
+  readonly #lastSendByWorkflow: Map<string, Promise<unknown>> = new Map();
   /** Events that were published during a store outage, by workflow. */
-  readonly #published: Map<string, Published> = new Map();
+  readonly #publishedDuringOutage: Map<string, PublishedEvents> = new Map();
   #publishedBytes = 0;
 
   constructor(runtime: Runtime, host: ClientHost) {
@@ -45,34 +45,34 @@ export class EventSender {
   }
 
   /** @throws WorkflowError WORKFLOW_VALUE_INVALID, or the errors of `publish` */
-  async send(key: WorkflowKey, event: EventMessage): Promise<Ignored> {
+  async send(key: WorkflowKey, event: EventMessage): Promise<IgnoreReason> {
     const problem = exceededLimit(event);
     if (problem !== undefined)
       throw new WorkflowError('WORKFLOW_VALUE_INVALID', `workflow ${describeKey(key)}: ${problem}`, { workflow: key });
-    const text = keyText(key);
-    const deliver = (): Promise<Ignored> => this.#deliver(key, text, event);
-    const sending = this.#sending.get(text)?.then(deliver, deliver) ?? deliver();
-    this.#sending.set(text, sending);
+    const text = workflowKeyString(key);
+    const deliver = (): Promise<IgnoreReason> => this.#deliver(key, text, event);
+    const sending = this.#lastSendByWorkflow.get(text)?.then(deliver, deliver) ?? deliver();
+    this.#lastSendByWorkflow.set(text, sending);
     try {
       return await sending;
     } finally {
-      if (this.#sending.get(text) === sending) this.#sending.delete(text);
+      if (this.#lastSendByWorkflow.get(text) === sending) this.#lastSendByWorkflow.delete(text);
     }
   }
 
-  async #deliver({ name, id }: WorkflowKey, text: string, event: EventMessage): Promise<Ignored> {
+  async #deliver({ name, id }: WorkflowKey, text: string, event: EventMessage): Promise<IgnoreReason> {
     const { directEvents, ends, telemetry } = this.#host;
     if (directEvents.hasPlugins && !ends.isClosed) return this.#deliverWithPlugins(name, text, event);
     const sent = { event, context: telemetry.contextOf({}, { workflow: name, id, kind: operationOf(event) }) };
     const result = await this.#store(name, text, sent);
     if (result?.kind === 'stored') return result.ignored;
     await this.#runtime.publisher(eventTopic(name)).publish(sent.event, { key: id });
-    if (result === undefined) this.#remember(text, sent);
+    if (result === undefined) this.#cachePublished(text, sent);
     return undefined;
   }
 
-  async #deliverWithPlugins(name: string, text: string, original: EventMessage): Promise<Ignored> {
-    let ignored: Ignored;
+  async #deliverWithPlugins(name: string, text: string, original: EventMessage): Promise<IgnoreReason> {
+    let ignored: IgnoreReason;
     let unstored: SentEvent | undefined;
     await this.#host.directEvents.sendWithPlugins(name, original, async (event, context) => {
       const result = await this.#store(name, text, { event, context });
@@ -80,18 +80,18 @@ export class EventSender {
       if (result?.kind === 'stored') ignored = result.ignored;
       return result?.kind === 'stored';
     });
-    if (unstored !== undefined) this.#remember(text, unstored);
+    if (unstored !== undefined) this.#cachePublished(text, unstored);
     return ignored;
   }
 
   /** Stores the workflow's published events first. The store drops whichever copy arrives second. */
-  async #store(name: string, text: string, sent: SentEvent): Promise<Intake | undefined> {
+  async #store(name: string, text: string, sent: SentEvent): Promise<IntakeResult | undefined> {
     const { clock } = this.#host;
-    const published = this.#published.get(text);
-    const earlier = published !== undefined && published.untilMs > clock.now() ? published.events : [];
+    const published = this.#publishedDuringOutage.get(text);
+    const earlier = published !== undefined && published.expiresAtMs > clock.now() ? published.events : [];
     try {
       for (const each of earlier) await this.#storeOne(name, each);
-      this.#forget(text);
+      this.#evictPublished(text);
       return await this.#storeOne(name, sent);
     } catch {
       // The event handler meets the same error and reports it.
@@ -99,29 +99,33 @@ export class EventSender {
     }
   }
 
-  async #storeOne(name: string, { event, context }: SentEvent): Promise<Intake> {
+  async #storeOne(name: string, { event, context }: SentEvent): Promise<IntakeResult> {
     const result = await storeEvent(name, event, context, this.#host);
     if (result.kind === 'stored') this.#host.dispatch({ name, id: event.id }, event.kind === 'terminate');
     return result;
   }
 
-  #remember(text: string, sent: SentEvent): void {
-    const published: Published = this.#published.get(text) ?? { events: [], bytes: 0, untilMs: 0 };
+  #cachePublished(text: string, sent: SentEvent): void {
+    const published: PublishedEvents = this.#publishedDuringOutage.get(text) ?? {
+      events: [],
+      bytes: 0,
+      expiresAtMs: 0,
+    };
     const bytes = eventBytes(sent.event);
     published.events.push(sent);
     published.bytes += bytes;
     // The store no longer recognizes the events of a purged workflow as duplicates.
-    published.untilMs = this.#host.clock.now() + Math.min(REMEMBER_MS, this.#host.retentionMs);
-    this.#published.set(text, published);
+    published.expiresAtMs = this.#host.clock.now() + Math.min(PUBLISHED_CACHE_TTL_MS, this.#host.retentionMs);
+    this.#publishedDuringOutage.set(text, published);
     this.#publishedBytes += bytes;
-    for (const oldest of this.#published.keys()) {
-      if (this.#publishedBytes <= MAX_REMEMBERED_BYTES) return;
-      this.#forget(oldest);
+    for (const oldest of this.#publishedDuringOutage.keys()) {
+      if (this.#publishedBytes <= MAX_PUBLISHED_CACHE_BYTES) return;
+      this.#evictPublished(oldest);
     }
   }
 
-  #forget(text: string): void {
-    this.#publishedBytes -= this.#published.get(text)?.bytes ?? 0;
-    this.#published.delete(text);
+  #evictPublished(text: string): void {
+    this.#publishedBytes -= this.#publishedDuringOutage.get(text)?.bytes ?? 0;
+    this.#publishedDuringOutage.delete(text);
   }
 }

@@ -18,12 +18,12 @@ export async function* followProgress(
     const changed = nextChange(machine, key, signal);
     let snapshot: WorkflowSnapshot | undefined;
     try {
-      if (changed.isOver()) return undefined;
+      if (changed.shouldStop()) return undefined;
       snapshot = await machine.storeOnce('reading a workflow', (store) => store.read(key));
       if (snapshot === undefined && reader.hasStarted) return undefined;
-      if (snapshot !== undefined) yield* reader.unseen(snapshot);
+      if (snapshot !== undefined) yield* reader.readNewProgress(snapshot);
       if (snapshot !== undefined && hasEnded(snapshot.record.status)) return undefined;
-      await changed.happened;
+      await changed.whenChanged;
     } finally {
       changed.cancel();
     }
@@ -31,41 +31,41 @@ export async function* followProgress(
 }
 
 class ProgressReader {
-  #run = 0;
-  #seen = 0;
+  #runNumber = 0;
+  #seenEntryCount = 0;
   #progress = new JournalProgress();
   #wasBlocked = false;
 
   get hasStarted(): boolean {
-    return this.#run > 0;
+    return this.#runNumber > 0;
   }
 
-  unseen({ record, journal }: WorkflowSnapshot): readonly WorkflowProgress[] {
+  readNewProgress({ record, journal }: WorkflowSnapshot): readonly WorkflowProgress[] {
     const { name: workflow, id, run, version, createdMs, runStartedMs, status, error } = record;
     const unseen: WorkflowProgress[] = [];
     const about = { workflow, id, run };
     const firstRun = (record.runOffset ?? 0) + 1;
-    if (this.#run === 0) unseen.push({ ...about, run: firstRun, atMs: createdMs, kind: 'started', version });
-    if (run !== this.#run) {
+    if (this.#runNumber === 0) unseen.push({ ...about, run: firstRun, atMs: createdMs, kind: 'started', version });
+    if (run !== this.#runNumber) {
       if (run > firstRun && originOf(journal) === undefined)
         unseen.push({ ...about, run: run - 1, atMs: runStartedMs, kind: 'continued' });
-      this.#run = run;
-      this.#seen = 0;
+      this.#runNumber = run;
+      this.#seenEntryCount = 0;
       this.#progress = new JournalProgress();
     }
-    for (const progress of this.#progress.advance(record, journal.slice(this.#seen))) unseen.push(progress);
+    for (const progress of this.#progress.advance(record, journal.slice(this.#seenEntryCount))) unseen.push(progress);
     const isBlocked = status === 'blocked' && error !== undefined;
     if (isBlocked && !this.#wasBlocked)
       unseen.push({ ...about, atMs: journal.at(-1)?.atMs ?? runStartedMs, kind: 'blocked', error });
     this.#wasBlocked = isBlocked;
-    this.#seen = journal.length;
+    this.#seenEntryCount = journal.length;
     return unseen;
   }
 }
 
-export interface Change {
-  readonly happened: Promise<void>;
-  isOver(): boolean;
+export interface ChangeWaiter {
+  readonly whenChanged: Promise<void>;
+  shouldStop(): boolean;
   cancel(): void;
 }
 
@@ -75,7 +75,7 @@ export function nextChange(
   { name, id }: WorkflowKey,
   signal: AbortSignal | undefined,
   delayMs = machine.scanIntervalMs,
-): Change {
+): ChangeWaiter {
   const { promise: happened, resolve: settle } = deferred();
   const listening = machine.feed.listen({ name, id, signal, buffer: 1 });
   let isOver = false;
@@ -85,8 +85,8 @@ export function nextChange(
   });
   const timer = machine.clock.setTimer(delayMs, settle);
   return {
-    happened,
-    isOver: () => isOver || signal?.aborted === true || !machine.feed.isOpen,
+    whenChanged: happened,
+    shouldStop: () => isOver || signal?.aborted === true || !machine.feed.isOpen,
     cancel: () => {
       timer.cancel();
       void listening.return?.();

@@ -2,7 +2,7 @@
 import { PulseworkError } from '../core/base/errors.js';
 import type { Clock } from '../ports/clock.js';
 import type { WorkflowStore } from '../ports/workflow-store.js';
-import { PortCalls } from '../runtime/base/port-calls.js';
+import { TimedCalls } from '../runtime/base/port-calls.js';
 import { followStoreTime } from '../runtime/base/store-clock.js';
 import type { ExtensionContext } from '../runtime/extension.js';
 import { internalsOf, type Runtime } from '../runtime/runtime.js';
@@ -15,7 +15,7 @@ export async function openStore(
   runtime: Runtime,
   store: WorkflowStore,
 ): Promise<(context: ExtensionContext) => ExtensionContext> {
-  let calls: PortCalls | undefined;
+  let calls: TimedCalls | undefined;
   let options!: ExtensionContext['options'];
   const cancel = (): void => calls?.close();
   const opening = store.open();
@@ -24,12 +24,12 @@ export async function openStore(
     // An extension without handlers provides the runtime's clock and reports its shutdown.
     await internalsOf(runtime).extend((context) => {
       options = context.options;
-      calls = new PortCalls(options.clock, options.callTimeoutMs, context.stalls);
+      calls = new TimedCalls(options.clock, options.callTimeoutMs, context.stalls);
       const stop = async (): Promise<void> => cancel();
       return { handlers: [], start: () => undefined, drain: stop, close: stop, interrupt: cancel, destroy: cancel };
     });
     const open = (): Promise<Clock> => opening.then(() => followStoreTime(store, options.clock, options.logger));
-    const clock = await (calls as PortCalls).run(`opening the workflow store "${store.name}"`, open);
+    const clock = await (calls as TimedCalls).run(`opening the workflow store "${store.name}"`, open);
     return (context) => ({ ...context, options: { ...context.options, clock } });
   } catch (error) {
     // The store may still open later.

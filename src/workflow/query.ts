@@ -6,16 +6,16 @@ import type { WorkflowKey } from '../ports/workflow-store.js';
 import { Execution, type ExecutionHost } from './replay/execution.js';
 import type { QueryOptions } from './define/contract-types.js';
 import { querySchemas } from './define/decorated-methods.js';
-import { plainValue } from './define/plain-value.js';
-import { checkedStored, type DeclaredWorkflow } from './define/planned-workflow.js';
+import { toStoredValue } from './define/plain-value.js';
+import { validateStoredValue, type DeclaredWorkflow } from './define/planned-workflow.js';
 import { WorkflowError, describeKey, notFound } from './define/workflow-errors.js';
-import type { ActivationParts } from './worker/activation-parts.js';
+import type { ActivationDependencies } from './worker/activation-parts.js';
 import { Inbox } from './worker/inbox.js';
-import { readyEntry } from './worker/new-commands.js';
+import { immediateResultEntry } from './worker/new-commands.js';
 
-const MAX_ASSUMED_RESULTS = 1_000;
+const MAX_SIMULATED_RESULTS = 1_000;
 
-export type QueryHost = ExecutionHost & Pick<ActivationParts, 'storeOnce' | 'workflowFor' | 'clock' | 'random'>;
+export type QueryHost = ExecutionHost & Pick<ActivationDependencies, 'storeOnce' | 'workflowFor' | 'clock' | 'random'>;
 
 export interface QueryCall extends QueryOptions {
   readonly key: WorkflowKey;
@@ -30,7 +30,7 @@ export function queryCall(key: WorkflowKey, name: string, input: unknown, option
   check.options(options, ['timeoutMs']);
   check.durationMs('timeoutMs', options.timeoutMs);
   check.throwIfAny();
-  return { key, name, input: plainValue(input, `the input of query ${JSON.stringify(name)}`), ...options };
+  return { key, name, input: toStoredValue(input, `the input of query ${JSON.stringify(name)}`), ...options };
 }
 
 export async function runQuery(machine: QueryHost, call: QueryCall): Promise<unknown> {
@@ -52,7 +52,7 @@ export async function answerQuery(
     const message = `no definition of workflow ${JSON.stringify(key.name)} version ${snapshot.record.version} is registered on this worker`;
     throw new WorkflowError('WORKFLOW_NOT_FOUND', message, about);
   }
-  const input = await checkedStored(querySchemas(workflow.options.queries?.[name]).input, call.input);
+  const input = await validateStoredValue(querySchemas(workflow.options.queries?.[name]).input, call.input);
   if ('problem' in input) throw queryError(call, `was rejected: ${input.problem}`);
   const execution = new Execution(workflow, snapshot.record, machine);
   await execution.replay(snapshot.journal);
@@ -65,7 +65,7 @@ export async function answerQuery(
     throw new WorkflowError('WORKFLOW_NOT_FOUND', message, about);
   }
   try {
-    return { workflow, value: plainValue(await answer(input.value), 'it') };
+    return { workflow, value: toStoredValue(await answer(input.value), 'it') };
   } catch (error) {
     throw queryError(call, `cannot be answered: ${toError(error).message}`, { cause: error });
   }
@@ -77,7 +77,7 @@ export async function queryResult(
   call: QueryCall,
   stored: unknown,
 ): Promise<unknown> {
-  const checked = await checkedStored(querySchemas(workflow?.options.queries?.[call.name]).result, stored);
+  const checked = await validateStoredValue(querySchemas(workflow?.options.queries?.[call.name]).result, stored);
   if ('value' in checked) return checked.value;
   throw queryError(call, `does not match its schema: ${checked.problem}`);
 }
@@ -91,7 +91,7 @@ function queryError({ key, name }: QueryCall, problem: string, options: ErrorOpt
 async function applyPendingEvents(execution: Execution, inbox: Inbox, { clock, random }: QueryHost): Promise<void> {
   if (inbox.has('terminate')) return;
   // The limit stops a workflow that publishes in an endless loop.
-  for (let assumed = 0; !execution.isOver && assumed < MAX_ASSUMED_RESULTS;) {
+  for (let assumed = 0; !execution.isOver && assumed < MAX_SIMULATED_RESULTS;) {
     const nowMs = clock.now();
     // A worker completes a publish without waiting, before it takes the next event.
     const publish = execution.open.find(({ kind }) => kind === 'publish');
@@ -100,13 +100,13 @@ async function applyPendingEvents(execution: Execution, inbox: Inbox, { clock, r
       await execution.apply({ kind: 'completed', at: publish.at, atMs: nowMs });
       continue;
     }
-    const ready = readyEntry(execution, nowMs);
+    const ready = immediateResultEntry(execution, nowMs);
     if (ready !== undefined) {
       assumed += 1;
       await execution.apply(ready);
       continue;
     }
-    const taken = await inbox.next(execution, { nowMs, random });
+    const taken = await inbox.takeNextApplicable(execution, { nowMs, random });
     if (taken === undefined) return;
     if (taken.entry !== undefined) await execution.apply(taken.entry);
   }

@@ -6,12 +6,12 @@ import type { WorkflowKey, WorkflowVersion } from '../ports/workflow-store.js';
 import type { ClientHost } from './client-host.js';
 import { WorkflowError, describeKey, notFound } from './define/workflow-errors.js';
 import { answerQuery, queryResult, type QueryCall } from './query.js';
-import type { ActivationParts } from './worker/activation-parts.js';
-import type { Activity } from './worker/activations.js';
+import type { ActivationDependencies } from './worker/activation-parts.js';
+import type { ActivationTask } from './worker/activations.js';
 import { Lease } from './worker/lease.js';
 import { resultOf } from './workflow-handle.js';
 
-const PREFIX = 'pulsework/query/';
+const QUERY_RECORD_PREFIX = 'pulsework/query/';
 const DEFAULT_TIMEOUT_MS = seconds(30);
 
 interface QueryRequest extends Omit<QueryCall, 'timeoutMs'> {
@@ -23,16 +23,16 @@ type QueryReply = { readonly value?: unknown } | { readonly code: ErrorCode; rea
 
 /** A request has the version of its workflow, so only a worker with that code leases it. */
 export function queryVersion({ name, version }: WorkflowVersion): WorkflowVersion {
-  return { name: PREFIX + name, version };
+  return { name: QUERY_RECORD_PREFIX + name, version };
 }
 
 /** A request is announced on its workflow's event topic, as a wake-up with the request's id. */
 export function isQueryWakeUp({ id }: WorkflowKey): boolean {
-  return id.startsWith(PREFIX);
+  return id.startsWith(QUERY_RECORD_PREFIX);
 }
 
 export function requestKeyOf({ name, id }: WorkflowKey): WorkflowKey {
-  return { name: PREFIX + name, id };
+  return { name: QUERY_RECORD_PREFIX + name, id };
 }
 
 export async function queryWorker(host: ClientHost, call: QueryCall): Promise<unknown> {
@@ -45,10 +45,10 @@ export async function queryWorker(host: ClientHost, call: QueryCall): Promise<un
   const nowMs = host.clock.now();
   const input: QueryRequest = { ...question, expiresMs: nowMs + timeoutMs };
   const request = { version, input, seed: 'query', attributes: {} };
-  const announced = { name: key.name, id: PREFIX + host.newSeed() };
+  const announced = { name: key.name, id: QUERY_RECORD_PREFIX + host.newSeed() };
   // Clients with the same seeded `random` create the same ids, and must not read each other's answers.
   while (!(await host.storeOnce('storing a query', (store) => store.start(requestKeyOf(announced), request, nowMs))))
-    announced.id = PREFIX + host.newSeed();
+    announced.id = QUERY_RECORD_PREFIX + host.newSeed();
   const requestKey = requestKeyOf(announced);
   host.wake(announced, false);
   const text = await resultOf(host, requestKey, { timeoutMs }).catch((cause: unknown) => {
@@ -70,8 +70,8 @@ async function deleteRequest(host: Pick<ClientHost, 'storeOnce'>, key: WorkflowK
 }
 
 /** Returns undefined unless the key is that of a request. */
-export function queryActivity(key: WorkflowKey, parts: ActivationParts): Activity | undefined {
-  if (!key.name.startsWith(PREFIX)) return undefined;
+export function queryActivity(key: WorkflowKey, parts: ActivationDependencies): ActivationTask | undefined {
+  if (!key.name.startsWith(QUERY_RECORD_PREFIX)) return undefined;
   const ignore = (): void => undefined;
   const lease = new Lease(key, parts, ignore);
   const activity = {
@@ -80,7 +80,7 @@ export function queryActivity(key: WorkflowKey, parts: ActivationParts): Activit
     wake: ignore,
     drain: ignore,
     interrupt: ignore,
-    abandon: () => lease.lose(),
+    abandon: () => lease.markLost(),
     async run(): Promise<undefined> {
       const acquired = await lease.acquire(undefined, false);
       if (acquired === undefined) return;
@@ -91,7 +91,7 @@ export function queryActivity(key: WorkflowKey, parts: ActivationParts): Activit
         const result = isExpired() ? undefined : JSON.stringify(await replyTo(request, parts));
         await lease.write({ entries: [], outgoing: [], consumed: [], change: { status: 'completed', result } });
       } finally {
-        lease.end();
+        lease.stopRenewing();
       }
       parts.onEnded(key);
       if (isExpired()) await deleteRequest(parts, key);
@@ -100,7 +100,7 @@ export function queryActivity(key: WorkflowKey, parts: ActivationParts): Activit
   return activity;
 }
 
-async function replyTo(request: QueryRequest, parts: ActivationParts): Promise<QueryReply> {
+async function replyTo(request: QueryRequest, parts: ActivationDependencies): Promise<QueryReply> {
   try {
     return { value: (await answerQuery(parts, request)).value };
   } catch (error) {

@@ -5,9 +5,9 @@ import { OptionChecker } from '../core/base/options.js';
 import { hasEnded, originOf } from '../core/records/workflow-journal.js';
 import type { RestoredWorkflow, WorkflowKey, WorkflowSnapshot } from '../ports/workflow-store.js';
 import type { ClientHost } from './client-host.js';
-import { checkedStored } from './define/planned-workflow.js';
-import { invalid, notFound, unsupportedByStore, wrongState } from './define/workflow-errors.js';
-import { forkedWorkflow, retriedWorkflow, type NextRun } from './replay/run-origin.js';
+import { validateStoredValue } from './define/planned-workflow.js';
+import { invalidValueError, notFound, unsupportedByStore, wrongStateError } from './define/workflow-errors.js';
+import { forkedWorkflow, retriedWorkflow, type NextRunOptions } from './replay/run-origin.js';
 import { awaitChildren } from './unfinished-children.js';
 
 export interface RetryWorkflowOptions {
@@ -32,13 +32,13 @@ export async function retry(host: ClientHost, key: WorkflowKey, options: RetryWo
   const { status } = source.record;
   if (!hasEnded(status) || status === 'completed') {
     const remedy = status === 'stuck' ? 'resume' : 'fork';
-    throw wrongState(
+    throw wrongStateError(
       key,
       `is ${status}; only a failed, cancelled or terminated workflow can be retried, so ${remedy} it instead`,
     );
   }
   await awaitChildren(host, source);
-  const next = await nextRun(host, source, 'retry', { ...options, id: key.id });
+  const next = await buildNextRunOptions(host, source, 'retry', { ...options, id: key.id });
   // If a concurrent retry was faster, the workflow exists and is already running again.
   if (!(await restore(host, retriedWorkflow(source, next)))) await readWorkflow(host, key);
 }
@@ -52,10 +52,10 @@ export async function fork(host: ClientHost, key: WorkflowKey, options: ForkOpti
   if (options.id === key.id) check.problem('"id" must differ from the id of the original workflow');
   check.throwIfAny();
   const source = await readWorkflow(host, key);
-  if (await restore(host, forkedWorkflow(source, await nextRun(host, source, 'fork', options)))) return;
+  if (await restore(host, forkedWorkflow(source, await buildNextRunOptions(host, source, 'fork', options)))) return;
   const target = { name: key.name, id: options.id };
   if (originOf((await readWorkflow(host, target)).journal)?.id !== key.id)
-    throw wrongState(target, 'already exists; choose another id for the fork');
+    throw wrongStateError(target, 'already exists; choose another id for the fork');
 }
 
 /** @throws WorkflowError WORKFLOW_NOT_FOUND */
@@ -75,19 +75,20 @@ function checkOptions(subject: string, options: RetryWorkflowOptions, others: re
   return check;
 }
 
-async function nextRun(
+async function buildNextRunOptions(
   host: ClientHost,
   { record }: WorkflowSnapshot,
   kind: string,
   options: ForkOptions,
-): Promise<NextRun> {
+): Promise<NextRunOptions> {
   const { id, from, version = record.version } = options;
   const key = { name: record.name, id };
   if (version !== record.version) {
     const declared = host.versions(key.name).find((workflow) => workflow.options.version === version);
-    if (declared === undefined) throw invalid(key, `version ${version} is not registered`);
-    const input = await checkedStored(declared.options.input, record.input);
-    if ('problem' in input) throw invalid(key, `its input does not match version ${version}: ${input.problem}`);
+    if (declared === undefined) throw invalidValueError(key, `version ${version} is not registered`);
+    const input = await validateStoredValue(declared.options.input, record.input);
+    if ('problem' in input)
+      throw invalidValueError(key, `its input does not match version ${version}: ${input.problem}`);
   }
   const context = host.telemetry.contextOf({}, { workflow: key.name, id, kind });
   return { from, seed: host.newSeed(), nowMs: host.clock.now(), changes: { id, version, ...(context && { context }) } };

@@ -9,15 +9,15 @@ import {
 } from '../core/records/workflow-journal.js';
 import type { ProgressCommand, WorkflowProgress } from '../ports/workflow-progress.js';
 import type { WorkflowRecord } from '../ports/workflow-store.js';
-import { commandText } from './replay/command.js';
-import { cutToBytes } from '../core/base/text.js';
+import { describeCommand } from './replay/command.js';
+import { truncateToBytes } from '../core/base/text.js';
 import { TRIGGER_ATTRIBUTE } from './define/triggers.js';
 import { SCHEDULE_ATTRIBUTE } from './schedules/schedule-state.js';
 import { JournalProgress } from './worker/progress.js';
 import type { WorkflowHistory } from './workflow-handle.js';
 
 /** A step that starts within this delay is shown as starting immediately. */
-const SOON_MS = 100;
+const IMMEDIATE_START_THRESHOLD_MS = 100;
 
 interface Line {
   readonly atMs: number;
@@ -39,11 +39,11 @@ export function workflowTimeline({ record, journal }: WorkflowHistory): string {
   };
   const lines = [
     began,
-    ...admission({ record, journal }),
+    ...admissionLines({ record, journal }),
     ...linesOf(timelineItems(record, journal)),
     ...currentStateLines(record),
   ];
-  return [title(record), '', ...columns(lines, record.runStartedMs)].join('\n');
+  return [timelineTitle(record), '', ...formatColumns(lines, record.runStartedMs)].join('\n');
 }
 
 /** An event of a command, or a finished line. */
@@ -118,13 +118,13 @@ function startedByText({ run, runOffset = 0, attributes }: WorkflowRecord): stri
   return topic === undefined ? '' : `by a message on ${topic}`;
 }
 
-function admission({ record, journal: [first] }: Pick<WorkflowHistory, 'record' | 'journal'>): readonly Line[] {
+function admissionLines({ record, journal: [first] }: Pick<WorkflowHistory, 'record' | 'journal'>): readonly Line[] {
   if (first?.kind !== 'command' || first.admitted !== true) return [];
   const waited = durationText(Math.max(0, first.atMs - record.runStartedMs));
   return [{ atMs: first.atMs, subject: 'admitted', detail: `after waiting ${waited} for its limits` }];
 }
 
-function title({ name, id, version, status, createdMs, runStartedMs, endedMs }: WorkflowRecord): string {
+function timelineTitle({ name, id, version, status, createdMs, runStartedMs, endedMs }: WorkflowRecord): string {
   const end = endedMs === undefined ? '' : ` after ${durationText(endedMs - createdMs)}`;
   const began = new Date(runStartedMs).toISOString();
   return `${name} ${JSON.stringify(id)}, version ${version}, ${status}${end}; times are relative to ${began}`;
@@ -135,7 +135,7 @@ function title({ name, id, version, status, createdMs, runStartedMs, endedMs }: 
  * interrupted attempts.
  */
 function linesOf(items: readonly TimelineItem[]): readonly Line[] {
-  const nexts = nextOfEach(items);
+  const nexts = nextEventPerCommand(items);
   return items.flatMap((progress, i) => {
     if (progress.kind === 'line') return progress;
     const next = nexts[i];
@@ -152,7 +152,7 @@ function linesOf(items: readonly TimelineItem[]): readonly Line[] {
 }
 
 /** For each event, finds the next event of the same command. */
-function nextOfEach(items: readonly TimelineItem[]): readonly (WorkflowProgress | undefined)[] {
+function nextEventPerCommand(items: readonly TimelineItem[]): readonly (WorkflowProgress | undefined)[] {
   const later = new Map<number, WorkflowProgress>();
   return items
     .toReversed()
@@ -167,7 +167,7 @@ function nextOfEach(items: readonly TimelineItem[]): readonly (WorkflowProgress 
 
 /** A step is recorded shortly before it starts. That gap does not need its own line. */
 function isImmediate({ atMs }: WorkflowProgress, next: WorkflowProgress): boolean {
-  return next.atMs - atMs <= (next.kind === 'attempt-started' ? SOON_MS : 0);
+  return next.atMs - atMs <= (next.kind === 'attempt-started' ? IMMEDIATE_START_THRESHOLD_MS : 0);
 }
 
 /** Whether both events belong to the same command. */
@@ -194,7 +194,7 @@ function lineOf(progress: WorkflowProgress, atMs: number): Line | [] {
 }
 
 function subjectText({ command, name }: ProgressCommand): string {
-  return commandText({ kind: command, name });
+  return describeCommand({ kind: command, name });
 }
 
 function detailText(progress: Extract<WorkflowProgress, ProgressCommand>): string {
@@ -266,19 +266,20 @@ function currentStateLines({ status, waits, error, runStartedMs }: WorkflowRecor
   if (error !== undefined) return [now(status, errorText(error))];
   return waits.map((wait) =>
     now(
-      `waits for ${wait.limiter === undefined ? commandText({ kind: wait.command, name: wait.name }) : wait.name}`,
-      [until(wait, runStartedMs), heartbeatText(wait, runStartedMs)].filter((text) => text !== '').join(', '),
+      `waits for ${wait.limiter === undefined ? describeCommand({ kind: wait.command, name: wait.name }) : wait.name}`,
+      [deadlineText(wait, runStartedMs), heartbeatText(wait, runStartedMs)].filter((text) => text !== '').join(', '),
     ),
   );
 }
 
-function until({ untilMs }: WorkflowWait, startMs: number): string {
+function deadlineText({ untilMs }: WorkflowWait, startMs: number): string {
   return untilMs === undefined ? '' : `until ${durationText(Math.max(0, untilMs - startMs))}`;
 }
 
 function heartbeatText({ heartbeat }: WorkflowWait, startMs: number): string {
   if (heartbeat === undefined) return '';
-  const progress = heartbeat.progress === undefined ? '' : `: ${cutToBytes(JSON.stringify(heartbeat.progress), 200)}`;
+  const progress =
+    heartbeat.progress === undefined ? '' : `: ${truncateToBytes(JSON.stringify(heartbeat.progress), 200)}`;
   return `last heartbeat at ${durationText(Math.max(0, heartbeat.atMs - startMs))}${progress}`;
 }
 
@@ -287,7 +288,7 @@ function errorText({ name, code, message }: JournalError): string {
   return `${code ?? name}: ${first}`;
 }
 
-function columns(lines: readonly Line[], startMs: number): readonly string[] {
+function formatColumns(lines: readonly Line[], startMs: number): readonly string[] {
   const shown = lines.map(({ atMs, ...line }) => ({
     ...line,
     time: Number.isNaN(atMs) ? 'now' : durationText(Math.max(0, atMs - startMs)),

@@ -4,13 +4,13 @@ import { sleep } from '../core/base/waits.js';
 import { hasEnded } from '../core/records/workflow-journal.js';
 import type { WorkflowKey, WorkflowRecord, WorkflowSnapshot } from '../ports/workflow-store.js';
 import type { ClientHost } from './client-host.js';
-import { describeKey, wrongState } from './define/workflow-errors.js';
-import { keyText } from './events/workflow-ids.js';
+import { describeKey, wrongStateError } from './define/workflow-errors.js';
+import { workflowKeyString } from './events/workflow-ids.js';
 
 const MAX_WAIT_MS = 10_000;
 const POLL_MS = 200;
 
-interface Child {
+interface UnfinishedChild {
   readonly key: WorkflowKey;
   /** Until this time, a child that does not exist may still have its start among the parent's unsent messages. */
   readonly appearsByMs: number;
@@ -19,18 +19,18 @@ interface Child {
 /** @throws WorkflowError ILLEGAL_STATE if a child or one of its descendants does not end in time */
 export async function awaitChildren(host: ClientHost, workflow: WorkflowSnapshot): Promise<void> {
   const deadlineMs = host.clock.elapsedMs() + MAX_WAIT_MS;
-  const seen = new Set([keyText(workflow.record)]);
+  const seen = new Set([workflowKeyString(workflow.record)]);
   const parents = [workflow];
   for (const parent of parents) {
     for (const { key, appearsByMs } of childrenWithoutResult(host, parent)) {
-      if (seen.has(keyText(key))) continue;
-      seen.add(keyText(key));
-      const child = await readOnceEnded(host, { key, appearsByMs }, parent.record, deadlineMs);
+      if (seen.has(workflowKeyString(key))) continue;
+      seen.add(workflowKeyString(key));
+      const child = await awaitChildEnd(host, { key, appearsByMs }, parent.record, deadlineMs);
       if (child === undefined) continue;
       const { status } = child.record;
       if (!hasEnded(status)) {
         const remedy = 'wait for the child to end, or cancel or terminate it';
-        throw wrongState(
+        throw wrongStateError(
           workflow.record,
           `cannot be retried while its child ${describeKey(key)} is ${status}; ${remedy}`,
         );
@@ -40,7 +40,10 @@ export async function awaitChildren(host: ClientHost, workflow: WorkflowSnapshot
   }
 }
 
-function childrenWithoutResult({ names }: ClientHost, { record, journal }: WorkflowSnapshot): readonly Child[] {
+function childrenWithoutResult(
+  { names }: ClientHost,
+  { record, journal }: WorkflowSnapshot,
+): readonly UnfinishedChild[] {
   const results = new Map(
     journal.flatMap((entry) =>
       entry.kind === 'completed' || entry.kind === 'failed' ? [[entry.at, entry.kind] as const] : [],
@@ -55,9 +58,9 @@ function childrenWithoutResult({ names }: ClientHost, { record, journal }: Workf
 }
 
 /** Returns the child as it is at the deadline, or undefined if this parent has no such child. */
-async function readOnceEnded(
+async function awaitChildEnd(
   host: ClientHost,
-  { key, appearsByMs }: Child,
+  { key, appearsByMs }: UnfinishedChild,
   parent: WorkflowRecord,
   deadlineMs: number,
 ): Promise<WorkflowSnapshot | undefined> {

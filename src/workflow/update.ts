@@ -5,13 +5,13 @@ import { hasEnded, type UpdateAnswer } from '../core/records/workflow-journal.js
 import type { WorkflowKey, WorkflowSnapshot } from '../ports/workflow-store.js';
 import type { ClientHost } from './client-host.js';
 import type { UpdateSchemas } from './define/contract-types.js';
-import { plainValue } from './define/plain-value.js';
-import { checkedStored, checkedValue } from './define/planned-workflow.js';
-import { recordedCause } from './define/recorded-error.js';
-import { WorkflowError, invalid, describeKey, notFound, wrongState } from './define/workflow-errors.js';
+import { toStoredValue } from './define/plain-value.js';
+import { validateStoredValue, validateValue } from './define/planned-workflow.js';
+import { fromJournalError } from './define/recorded-error.js';
+import { WorkflowError, invalidValueError, describeKey, notFound, wrongStateError } from './define/workflow-errors.js';
 import type { EventSender } from './event-sender.js';
 import { decodeEvent, itemsOfKind } from './events/inbox-item.js';
-import { answersIn, updateSignal } from './events/update-events.js';
+import { updateAnswersIn, updateSignal } from './events/update-events.js';
 import { nextChange } from './follow.js';
 import { readWorkflow } from './rerun.js';
 
@@ -42,22 +42,22 @@ export async function update(host: ClientHost, sender: EventSender, call: Update
   const what = `update ${JSON.stringify(name)}`;
   const snapshot = await readWorkflow(host, key);
   const schemas = schemasOf(host, call, snapshot.record.version);
-  const input = await checkedValue(schemas.input, call.input);
-  if ('problem' in input) throw invalid(key, `${what} was rejected: ${input.problem}`);
+  const input = await validateValue(schemas.input, call.input);
+  if ('problem' in input) throw invalidValueError(key, `${what} was rejected: ${input.problem}`);
   const eventId = options.updateId ?? host.newSeed();
-  let answer = answerIn(snapshot, call, eventId);
+  let answer = findUpdateAnswer(snapshot, call, eventId);
   if (answer === undefined) {
-    const payload = plainValue(call.input, what);
+    const payload = toStoredValue(call.input, what);
     await sender.send(key, { v: 1, id: key.id, kind: 'signal', eventId, name: updateSignal(name), payload });
     answer = await awaitAnswer(host, call, eventId);
   }
   const { error, rejected } = answer;
   if (error !== undefined) {
     const message = `workflow ${describeKey(key)}: ${what} ${rejected ? 'was rejected' : 'failed'}: ${error.message}`;
-    const about = { workflow: key, step: name, cause: recordedCause(error) };
+    const about = { workflow: key, step: name, cause: fromJournalError(error) };
     throw new WorkflowError(rejected ? 'WORKFLOW_VALUE_INVALID' : 'WORKFLOW_STEP_FAILED', message, about);
   }
-  const result = await checkedStored(schemas.result, answer.value);
+  const result = await validateStoredValue(schemas.result, answer.value);
   if ('value' in result) return result.value;
   const message = `workflow ${describeKey(key)}: ${what} ran, but its result does not match the schema: ${result.problem}`;
   throw new WorkflowError('WORKFLOW_STEP_FAILED', message, { workflow: key, step: name });
@@ -69,11 +69,14 @@ function schemasOf(host: ClientHost, { key, name }: UpdateCall, version: number)
   const schemas = Object.hasOwn(updates, name) ? updates[name] : undefined;
   if (schemas !== undefined) return schemas;
   const known = Object.keys(updates).join(', ') || 'none';
-  throw invalid(key, `its definition does not declare the update ${JSON.stringify(name)}; declared updates: ${known}`);
+  throw invalidValueError(
+    key,
+    `its definition does not declare the update ${JSON.stringify(name)}; declared updates: ${known}`,
+  );
 }
 
 /** @throws if no answer can come */
-function answerIn(
+function findUpdateAnswer(
   snapshot: WorkflowSnapshot | undefined,
   { key, name }: UpdateCall,
   updateId: string,
@@ -81,10 +84,10 @@ function answerIn(
   if (snapshot === undefined) throw notFound(key);
   const carried = itemsOfKind(snapshot.inbox.map(decodeEvent), 'answers').flatMap(({ answers }) => answers);
   const eventId = `${updateSignal(name)}/${updateId}`;
-  const answer = [...snapshot.journal.flatMap(answersIn), ...carried].find(({ id }) => id === eventId);
+  const answer = [...snapshot.journal.flatMap(updateAnswersIn), ...carried].find(({ id }) => id === eventId);
   const { status } = snapshot.record;
   if (answer !== undefined || !hasEnded(status)) return answer;
-  throw wrongState(key, `has ended (${status}) and did not answer update ${JSON.stringify(name)}`);
+  throw wrongStateError(key, `has ended (${status}) and did not answer update ${JSON.stringify(name)}`);
 }
 
 /** Reads the store after local progress, and otherwise at growing intervals. Keeps waiting while the store is down. */
@@ -98,16 +101,17 @@ async function awaitAnswer(host: ClientHost, call: UpdateCall, updateId: string)
     const pauseMs = Math.min(Math.max(MIN_POLL_MS, waitedMs / 5), host.scanIntervalMs, timeoutMs - waitedMs);
     const change = nextChange(host, call.key, undefined, Math.max(0, pauseMs));
     try {
-      if (change.isOver()) throw new PulseworkError('ALREADY_CLOSED', `the runtime closed during ${what}; ${remedy}`);
+      if (change.shouldStop())
+        throw new PulseworkError('ALREADY_CLOSED', `the runtime closed during ${what}; ${remedy}`);
       const [read] = await Promise.allSettled([host.storeOnce('reading a workflow', (store) => store.read(call.key))]);
-      const answer = read.status === 'fulfilled' ? answerIn(read.value, call, updateId) : undefined;
+      const answer = read.status === 'fulfilled' ? findUpdateAnswer(read.value, call, updateId) : undefined;
       if (answer !== undefined) return answer;
       const cause: unknown = read.status === 'rejected' ? read.reason : undefined;
       if (waitedMs >= timeoutMs)
         throw new PulseworkError('CALL_TIMED_OUT', `${what} had no answer within ${timeoutMs} ms; ${remedy}`, {
           cause,
         });
-      await change.happened;
+      await change.whenChanged;
     } finally {
       change.cancel();
     }

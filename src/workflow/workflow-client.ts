@@ -32,8 +32,8 @@ import { queryWorker } from './remote-query.js';
 import { isStringMap, type EventMessage } from './events/event-message.js';
 import { EventSender } from './event-sender.js';
 import { followProgress } from './follow.js';
-import { plainValue } from './define/plain-value.js';
-import { checkedValue } from './define/planned-workflow.js';
+import { toStoredValue } from './define/plain-value.js';
+import { validateValue } from './define/planned-workflow.js';
 import { uuidOf } from './replay/seeded-values.js';
 import { workflowTimeline } from './timeline.js';
 import {
@@ -45,13 +45,19 @@ import {
   type WorkflowHistory,
 } from './workflow-handle.js';
 import { internalsOf, type Runtime } from '../runtime/runtime.js';
-import { ClientMachine, connectClientHost, type ClientHost } from './client-host.js';
+import { StandaloneClientHost, connectClientHost, type ClientHost } from './client-host.js';
 import { readContracts } from './define/workflow-plans.js';
 import { fork, readWorkflow, retry, type ForkOptions, type RetryWorkflowOptions } from './rerun.js';
 import { reusesIds } from './events/start-requests.js';
 import { Schedules } from './schedules/schedules.js';
 import { update, type UpdateOptions } from './update.js';
-import { invalid, describeKey, notRegistered, unsupportedByStore, wrongState } from './define/workflow-errors.js';
+import {
+  invalidValueError,
+  describeKey,
+  notRegistered,
+  unsupportedByStore,
+  wrongStateError,
+} from './define/workflow-errors.js';
 
 export interface StartOptions<In = unknown> {
   /** A business id, such as an order id. Only one workflow can exist for each name and id. */
@@ -89,7 +95,7 @@ const TERMINATION_WAIT_MS = 10_000;
 /** Default page size of `list`. */
 const DEFAULT_LIMIT = 100;
 
-export class AttachedClient {
+export class RuntimeClientRegistration {
   constructor(
     readonly client: WorkflowClient,
     /** Only a worker has redaction rules. */
@@ -98,8 +104,8 @@ export class AttachedClient {
 }
 
 /** The workflow workers and clients that have started on a runtime so far. */
-export function clientsOf(runtime: Runtime): readonly AttachedClient[] {
-  return [...internalsOf(runtime).services].filter((service) => service instanceof AttachedClient);
+export function clientsOf(runtime: Runtime): readonly RuntimeClientRegistration[] {
+  return [...internalsOf(runtime).services].filter((service) => service instanceof RuntimeClientRegistration);
 }
 
 /** Controls and inspects workflows without running them. Create an instance with `WorkflowClient.connect`. */
@@ -134,14 +140,14 @@ export class WorkflowClient {
     this.#sender = new EventSender(runtime, host);
     this.#host = host;
     this.#query = query;
-    internalsOf(runtime).services.add(new AttachedClient(this, host));
+    internalsOf(runtime).services.add(new RuntimeClientRegistration(this, host));
     this.schedules = new Schedules({
       store: (what, call) => host.storeOnce(what, call),
       now: () => host.clock.now(),
       newId: () => host.newSeed(),
       inputSchema: (workflow, id) => host.versions(this.handle(workflow, id).name)[0]?.options.input,
       // A client wakes workers through a workflow's event topic, and a schedule has none.
-      wake: (key) => (host instanceof ClientMachine ? undefined : host.wake(key, false)),
+      wake: (key) => (host instanceof StandaloneClientHost ? undefined : host.wake(key, false)),
     });
   }
 
@@ -177,13 +183,13 @@ export class WorkflowClient {
       this.#createSignal(key, options.signal, options.payload, { eventId: options.eventId }),
     ]);
     if ((await this.#sender.send(key, { ...start, signal })) === 'ended')
-      throw wrongState(key, 'has ended, so the signal was not delivered; delete the workflow or use another id');
+      throw wrongStateError(key, 'has ended, so the signal was not delivered; delete the workflow or use another id');
     return this.handle(workflow, key.id);
   }
 
   /** Returns a handle to a workflow, regardless of where or when it was started. */
   handle<W extends WorkflowReference>(workflow: W, id: string): HandleOf<W> {
-    const key = checkedKey(this.#host, workflow, id);
+    const key = validateWorkflowKey(this.#host, workflow, id);
     const signal: WorkflowHandle['signal'] = (...args) => this.signal(key.name, id, ...args);
     const query: WorkflowHandle['query'] = (...args) => this.query(key.name, id, ...args);
     return {
@@ -201,7 +207,7 @@ export class WorkflowClient {
       describe: () => this.describe(key.name, id),
       history: () => this.history(key.name, id),
       timeline: async () => workflowTimeline(await this.history(key.name, id)),
-      events: (options = {}) => followProgress(this.#host, key, checkedEventsOptions(options).signal),
+      events: (options = {}) => followProgress(this.#host, key, validateEventsOptions(options).signal),
     };
   }
 
@@ -219,7 +225,7 @@ export class WorkflowClient {
     payload?: OrUnknown<SignalInput<W, N>, Given>,
     options: SignalSendOptions = {},
   ): Promise<void> {
-    const key = checkedKey(this.#host, workflow, id);
+    const key = validateWorkflowKey(this.#host, workflow, id);
     await this.#sender.send(key, {
       v: 1,
       id,
@@ -247,7 +253,7 @@ export class WorkflowClient {
     input?: unknown,
     options?: QueryOptions,
   ): Promise<unknown> {
-    return this.#query(queryCall(checkedKey(this.#host, workflow, id), name, input, options));
+    return this.#query(queryCall(validateWorkflowKey(this.#host, workflow, id), name, input, options));
   }
 
   /**
@@ -263,7 +269,7 @@ export class WorkflowClient {
     input: UpdateInput<W, N>,
     options: UpdateOptions = {},
   ): Promise<UpdateResult<W, N>> {
-    const key = checkedKey(this.#host, workflow, id);
+    const key = validateWorkflowKey(this.#host, workflow, id);
     return (await update(this.#host, this.#sender, { key, name, input, options })) as UpdateResult<W, N>;
   }
 
@@ -273,7 +279,7 @@ export class WorkflowClient {
    * @throws WorkflowError WORKFLOW_NOT_FOUND, or ILLEGAL_STATE for any other status
    */
   async retry(workflow: WorkflowReference, id: string, options: RetryWorkflowOptions = {}): Promise<void> {
-    return retry(this.#host, checkedKey(this.#host, workflow, id), options);
+    return retry(this.#host, validateWorkflowKey(this.#host, workflow, id), options);
   }
 
   /**
@@ -281,7 +287,7 @@ export class WorkflowClient {
    * @throws WorkflowError WORKFLOW_NOT_FOUND, or ILLEGAL_STATE if the new id belongs to an unrelated workflow
    */
   async fork<W extends WorkflowReference>(workflow: W, id: string, options: ForkOptions): Promise<HandleOf<W>> {
-    await fork(this.#host, checkedKey(this.#host, workflow, id), options);
+    await fork(this.#host, validateWorkflowKey(this.#host, workflow, id), options);
     return this.handle(workflow, options.id);
   }
 
@@ -291,7 +297,7 @@ export class WorkflowClient {
    * @throws WorkflowError ILLEGAL_STATE if it has not ended
    */
   async delete(workflow: WorkflowReference, id: string): Promise<boolean> {
-    const key = checkedKey(this.#host, workflow, id);
+    const key = validateWorkflowKey(this.#host, workflow, id);
     const record = await this.describe(workflow, id);
     if (record === undefined) return false;
     if (!hasEnded(record.status)) await this.#awaitTermination(key);
@@ -311,7 +317,7 @@ export class WorkflowClient {
     const remedy = isTerminating
       ? 'no worker has applied its termination yet'
       : 'cancel or terminate it, and wait for it to end, before you delete it';
-    throw wrongState(key, `is ${record.status}; ${remedy}`);
+    throw wrongStateError(key, `is ${record.status}; ${remedy}`);
   }
 
   /**
@@ -334,13 +340,13 @@ export class WorkflowClient {
 
   /** Returns the current state, or undefined if the workflow does not exist. */
   async describe(workflow: WorkflowReference, id: string): Promise<WorkflowRecord | undefined> {
-    const key = checkedKey(this.#host, workflow, id);
+    const key = validateWorkflowKey(this.#host, workflow, id);
     return this.#host.storeOnce('reading a workflow', (store) => store.get(key));
   }
 
   /** Returns the record and journal. @throws WorkflowError WORKFLOW_NOT_FOUND */
   async history(workflow: WorkflowReference, id: string): Promise<WorkflowHistory> {
-    const key = checkedKey(this.#host, workflow, id);
+    const key = validateWorkflowKey(this.#host, workflow, id);
     const { record, journal } = await readWorkflow(this.#host, key);
     return { format: 'pulsework-workflow-history', v: 1, record, journal };
   }
@@ -365,11 +371,11 @@ export class WorkflowClient {
     check.throwIfAny();
     if (filter.order === 'newest' && this.#host.capabilities.listsNewestFirst !== true)
       throw unsupportedByStore(this.#host.storeName, 'newest-first listing', 'capabilities.listsNewestFirst');
-    return this.#page({ ...filter, limit: filter.limit ?? DEFAULT_LIMIT });
+    return this.#listPage({ ...filter, limit: filter.limit ?? DEFAULT_LIMIT });
   }
 
   /** Skips the internal records of schedules and limits. */
-  async #page(filter: WorkflowFilter): Promise<readonly WorkflowRecord[]> {
+  async #listPage(filter: WorkflowFilter): Promise<readonly WorkflowRecord[]> {
     const page: WorkflowRecord[] = [];
     for (let { after } = filter; ;) {
       const request = { ...filter, after };
@@ -385,7 +391,7 @@ export class WorkflowClient {
     id: string,
     kind: 'cancel' | 'terminate' | 'resume',
   ): Promise<void> {
-    const key = checkedKey(this.#host, workflow, id);
+    const key = validateWorkflowKey(this.#host, workflow, id);
     const ignored = await this.#sender.send(key, { v: 1, id, kind, eventId: this.#newId() });
     if (ignored !== undefined && kind === 'resume') await this.#warnIfFailed(key, kind);
   }
@@ -398,9 +404,9 @@ export class WorkflowClient {
 
   async #startEvent(key: WorkflowKey, options: StartOptions): Promise<StartEvent> {
     const newest = this.#host.versions(key.name)[0];
-    const checked = await checkedValue(newest?.options.input, options.input);
-    if ('problem' in checked) throw invalid(key, `its input does not match the schema: ${checked.problem}`);
-    const input = plainValue(options.input, `the input of workflow ${describeKey(key)}`);
+    const checked = await validateValue(newest?.options.input, options.input);
+    if ('problem' in checked) throw invalidValueError(key, `its input does not match the schema: ${checked.problem}`);
+    const input = toStoredValue(options.input, `the input of workflow ${describeKey(key)}`);
     const { attributes, eventId = reusesIds(newest?.options.idReuse) ? this.#newId() : undefined } = options;
     return { v: 1, id: key.id, kind: 'start', version: newest?.options.version, input, attributes, eventId };
   }
@@ -419,13 +425,13 @@ export class WorkflowClient {
     check.throwIfAny();
     const signals = this.#host.versions(key.name)[0]?.options.signals;
     if (signals !== undefined && !Object.hasOwn(signals, name))
-      throw invalid(
+      throw invalidValueError(
         key,
         `its definition does not declare the signal ${JSON.stringify(name)}; declared signals: ${Object.keys(signals).join(', ')}`,
       );
-    const checked = await checkedValue(signals?.[name], payload);
-    if ('problem' in checked) throw invalid(key, `signal ${JSON.stringify(name)}: ${checked.problem}`);
-    const plain = plainValue(payload, `signal ${JSON.stringify(name)}`);
+    const checked = await validateValue(signals?.[name], payload);
+    if ('problem' in checked) throw invalidValueError(key, `signal ${JSON.stringify(name)}: ${checked.problem}`);
+    const plain = toStoredValue(payload, `signal ${JSON.stringify(name)}`);
     const eventId = options.eventId ?? this.#newId();
     return { eventId, name, payload: plain };
   }
@@ -439,7 +445,7 @@ export class WorkflowClient {
     if (options.attributes !== undefined && !isStringMap(options.attributes))
       check.problem('"attributes" must be an object with string values');
     check.throwIfAny();
-    return checkedKey(this.#host, workflow, options.id);
+    return validateWorkflowKey(this.#host, workflow, options.id);
   }
 
   #newId(): string {
@@ -447,7 +453,7 @@ export class WorkflowClient {
   }
 }
 
-function checkedEventsOptions(options: { readonly signal?: AbortSignal | undefined }): typeof options {
+function validateEventsOptions(options: { readonly signal?: AbortSignal | undefined }): typeof options {
   const check = new OptionChecker('events');
   check.options(options, ['signal']);
   check.throwIfAny();
@@ -460,7 +466,7 @@ function isListCursor(after: unknown): boolean {
 }
 
 /** @throws ConfigurationError; WorkflowError WORKFLOW_NOT_FOUND if the name is not registered */
-function checkedKey(host: ClientHost, workflow: WorkflowReference, id: string): WorkflowKey {
+function validateWorkflowKey(host: ClientHost, workflow: WorkflowReference, id: string): WorkflowKey {
   const name = referencedName(workflow);
   const check = new OptionChecker('workflow');
   check.required({ id }, { id: 'a string' });

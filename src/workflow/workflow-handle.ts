@@ -18,10 +18,10 @@ import type {
 import type { WorkflowResult } from './define/definition.js';
 import type { ForkOptions, RetryWorkflowOptions } from './rerun.js';
 import type { UpdateOptions } from './update.js';
-import { checkedStored } from './define/planned-workflow.js';
+import { validateStoredValue } from './define/planned-workflow.js';
 import type { ClientHost } from './client-host.js';
 import { WorkflowError, describeKey } from './define/workflow-errors.js';
-import { recordedCause } from './define/recorded-error.js';
+import { fromJournalError } from './define/recorded-error.js';
 
 /** A workflow's history as plain data, for inspection or for `replayHistory` from `pulsework/testing`. */
 export interface WorkflowHistory {
@@ -97,7 +97,7 @@ export interface HandleOf<W> extends WorkflowHandle<WorkflowResult<W>> {
 /** The shortest interval between reads after a store error, or if the store does not report changes. */
 const MIN_POLL_MS = 50;
 /** A trigger or a schedule may still start a missing workflow, so `result` warns instead of failing. */
-const MISSING_WARNING_MS = seconds(5);
+const WARN_IF_MISSING_AFTER_MS = seconds(5);
 
 /** Implements `WorkflowHandle.result`. */
 export async function resultOf(host: ClientHost, key: WorkflowKey, options: ResultOptions = {}): Promise<unknown> {
@@ -107,7 +107,7 @@ export async function resultOf(host: ClientHost, key: WorkflowKey, options: Resu
   check.throwIfAny();
   const { clock } = host;
   let hasExisted = false;
-  let warnAfterMs = MISSING_WARNING_MS;
+  let warnAfterMs = WARN_IF_MISSING_AFTER_MS;
   const startedMs = clock.elapsedMs();
   const untilMs = startedMs + (options.timeoutMs ?? Infinity);
   let cause: unknown;
@@ -131,9 +131,10 @@ export async function resultOf(host: ClientHost, key: WorkflowKey, options: Resu
       const record = await host
         .storeOnce('reading a workflow', (store) => store.get(key))
         .catch((error: unknown) => void (cause = transientOrThrow(error)));
-      if (record !== undefined && hasEnded(record.status)) return await ended(host, record, record.status);
+      if (record !== undefined && hasEnded(record.status))
+        return await resultOfEndedWorkflow(host, record, record.status);
       if (record !== undefined) hasExisted = true;
-      else if (hasExisted && cause === undefined) throw purged(key);
+      else if (hasExisted && cause === undefined) throw purgedError(key);
       if (clock.elapsedMs() >= untilMs)
         throw new PulseworkError(
           'CALL_TIMED_OUT',
@@ -177,16 +178,20 @@ function readIntervalMs({ changes, scanIntervalMs }: ClientHost, waitedMs: numbe
   return Math.min(scanIntervalMs, Math.max(MIN_POLL_MS, waitedMs / 10));
 }
 
-function purged(workflow: WorkflowKey): WorkflowError {
+function purgedError(workflow: WorkflowKey): WorkflowError {
   const message = `workflow ${describeKey(workflow)} was purged: it ended more than \`retentionMs\` ago, or was deleted`;
   return new WorkflowError('WORKFLOW_NOT_FOUND', message, { workflow });
 }
 
-async function ended(host: ClientHost, record: WorkflowRecord, status: WorkflowStatus): Promise<unknown> {
+async function resultOfEndedWorkflow(
+  host: ClientHost,
+  record: WorkflowRecord,
+  status: WorkflowStatus,
+): Promise<unknown> {
   const { name, id, result, error = { name: 'Error', message: status } } = record;
   if (status === 'completed') {
     const declared = host.versions(name).find(({ options }) => options.version === record.version);
-    const checked = await checkedStored(declared?.options.result, result);
+    const checked = await validateStoredValue(declared?.options.result, result);
     if ('value' in checked) return checked.value;
     const message = `workflow ${describeKey(record)}: its result no longer matches the schema: ${checked.problem}`;
     throw new WorkflowError('WORKFLOW_VALUE_INVALID', message, { workflow: { name, id } });
@@ -196,7 +201,7 @@ async function ended(host: ClientHost, record: WorkflowRecord, status: WorkflowS
     terminated: 'WORKFLOW_TERMINATED',
   };
   const code = codes[status] ?? 'WORKFLOW_FAILED';
-  const about = { workflow: { name, id }, cause: recordedCause(error) };
+  const about = { workflow: { name, id }, cause: fromJournalError(error) };
   throw new WorkflowError(code, `workflow ${describeKey(record)} ${statusText(status)}: ${error.message}`, about);
 }
 

@@ -4,16 +4,16 @@ import { PulseworkError, toError } from '../core/base/errors.js';
 import type { WorkflowKey, WorkflowVersion, WorkflowRecord, WorkflowStore } from '../ports/workflow-store.js';
 import type { ExtensionContext, RuntimeExtension } from '../runtime/extension.js';
 import { OperationStalls } from '../runtime/base/operation-stalls.js';
-import { PortCalls } from '../runtime/base/port-calls.js';
-import type { ActivationParts } from './worker/activation-parts.js';
+import { TimedCalls } from '../runtime/base/port-calls.js';
+import type { ActivationDependencies } from './worker/activation-parts.js';
 import { Activations } from './worker/activations.js';
 import type { Command } from './replay/command.js';
 import { eventHandler } from './worker/event-handler.js';
-import { methodWatch, type MethodWatch } from './define/determinism.js';
+import { createDeterminismWatch, type DeterminismWatch } from './define/determinism.js';
 import type { RunningStep } from './define/definition.js';
 import { ExecutionCache } from './worker/execution-cache.js';
 import type { OutgoingRowsOptions } from './worker/outgoing-rows.js';
-import type { BoundWorkflows } from './define/workflow-plans.js';
+import type { InstantiatedWorkflows } from './define/workflow-plans.js';
 import type { PlannedWorkflow } from './define/planned-workflow.js';
 import { controllerFor, controllerVersions } from './controllers/controllers.js';
 import { triggerHandlers } from './worker/trigger-handlers.js';
@@ -21,10 +21,10 @@ import { TriggerLag } from './worker/trigger-lag.js';
 import { ProgressFeed } from './worker/progress-feed.js';
 import { encodedStore } from './encoded-store.js';
 import { EndWatchers } from './end-watchers.js';
-import { WAKE_ONLY } from './events/marker-event.js';
+import { WAKE_ONLY_MARKER_TIME } from './events/marker-event.js';
 import { randomSeed } from './events/workflow-ids.js';
 import { DirectEvents } from './worker/direct-events.js';
-import type { IntakeParts } from './worker/event-intake.js';
+import type { IntakeDependencies } from './worker/event-intake.js';
 import { MarkerPublisher } from './worker/marker-publisher.js';
 import { StrandedWorkflows } from './worker/stranded-workflows.js';
 import { Relay } from './worker/relay.js';
@@ -34,18 +34,18 @@ import { isQueryWakeUp, queryActivity, queryVersion, requestKeyOf } from './remo
 import type { ResolvedWorkflowsOptions } from './workflows-options.js';
 
 /** Lets a lease survive two failed renewals. */
-const BEATS_PER_LEASE = 3;
+const RENEWALS_PER_LEASE = 3;
 /** A failed store call is retried by the next scan at the latest. Its stall waits this much longer for that. */
 const RETRY_MARGIN_MS = 10_000;
 /** Caps warnings about unregistered children, in case their names are generated dynamically. */
 const MAX_CHILD_WARNINGS = 100;
 
-export class WorkflowMachine implements ActivationParts, IntakeParts, RuntimeExtension {
-  readonly clock: ActivationParts['clock'];
-  readonly logger: ActivationParts['logger'];
-  readonly promiseScope: ActivationParts['promiseScope'];
-  readonly redact: ActivationParts['redact'];
-  readonly aroundStep: ActivationParts['aroundStep'];
+export class WorkflowMachine implements ActivationDependencies, IntakeDependencies, RuntimeExtension {
+  readonly clock: ActivationDependencies['clock'];
+  readonly logger: ActivationDependencies['logger'];
+  readonly promiseScope: ActivationDependencies['promiseScope'];
+  readonly redact: ActivationDependencies['redact'];
+  readonly aroundStep: ActivationDependencies['aroundStep'];
   readonly random: () => number;
   readonly idRandom: () => number;
   readonly owner: string;
@@ -58,14 +58,14 @@ export class WorkflowMachine implements ActivationParts, IntakeParts, RuntimeExt
   readonly handlers: RuntimeExtension['handlers'];
   readonly names: readonly string[];
   readonly registered: readonly WorkflowVersion[];
-  readonly changes: ActivationParts['changes'];
+  readonly changes: ActivationDependencies['changes'];
   readonly ends: EndWatchers;
   readonly directEvents: DirectEvents;
-  readonly #markers: MarkerPublisher;
+  readonly #markerPublisher: MarkerPublisher;
   readonly #options: ResolvedWorkflowsOptions;
   readonly #store: WorkflowStore;
-  readonly #bound: BoundWorkflows;
-  readonly #calls: PortCalls;
+  readonly #instantiatedWorkflows: InstantiatedWorkflows;
+  readonly #calls: TimedCalls;
   readonly #storeStalls: OperationStalls;
   readonly #activations: Activations;
   readonly #relay: Relay;
@@ -73,10 +73,14 @@ export class WorkflowMachine implements ActivationParts, IntakeParts, RuntimeExt
   /** Unregistered child workflow names that were already logged. */
   readonly #unregisteredChildren = new Set<string>();
   /** For the workflow types that topics signal. */
-  readonly #lags = new Map<string, TriggerLag>();
+  readonly #triggerLags = new Map<string, TriggerLag>();
   #releaseGlobals: (() => void) | undefined;
 
-  constructor(options: ResolvedWorkflowsOptions, bound: BoundWorkflows, context: ExtensionContext) {
+  constructor(
+    options: ResolvedWorkflowsOptions,
+    instantiatedWorkflows: InstantiatedWorkflows,
+    context: ExtensionContext,
+  ) {
     const { clock, environment, callTimeoutMs, transport } = context.options;
     const { leaseMs, scanIntervalMs, redact } = options;
     const logger = redact === undefined ? context.options.logger : new RedactingLogger(context.options.logger, redact);
@@ -96,25 +100,26 @@ export class WorkflowMachine implements ActivationParts, IntakeParts, RuntimeExt
     this.random = options.random ?? environment.random;
     this.idRandom = options.random ?? environment.idRandom;
     // The heartbeat also detects events that other workers append to an active workflow's inbox.
-    this.heartbeatMs = Math.min(leaseMs / BEATS_PER_LEASE, scanIntervalMs);
+    this.heartbeatMs = Math.min(leaseMs / RENEWALS_PER_LEASE, scanIntervalMs);
     this.owner = `${environment.host}:${environment.processId}-${this.newSeed()}`;
-    this.names = [...new Set(bound.workflows.map(({ name }) => name))];
-    const versions = bound.workflows.map(({ name, options: { version } }) => ({ name, version }));
+    this.names = [...new Set(instantiatedWorkflows.workflows.map(({ name }) => name))];
+    const versions = instantiatedWorkflows.workflows.map(({ name, options: { version } }) => ({ name, version }));
     this.registered = [...versions, ...controllerVersions(this.names), ...versions.map(queryVersion)];
     this.changes = options.store.changes;
     this.ends = new EndWatchers(this.changes);
     this.directEvents = new DirectEvents(this, context.publishers);
-    this.#markers = new MarkerPublisher(context, this.owner);
+    this.#markerPublisher = new MarkerPublisher(context, this.owner);
     this.#options = options;
     this.#store = encodedStore(options.store, context.options.workflowCodec);
     this.aroundStep = context.plugins.wrapSteps();
     const guard = options.globalGuard ?? context.globalGuard;
     this.promiseScope = guard.promiseScope;
     this.redact = options.redact;
-    const watch = methodWatch(options.determinismGuard, guard, logger);
-    this.#bound = watch === undefined ? bound : watched(bound, watch);
+    const watch = createDeterminismWatch(options.determinismGuard, guard, logger);
+    this.#instantiatedWorkflows =
+      watch === undefined ? instantiatedWorkflows : withDeterminismWatch(instantiatedWorkflows, watch);
     if (watch !== undefined) this.#releaseGlobals = guard.install();
-    this.#calls = new PortCalls(clock, callTimeoutMs, context.stalls);
+    this.#calls = new TimedCalls(clock, callTimeoutMs, context.stalls);
     const expiryMs = scanIntervalMs + RETRY_MARGIN_MS;
     this.#storeStalls = new OperationStalls({ clock, stalls: context.stalls, scope: { kind: 'storage' }, expiryMs });
     this.#relay = new Relay({
@@ -154,10 +159,10 @@ export class WorkflowMachine implements ActivationParts, IntakeParts, RuntimeExt
 
   #handlersOf(name: string): RuntimeExtension['handlers'] {
     const triggers = this.newest(name)?.options.triggers ?? [];
-    if (triggers.some(({ kind }) => kind === 'signal')) this.#lags.set(name, new TriggerLag(this.clock));
+    if (triggers.some(({ kind }) => kind === 'signal')) this.#triggerLags.set(name, new TriggerLag(this.clock));
     return [
       eventHandler(name, () => this, this.redact, this.outgoing.audience?.workflowCodec),
-      ...triggerHandlers(name, triggers, () => this, this.redact, this.#lags.get(name)),
+      ...triggerHandlers(name, triggers, () => this, this.redact, this.#triggerLags.get(name)),
     ];
   }
 
@@ -183,7 +188,7 @@ export class WorkflowMachine implements ActivationParts, IntakeParts, RuntimeExt
       store: this.#options.store.name,
       leaseMs: this.leaseMs,
     });
-    for (const lag of this.#lags.values()) lag.start();
+    for (const lag of this.#triggerLags.values()) lag.start();
     this.#activations.start();
   }
 
@@ -202,7 +207,7 @@ export class WorkflowMachine implements ActivationParts, IntakeParts, RuntimeExt
       await this.storeOnce('closing the workflow store', (store) => store.close());
     } finally {
       this.#calls.close();
-      await this.#bound.close();
+      await this.#instantiatedWorkflows.close();
     }
   }
 
@@ -218,8 +223,8 @@ export class WorkflowMachine implements ActivationParts, IntakeParts, RuntimeExt
     this.feed.close();
     this.#counts.close();
     this.#releaseGlobals?.();
-    for (const lag of this.#lags.values()) lag.close();
-    this.#markers.close();
+    for (const lag of this.#triggerLags.values()) lag.close();
+    this.#markerPublisher.close();
     this.ends.close();
   }
 
@@ -245,12 +250,14 @@ export class WorkflowMachine implements ActivationParts, IntakeParts, RuntimeExt
 
   /** The newest first. */
   versions(name: string): readonly PlannedWorkflow[] {
-    const own = this.#bound.workflows.filter((workflow) => workflow.name === name);
+    const own = this.#instantiatedWorkflows.workflows.filter((workflow) => workflow.name === name);
     return own.toSorted((a, b) => b.options.version - a.options.version);
   }
 
   workflowFor({ name, version }: Pick<WorkflowRecord, 'name' | 'version'>): PlannedWorkflow | undefined {
-    return this.#bound.workflows.find((workflow) => workflow.name === name && workflow.options.version === version);
+    return this.#instantiatedWorkflows.workflows.find(
+      (workflow) => workflow.name === name && workflow.options.version === version,
+    );
   }
 
   newest(name: string): PlannedWorkflow | undefined {
@@ -294,16 +301,20 @@ export class WorkflowMachine implements ActivationParts, IntakeParts, RuntimeExt
   }
 
   dispatch(key: WorkflowKey, terminates: boolean): void {
-    if (!this.names.includes(key.name) || !this.#activations.accept(key, terminates)) this.sendMarker(key, WAKE_ONLY);
+    if (!this.names.includes(key.name) || !this.#activations.wakeUnlessBusy(key, terminates))
+      this.sendMarker(key, WAKE_ONLY_MARKER_TIME);
   }
 
   sendMarker(key: WorkflowKey, sentMs: number): void {
-    const lag = this.#lags.get(key.name);
-    if (lag === undefined) void this.#markers.send(key, sentMs);
-    else lag.report(sentMs, (readUpToMs) => void this.#markers.send(key, readUpToMs));
+    const lag = this.#triggerLags.get(key.name);
+    if (lag === undefined) void this.#markerPublisher.send(key, sentMs);
+    else lag.reportWatermark(sentMs, (readUpToMs) => void this.#markerPublisher.send(key, readUpToMs));
   }
 }
 
-function watched(bound: BoundWorkflows, watch: (workflow: string) => MethodWatch): BoundWorkflows {
+function withDeterminismWatch(
+  bound: InstantiatedWorkflows,
+  watch: (workflow: string) => DeterminismWatch,
+): InstantiatedWorkflows {
   return { ...bound, workflows: bound.workflows.map((workflow) => ({ ...workflow, watch: watch(workflow.name) })) };
 }

@@ -19,7 +19,7 @@ import { internalsOf, type Runtime } from '../runtime/runtime.js';
 import type { Command } from './replay/command.js';
 import { DETERMINISM_GUARDS, type DeterminismGuard } from './define/determinism.js';
 import type { RunningStep } from './define/definition.js';
-import { readDefinitions, type GivenDefinition, type UnboundWorkflow } from './define/workflow-plans.js';
+import { readDefinitions, type DefinitionOrClass, type UninstantiatedWorkflow } from './define/workflow-plans.js';
 
 export interface WorkflowsOptions {
   /** A running runtime. Workflow processing stops with it, and `drain()` lets running steps finish. */
@@ -27,7 +27,7 @@ export interface WorkflowsOptions {
   /** The store, for example `memoryWorkflowStore()` in tests. It is opened at startup and closed with the runtime. */
   readonly store: WorkflowStore;
   /** `@Workflow` classes and `defineWorkflow` results. May include several versions of a workflow. */
-  readonly definitions: readonly GivenDefinition[];
+  readonly definitions: readonly DefinitionOrClass[];
   /** Creates class instances, for example `inversifyResolver(container)`. @default `new WorkflowClass()` */
   readonly resolve?: HandlerResolver | undefined;
   /**
@@ -86,7 +86,7 @@ export const STEP_STUBS: unique symbol = Symbol('pulsework.step-stubs');
 /** Test hook that sets the minimum journal length for caching a waiting workflow. */
 export const MIN_CACHED_ENTRIES: unique symbol = Symbol('pulsework.min-cached-entries');
 /** Test hook that replaces the runtime's `random`. A constant would make ids differ from one test run to the next. */
-export const RANDOM: unique symbol = Symbol('pulsework.random');
+export const RANDOM_OVERRIDE: unique symbol = Symbol('pulsework.random');
 
 export interface ResolvedWorkflowsOptions extends WithDefaults<WorkflowsOptions, typeof WORKFLOWS_OPTIONS> {
   readonly random: (() => number) | undefined;
@@ -94,14 +94,14 @@ export interface ResolvedWorkflowsOptions extends WithDefaults<WorkflowsOptions,
   readonly globalGuard: GlobalGuard | undefined;
   /** Overrides the execution cache's minimum journal length. */
   readonly minCachedEntries: number | undefined;
-  readonly unbound: readonly UnboundWorkflow[];
+  readonly uninstantiatedWorkflows: readonly UninstantiatedWorkflow[];
   readonly stubs: StepStubs;
 }
 
 /** @throws ConfigurationError listing every problem in the options and definitions */
 export function resolveWorkflowsOptions(
   options: WorkflowsOptions & {
-    readonly [RANDOM]?: (() => number) | undefined;
+    readonly [RANDOM_OVERRIDE]?: (() => number) | undefined;
     readonly [STEP_STUBS]?: StepStubs | undefined;
     readonly [GLOBAL_GUARD]?: GlobalGuard | undefined;
     readonly [MIN_CACHED_ENTRIES]?: number | undefined;
@@ -122,8 +122,8 @@ export function resolveWorkflowsOptions(
     );
   return {
     ...withDefaults(WORKFLOWS_OPTIONS, options as WorkflowsOptions),
-    unbound,
-    random: options[RANDOM],
+    uninstantiatedWorkflows: unbound,
+    random: options[RANDOM_OVERRIDE],
     minCachedEntries: options[MIN_CACHED_ENTRIES],
     globalGuard: options[GLOBAL_GUARD],
     stubs: options[STEP_STUBS] ?? (() => undefined),

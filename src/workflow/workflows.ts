@@ -5,7 +5,7 @@ import { WorkflowClient } from './workflow-client.js';
 import { runQuery } from './query.js';
 import type { ProgressEvent, ProgressOptions } from './worker/progress-feed.js';
 import { WorkflowMachine } from './workflow-machine.js';
-import { bindWorkflows } from './define/workflow-plans.js';
+import { instantiateWorkflows } from './define/workflow-plans.js';
 import { resolveWorkflowsOptions, type ResolvedWorkflowsOptions, type WorkflowsOptions } from './workflows-options.js';
 
 /** Runs, controls and inspects durable workflows. Create an instance with `Workflows.start`. */
@@ -29,7 +29,7 @@ export class Workflows extends WorkflowClient {
     // Holds what must be closed on failure, until the runtime takes over.
     let opened: { close(): Promise<void> }[] = [resolver];
     try {
-      const bound = await bindWorkflows(resolved.unbound, resolver);
+      const bound = await instantiateWorkflows(resolved.uninstantiatedWorkflows, resolver);
       const withStoreTime = await openStore(resolved.runtime, resolved.store);
       opened.push(resolved.store);
       let machine!: WorkflowMachine;

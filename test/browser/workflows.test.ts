@@ -4,7 +4,7 @@ import { defineWorkflow, memoryWorkflowStore } from 'pulsework/workflow';
 import { expect, test } from 'vitest';
 import { z } from 'zod';
 import { createRecord } from '../../src/workflow/events/controller-record.js';
-import { NO_SCHEDULE, SCHEDULE_PREFIX } from '../../src/workflow/schedules/schedule-state.js';
+import { EMPTY_SCHEDULE_STATE, SCHEDULE_PREFIX } from '../../src/workflow/schedules/schedule-state.js';
 import { longHistory, storedRecord } from '../support/workflow/stored-workflows.js';
 import { MARKUP, expectAccessible, screenshots, useBrowser } from '../support/browser.js';
 import { confirmAction, openShop, retryFailedOrder, showsStatus } from '../support/workflow/dashboard-shop.js';
@@ -182,7 +182,7 @@ test('markup in heartbeats, updates and schedule errors is shown as text', async
   await page.getByRole('option', { name: `update ${MARKUP}` }).click();
   await page.getByText(`request ${MARKUP}`).waitFor();
 
-  const state = { ...NO_SCHEDULE, options: RARELY, paused: true, error: `rejected ${MARKUP}` };
+  const state = { ...EMPTY_SCHEDULE_STATE, options: RARELY, paused: true, error: `rejected ${MARKUP}` };
   await createRecord(store, { name: `${SCHEDULE_PREFIX}upload`, id: 'broken' }, state, 0, {
     'pulsework.controller': 'schedule',
   });

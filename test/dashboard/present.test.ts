@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { expect, it, vi } from 'vitest';
 import { formatAge, formatBytes, formatDuration } from '../../dashboard-ui/frame/format.js';
 import { Previews } from '../../src/dashboard/http/previews.js';
-import { presentText, renderValue } from '../../src/dashboard/present.js';
+import { previewText, renderValue } from '../../src/dashboard/present.js';
 import { parseLossless } from '../../src/schemas/lossless-json-codec.js';
 
 it('renderValue prints plain JSON as JSON.stringify does', () => {
@@ -78,16 +78,16 @@ it('a preview is redacted again only when the value or the rule has changed', as
   const previews = new Previews();
   const redact = vi.fn((text: string) => text);
   const value = Buffer.from('first value');
-  await previews.of('link', value, redact, 5);
+  await previews.previewOf('link', value, redact, 5);
 
-  expect((await previews.of('link', value, redact, 5)).text).toBe('first');
+  expect((await previews.previewOf('link', value, redact, 5)).text).toBe('first');
   expect(redact).toHaveBeenCalledOnce();
-  expect((await previews.of('link', 'other value', redact, 5)).text).toBe('other');
-  expect((await previews.of('link', value, [/first/], 5)).text).toBe('[reda');
+  expect((await previews.previewOf('link', 'other value', redact, 5)).text).toBe('other');
+  expect((await previews.previewOf('link', value, [/first/], 5)).text).toBe('[reda');
 });
 
 it('truncation does not split a surrogate pair', () => {
-  expect(presentText('a😀b', undefined, 2)).toBe('a…');
+  expect(previewText('a😀b', undefined, 2)).toBe('a…');
 });
 
 it('durations, ages and sizes are formatted correctly at unit boundaries', () => {

@@ -5,11 +5,11 @@ import { connect } from 'node:net';
 import { build } from 'esbuild';
 import { dashboard, type DashboardOptions } from 'pulsework/dashboard';
 import { expect, it } from 'vitest';
-import { Access } from '../../src/dashboard/http/access.js';
+import { AccessControl } from '../../src/dashboard/http/access.js';
 import { Api } from '../../src/dashboard/http/api.js';
 import { DashboardServer } from '../../src/dashboard/http/dashboard-server.js';
-import type { PresentedValue } from '../../src/dashboard/present.js';
-import { change, read } from '../../src/dashboard/route.js';
+import type { ValuePreview } from '../../src/dashboard/present.js';
+import { postRoute, getRoute } from '../../src/dashboard/route.js';
 import { ROOT, filesUnder } from '../architecture/source-files.js';
 import { closedAfterTest } from '../support/closed-after-test.js';
 import { callApi } from '../support/dashboard-api.js';
@@ -22,14 +22,14 @@ async function startServer(options: DashboardOptions = {}) {
   const { logger, lines } = recordedLog();
   const removed: string[] = [];
   const routes = [
-    read('item', ({ present, text }) => present('payload', LONG + text('id'), [/secret-\d+/])),
-    change('remove', 'remove an item', ({ text, log }) => {
+    getRoute('item', ({ present, text }) => present('payload', LONG + text('id'), [/secret-\d+/])),
+    postRoute('remove', 'remove an item', ({ text, log }) => {
       log({ id: text('id') });
       removed.push(text('id'));
     }),
   ];
   const api = new Api(routes, { logger, readOnly: options.readOnly ?? false });
-  const server = closedAfterTest(new DashboardServer(api, new Access(TOKEN, options), logger));
+  const server = closedAfterTest(new DashboardServer(api, new AccessControl(TOKEN, options), logger));
   await server.listen({ port: 0 });
   /** Unlike fetch, this can set the Host header. It always connects to the test's server. */
   const status = async (path: string, added: Record<string, string> = {}, body?: string) => {
@@ -116,7 +116,7 @@ it('the dashboard server rejects and logs a change in read-only mode', async () 
 it('a value is redacted before it is truncated, and its download is redacted too', async () => {
   const server = await startServer();
 
-  const { body } = await callApi<PresentedValue>(server, 'item?id=%26');
+  const { body } = await callApi<ValuePreview>(server, 'item?id=%26');
 
   expect(body).toMatchObject({ text: `${'x'.repeat(16_380)} [re`, truncated: true, redacted: true });
   expect((await callApi(server, body.download)).body).toBe(`${'x'.repeat(16_380)} [redacted] end&`);
@@ -219,5 +219,5 @@ it.each([
   [{}, 'set "publicUrl"'],
   [{ publicUrl }, 'make the proxy pass on the Host header'],
 ])('the dashboard under options %j answers an unknown host with the advice to %s', (options, advice) => {
-  expect(() => new Access(TOKEN, options).checkHost({ host: 'dashboard:8090' })).toThrow(advice);
+  expect(() => new AccessControl(TOKEN, options).checkHost({ host: 'dashboard:8090' })).toThrow(advice);
 });

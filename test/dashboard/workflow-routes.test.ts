@@ -6,7 +6,7 @@ import { defineWorkflow } from 'pulsework/workflow';
 import { expect, test } from 'vitest';
 import { z } from 'zod';
 import type { TimelineView, WorkflowView } from '../../src/dashboard/routes/workflow-views.js';
-import { SharedReads } from '../../src/dashboard/shared-reads.js';
+import { ReadCache } from '../../src/dashboard/shared-reads.js';
 import { WorkflowOperations } from '../../src/operations/workflows/workflow-operations.js';
 import { callApi } from '../support/dashboard-api.js';
 import { startCli } from '../support/fixtures/run-cli.js';
@@ -123,7 +123,7 @@ test('the overview summarizes the workflows that need attention, with capped cou
 
 test('SharedReads reuses a result for 50 times the duration of the read, or until it is cleared', async () => {
   const clock = new FakeClock();
-  const reads = new SharedReads(clock);
+  const reads = new ReadCache(clock);
   let count = 0;
   const poll = async (thenMs: number): Promise<number> => {
     const result = reads.get(

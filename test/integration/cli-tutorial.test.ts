@@ -14,7 +14,7 @@ import { prometheusMissing } from '../support/servers/prometheus.js';
 import { test } from '../support/servers/real-pulsar/integration-test.js';
 
 const LONG = { timeout: TIMEOUT_MS };
-const BROKEN = DEFAULT_TEMPLATE.sources['src/billing.ts']!;
+const BROKEN = DEFAULT_TEMPLATE.sourceFiles['src/billing.ts']!;
 const FIXED = BROKEN.replace("['USD']", "['USD', 'EUR']");
 const folder = mkdtempSync(join(tmpdir(), 'pulsework-tutorial-'));
 const project = join(folder, 'my-worker');

@@ -10,7 +10,7 @@ import {
 } from 'pulsework/postgres';
 import { expect } from 'vitest';
 import type { PulseworkConfig } from '../../src/operations/config.js';
-import { ADDITIONS, MIGRATIONS, migrate } from '../../src/stores/postgres/postgres-format.js';
+import { ADDITIVE_MIGRATIONS, MIGRATIONS, migrate } from '../../src/stores/postgres/postgres-format.js';
 import { runCli } from '../support/fixtures/run-cli.js';
 import { test, type PostgresPlace } from '../support/servers/postgres/postgres-test.js';
 
@@ -80,9 +80,9 @@ test('the printed SQL brings every older schema to the current structure, and is
   const current = await structureOf(postgres);
   const client = await pool.connect();
 
-  for (let steps = 0; steps <= MIGRATIONS.length + ADDITIONS.length; steps++) {
+  for (let steps = 0; steps <= MIGRATIONS.length + ADDITIVE_MIGRATIONS.length; steps++) {
     await pool.query(`DROP SCHEMA ${schema} CASCADE`);
-    const additions = ADDITIONS.slice(0, Math.max(0, steps - MIGRATIONS.length));
+    const additions = ADDITIVE_MIGRATIONS.slice(0, Math.max(0, steps - MIGRATIONS.length));
     await migrate(client, schema, 'test', MIGRATIONS.slice(0, steps), additions);
     await client.query(stdout);
     expect(await structureOf(postgres)).toEqual(current);

@@ -10,7 +10,12 @@ import {
   postgresWorkflowStore,
 } from 'pulsework/postgres';
 import { describe, expect, onTestFinished } from 'vitest';
-import { KEY, begun, entry, writeOf } from '../../src/testing/conformance/workflow-store/workflow-store-case.js';
+import {
+  KEY,
+  startAndAcquire,
+  entry,
+  writeOf,
+} from '../../src/testing/conformance/workflow-store/workflow-store-case.js';
 import { pgbouncerMissing, startPgBouncer } from '../support/servers/postgres/pgbouncer.js';
 import { test } from '../support/servers/postgres/postgres-test.js';
 
@@ -68,7 +73,7 @@ describe('behind PgBouncer', () => {
     expect(claim.kind).toBe('recorded');
     const workflows = postgresWorkflowStore({ pool, schema });
     await workflows.open();
-    await workflows.write(KEY, writeOf(await begun(workflows), { entries: [entry(0)] }));
+    await workflows.write(KEY, writeOf(await startAndAcquire(workflows), { entries: [entry(0)] }));
     expect((await workflows.read(KEY))?.journal).toEqual([entry(0)]);
     await workflows.close();
     expect((await pool.query(state)).rows).toEqual(before);

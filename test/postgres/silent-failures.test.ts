@@ -14,9 +14,14 @@ import {
 import { FakeClock } from 'pulsework/testing';
 import { describe, expect, onTestFinished } from 'vitest';
 import { deferred } from '../../src/core/base/waits.js';
-import { lockedBegin } from '../../src/stores/postgres/workflow-groups.js';
+import { beginWithLocksSql } from '../../src/stores/postgres/workflow-groups.js';
 import { workflowKey } from '../../src/stores/postgres/workflow-rows.js';
-import { KEY, begun, entry, writeOf } from '../../src/testing/conformance/workflow-store/workflow-store-case.js';
+import {
+  KEY,
+  startAndAcquire,
+  entry,
+  writeOf,
+} from '../../src/testing/conformance/workflow-store/workflow-store-case.js';
 import { pgbouncerMissing, startPgBouncer } from '../support/servers/postgres/pgbouncer.js';
 import { test, type PostgresPlace } from '../support/servers/postgres/postgres-test.js';
 import { SilentProxy } from '../support/servers/postgres/silent-proxy.js';
@@ -85,7 +90,7 @@ describe('a worker whose connection goes silent', () => {
       await store.open();
       await store.append(KEY, { eventId: 'early', kind: 'signal', name: 'paid' }, { nowMs: 0, keepMs: 1 });
       const outgoing = [{ messageId: '1', message: { topic: 'persistent://a/b/c', payload: null, properties: {} } }];
-      await store.write(KEY, writeOf(await begun(store), { outgoing }));
+      await store.write(KEY, writeOf(await startAndAcquire(store), { outgoing }));
       await store.takeOutgoing({ ...LEASE, limit: 1 });
     },
   };
@@ -124,7 +129,7 @@ describe('a worker whose connection goes silent', () => {
     const { proxy, name, options } = await proxied(postgres);
     const store = postgresWorkflowStore(options);
     await store.open();
-    await store.write(KEY, writeOf(await begun(store), { entries: [entry(0)], release: { seen: 0 } }));
+    await store.write(KEY, writeOf(await startAndAcquire(store), { entries: [entry(0)], release: { seen: 0 } }));
     await postgres.pool.query(`UPDATE ${postgres.schema}.workflow_entry SET entry = repeat('1', 30000000)`);
     // A new connection prepares the statement again.
     (await options.pool.connect()).release(true);
@@ -150,11 +155,11 @@ describe('a worker whose connection goes silent', () => {
       return text;
     };
     healthy.proxy.onRequest = (text) => text.replace('lock_timeout = 5000', 'lock_timeout =   50');
-    begun(first).catch(() => undefined);
+    startAndAcquire(first).catch(() => undefined);
     const locks = `pg_locks JOIN pg_stat_activity USING (pid) WHERE locktype = 'advisory'`;
     await expect.poll(() => countOf(postgres, locks, lost.name)).toBe(1);
 
-    await expect(begun(second)).rejects.toMatchObject({ code: 'STORE_LOCKED' });
+    await expect(startAndAcquire(second)).rejects.toMatchObject({ code: 'STORE_LOCKED' });
   });
 
   test("does not block the limiter's start, which every limited workflow repeats", async ({
@@ -166,7 +171,7 @@ describe('a worker whose connection goes silent', () => {
     const start = () => store.start(limiter, { version: 1, input: null, seed: 's', attributes: {} }, 0);
     expect(await start()).toBe(true);
     const holder = await pool.connect();
-    await holder.query(lockedBegin(schema, [workflowKey(limiter)]));
+    await holder.query(beginWithLocksSql(schema, [workflowKey(limiter)]));
 
     expect(await start()).toBe(false);
     holder.release(true);
@@ -248,7 +253,7 @@ describe('a live worker', () => {
     await (await begin(postgresEffects(options))).commit(DONE);
     const store = postgresWorkflowStore(options);
     await store.open();
-    await begun(store);
+    await startAndAcquire(store);
 
     expect(await settings()).toEqual(before);
   });

@@ -16,7 +16,7 @@ import {
   type PostgresQuerier,
 } from 'pulsework/postgres';
 import { expect } from 'vitest';
-import { messageOfOutbox } from '../../src/core/records/outbox-record.js';
+import { decodeOutboxRow } from '../../src/core/records/outbox-record.js';
 import { newPrismaClient } from '../support/fixtures/prisma-client.js';
 import { test, type PostgresPlace } from '../support/servers/postgres/postgres-test.js';
 
@@ -104,7 +104,7 @@ test.for(Object.entries(LIBRARIES))('%s commits and rolls back outbox messages',
     const lead = await outbox.store.lead();
     const rows = (await lead?.claim({ limit: 9, exceptTopics: [], nowMs: 0 })) ?? [];
     await lead?.end();
-    expect(rows.map((row) => ({ payload: row.payload, key: messageOfOutbox(row).message.key }))).toEqual(COMMITTED);
+    expect(rows.map((row) => ({ payload: row.payload, key: decodeOutboxRow(row).message.key }))).toEqual(COMMITTED);
   } finally {
     await library.close?.();
     await postgres.pool.query(`DROP SCHEMA "${schema}" CASCADE`);

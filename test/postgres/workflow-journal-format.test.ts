@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { defineWorkflow, type Flow, type WorkflowHistory } from 'pulsework/workflow';
 import { expect } from 'vitest';
 import { z } from 'zod';
-import { JOURNAL_FORMAT, formatMarker, markedFormat } from '../../src/core/records/workflow-journal.js';
+import { JOURNAL_FORMAT, formatMarker, formatOfMarker } from '../../src/core/records/workflow-journal.js';
 import { eventually, onEveryStore, type Fleet } from '../support/workflow/every-store.js';
 import { FORMAT_1_WORKFLOWS } from '../support/workflow/format-1-workflows.js';
 
@@ -42,7 +42,7 @@ onEveryStore('format 1 histories keep their results and are upgraded only when n
     const handle = workflows.handle(name, '1');
     if (name !== 'billing') await handle.signal('go');
     const result = await handle.result().catch((error: unknown) => (error as { code: string }).code);
-    ends[name] = { result, markers: (await handle.history()).journal.flatMap((entry) => markedFormat(entry) ?? []) };
+    ends[name] = { result, markers: (await handle.history()).journal.flatMap((entry) => formatOfMarker(entry) ?? []) };
   }
 
   expect(ends).toEqual({

@@ -8,7 +8,7 @@ import { sqliteWorkflowStore } from 'pulsework/sqlite';
 import type { Flow, WorkflowStore } from 'pulsework/workflow';
 import { beforeAll, beforeEach, describe, expect } from 'vitest';
 import { z } from 'zod';
-import { ADDITIONS, MIGRATIONS, migrate } from '../../src/stores/postgres/postgres-format.js';
+import { ADDITIVE_MIGRATIONS, MIGRATIONS, migrate } from '../../src/stores/postgres/postgres-format.js';
 import { RELEASE } from '../compat/stored-data.js';
 import { test } from '../support/servers/postgres/postgres-test.js';
 import { Fleet, eventually } from '../support/workflow/every-store.js';
@@ -92,8 +92,9 @@ describe('upgrade, rollback and mixed fleet', () => {
 test("a later release's schema addition is applied once and does not lock out this release", async ({ postgres }) => {
   const { schema } = postgres;
   const pool = postgres.newPool({ max: 1 });
-  const later = [...ADDITIONS, 'CREATE TABLE later AS SELECT 1 AS x'];
-  for (const additions of [later, ADDITIONS, later]) await migrate(pool, schema, 'test', MIGRATIONS, additions);
+  const later = [...ADDITIVE_MIGRATIONS, 'CREATE TABLE later AS SELECT 1 AS x'];
+  for (const additions of [later, ADDITIVE_MIGRATIONS, later])
+    await migrate(pool, schema, 'test', MIGRATIONS, additions);
 
   expect((await pool.query(`SELECT x FROM ${schema}.later`)).rows).toEqual([{ x: 1 }]);
 });

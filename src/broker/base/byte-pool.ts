@@ -13,7 +13,7 @@ export interface PooledBytes {
 
 export class BytePool {
   #block = new Uint8Array(0);
-  #used = 0;
+  #usedBytes = 0;
 
   /** Returns a copy that does not overlap `bytes` or any other copy. */
   copy(bytes: Uint8Array): Uint8Array {
@@ -25,13 +25,13 @@ export class BytePool {
   place(bytes: Uint8Array): PooledBytes {
     const { length } = bytes;
     if (length > MAX_POOLED_BYTES) return { block: new Uint8Array(bytes), offset: 0 };
-    if (this.#used + length > this.#block.length) {
+    if (this.#usedBytes + length > this.#block.length) {
       this.#block = new Uint8Array(BLOCK_BYTES);
-      this.#used = 0;
+      this.#usedBytes = 0;
     }
-    const offset = this.#used;
+    const offset = this.#usedBytes;
     this.#block.set(bytes, offset);
-    this.#used += length;
+    this.#usedBytes += length;
     return { block: this.#block, offset };
   }
 }

@@ -1,15 +1,15 @@
 // A hierarchical bitset of positions. Non-empty and full 32-bit words are indexed recursively, so finding the next
 // present or missing position takes logarithmic time.
 
-const BITS = 32;
-const ALL = -1;
+const BITS_PER_WORD = 32;
+const ALL_BITS_SET = -1;
 
 export class PositionSet {
   readonly #words = new Map<number, number>();
   /** Indexes of the words with at least one bit set, excluding the first word. */
-  #nonEmpty: PositionSet | undefined;
+  #nonEmptyWords: PositionSet | undefined;
   /** Indexes of the words with all bits set, excluding the first word. */
-  #full: PositionSet | undefined;
+  #fullWords: PositionSet | undefined;
   #size = 0;
 
   get size(): number {
@@ -21,69 +21,69 @@ export class PositionSet {
   }
 
   has(position: number): boolean {
-    return this.#size > 0 && (this.#word(indexOf(position)) & bitOf(position)) !== 0;
+    return this.#size > 0 && (this.#word(wordIndexOf(position)) & bitMaskOf(position)) !== 0;
   }
 
   /** Returns false if the position was already in the set. */
   add(position: number): boolean {
-    const index = indexOf(position);
+    const index = wordIndexOf(position);
     const word = this.#word(index);
-    const added = word | bitOf(position);
+    const added = word | bitMaskOf(position);
     if (added === word) return false;
     this.#size += 1;
     this.#words.set(index, added);
     if (index === 0) return true;
-    if (word === 0) (this.#nonEmpty ??= new PositionSet()).add(index);
-    if (added === ALL) (this.#full ??= new PositionSet()).add(index);
+    if (word === 0) (this.#nonEmptyWords ??= new PositionSet()).add(index);
+    if (added === ALL_BITS_SET) (this.#fullWords ??= new PositionSet()).add(index);
     return true;
   }
 
   /** Returns false if the position was not in the set. */
   delete(position: number): boolean {
     if (!this.has(position)) return false;
-    this.#remove(indexOf(position), bitOf(position));
+    this.#clearBits(wordIndexOf(position), bitMaskOf(position));
     return true;
   }
 
   /** Removes and returns the smallest. */
   shift(): number | undefined {
     const { first } = this;
-    if (first !== undefined) this.#remove(indexOf(first), bitOf(first));
+    if (first !== undefined) this.#clearBits(wordIndexOf(first), bitMaskOf(first));
     return first;
   }
 
   /** Returns the first position at or after `from` that is in the set. */
   next(from: number): number | undefined {
-    const index = indexOf(from);
-    const here = this.#word(index) & bitsFrom(from);
-    if (here !== 0) return index * BITS + lowestBit(here);
-    const later = this.#nonEmpty?.next(index + 1);
-    return later === undefined ? undefined : later * BITS + lowestBit(this.#word(later));
+    const index = wordIndexOf(from);
+    const here = this.#word(index) & maskFrom(from);
+    if (here !== 0) return index * BITS_PER_WORD + lowestBit(here);
+    const later = this.#nonEmptyWords?.next(index + 1);
+    return later === undefined ? undefined : later * BITS_PER_WORD + lowestBit(this.#word(later));
   }
 
   /** Returns the first position at or after `from` that is not in the set. */
   nextMissing(from: number): number {
     if (this.#size === 0) return from;
-    const index = indexOf(from);
-    const missing = ~this.#word(index) & bitsFrom(from);
-    if (missing !== 0) return index * BITS + lowestBit(missing);
-    const later = this.#full?.nextMissing(index + 1) ?? index + 1;
-    return later * BITS + lowestBit(~this.#word(later));
+    const index = wordIndexOf(from);
+    const missing = ~this.#word(index) & maskFrom(from);
+    if (missing !== 0) return index * BITS_PER_WORD + lowestBit(missing);
+    const later = this.#fullWords?.nextMissing(index + 1) ?? index + 1;
+    return later * BITS_PER_WORD + lowestBit(~this.#word(later));
   }
 
   /** Removes the inclusive range. */
   removeRange(from: number, to: number): void {
     for (let at = this.next(from); at !== undefined && at <= to; at = this.next(at)) {
-      const index = indexOf(at);
-      const bitsBehind = Math.max(0, (index + 1) * BITS - 1 - to);
-      this.#remove(index, bitsFrom(at) & (ALL >>> bitsBehind));
+      const index = wordIndexOf(at);
+      const bitsBehind = Math.max(0, (index + 1) * BITS_PER_WORD - 1 - to);
+      this.#clearBits(index, maskFrom(at) & (ALL_BITS_SET >>> bitsBehind));
     }
   }
 
   clear(): void {
     this.#words.clear();
-    this.#nonEmpty = undefined;
-    this.#full = undefined;
+    this.#nonEmptyWords = undefined;
+    this.#fullWords = undefined;
     this.#size = 0;
   }
 
@@ -96,29 +96,29 @@ export class PositionSet {
     return this.#words.get(index) ?? 0;
   }
 
-  #remove(index: number, bits: number): void {
+  #clearBits(index: number, bits: number): void {
     const word = this.#word(index);
     const left = word & ~bits;
     this.#size -= bitCount(word & bits);
     if (left === 0) this.#words.delete(index);
     else this.#words.set(index, left);
     if (index === 0) return;
-    if (word === ALL) this.#full?.delete(index);
-    if (left === 0) this.#nonEmpty?.delete(index);
+    if (word === ALL_BITS_SET) this.#fullWords?.delete(index);
+    if (left === 0) this.#nonEmptyWords?.delete(index);
   }
 }
 
-function indexOf(position: number): number {
-  return Math.floor(position / BITS);
+function wordIndexOf(position: number): number {
+  return Math.floor(position / BITS_PER_WORD);
 }
 
-function bitOf(position: number): number {
-  return 1 << (position % BITS);
+function bitMaskOf(position: number): number {
+  return 1 << (position % BITS_PER_WORD);
 }
 
 /** The bit of this position and those above it. */
-function bitsFrom(position: number): number {
-  return ALL << (position % BITS);
+function maskFrom(position: number): number {
+  return ALL_BITS_SET << (position % BITS_PER_WORD);
 }
 
 /** Returns the index of the lowest set bit. `word` must not be 0. */

@@ -35,7 +35,7 @@ export interface ConnectionTarget {
 }
 
 export class BrokerFaults {
-  #injections: readonly Injection[] = [];
+  #injections: readonly FaultInjection[] = [];
 
   /** Whether no fault injection is active. */
   get none(): boolean {
@@ -45,7 +45,7 @@ export class BrokerFaults {
   /** @param fullName Resolves a topic name to its full form. @throws ConfigurationError */
   inject(options: FaultOptions, fullName: (name: string) => string): InjectedFaults {
     const resolved = resolveFaults(options);
-    const injection = new Injection({ ...resolved, topics: resolved.topics?.map(fullName) });
+    const injection = new FaultInjection({ ...resolved, topics: resolved.topics?.map(fullName) });
     this.#injections = [...this.#injections, injection];
     return {
       counts: injection.counts,
@@ -62,12 +62,12 @@ export class BrokerFaults {
     const copiesAfterMs: number[] = [];
     for (const injection of this.#injections) {
       if (!injection.appliesTo(topic, subscription)) continue;
-      const silentMs = injection.draw('drop');
+      const silentMs = injection.rollFault('drop');
       if (silentMs !== undefined) return { silentMs, delayMs: 0, copiesAfterMs: [], disconnects: false };
-      delayMs += injection.draw('delay') ?? 0;
-      const copy = injection.draw('duplicate');
+      delayMs += injection.rollFault('delay') ?? 0;
+      const copy = injection.rollFault('duplicate');
       if (copy !== undefined) copiesAfterMs.push(copy);
-      if (!disconnects) disconnects = injection.draw('disconnect') !== undefined;
+      if (!disconnects) disconnects = injection.rollFault('disconnect') !== undefined;
     }
     if (delayMs === 0 && !disconnects && copiesAfterMs.length === 0) return undefined;
     return { silentMs: undefined, delayMs, copiesAfterMs, disconnects };
@@ -77,7 +77,7 @@ export class BrokerFaults {
   drawReceiptDelay({ topic, subscription }: ConnectionTarget): number {
     let lateMs = 0;
     for (const injection of this.#injections)
-      if (injection.appliesTo(topic, subscription)) lateMs += injection.draw('slowAcknowledge') ?? 0;
+      if (injection.appliesTo(topic, subscription)) lateMs += injection.rollFault('slowAcknowledge') ?? 0;
     return lateMs;
   }
 
@@ -87,7 +87,7 @@ export class BrokerFaults {
    */
   drawPublishFault(topic: string): 'before' | 'after' | undefined {
     for (const injection of this.#injections) {
-      const when = injection.appliesTo(topic) ? injection.drawPublish() : undefined;
+      const when = injection.appliesTo(topic) ? injection.rollPublishFault() : undefined;
       if (when !== undefined) return when;
     }
     return undefined;
@@ -95,11 +95,11 @@ export class BrokerFaults {
 }
 
 /** Creates the error for a simulated connection loss. */
-export function injectedLoss(what: string): TransportError {
+export function injectedConnectionLoss(what: string): TransportError {
   return new TransportError('CONNECTION_LOST', `${what}: simulated connection loss`, { retriable: true });
 }
 
-class Injection {
+class FaultInjection {
   readonly counts: Record<FaultName, number>;
   readonly #options: ResolvedFaults;
   readonly #random: () => number;
@@ -118,21 +118,21 @@ class Injection {
   }
 
   /** Returns the fault's duration in milliseconds (0 if it has none), or undefined if it does not occur this time. */
-  draw(name: FaultName): number | undefined {
+  rollFault(name: FaultName): number | undefined {
     const fault = this.#options.faults.get(name);
-    if (fault === undefined || !this.#drawFault(name, fault)) return undefined;
-    const [least, most] = fault.ms;
+    if (fault === undefined || !this.#shouldInject(name, fault)) return undefined;
+    const [least, most] = fault.durationRangeMs;
     return least + Math.floor(this.#random() * (most - least + 1));
   }
 
-  drawPublish(): 'before' | 'after' | undefined {
+  rollPublishFault(): 'before' | 'after' | undefined {
     const fault = this.#options.faults.get('failPublish');
-    if (fault === undefined || !this.#drawFault('failPublish', fault)) return undefined;
+    if (fault === undefined || !this.#shouldInject('failPublish', fault)) return undefined;
     const stored = fault.stored ?? this.#random() < 0.5;
     return stored ? 'after' : 'before';
   }
 
-  #drawFault(name: FaultName, { probability, times }: ResolvedFault): boolean {
+  #shouldInject(name: FaultName, { probability, times }: ResolvedFault): boolean {
     if (this.counts[name] >= times || this.#random() >= probability) return false;
     this.counts[name]++;
     return true;

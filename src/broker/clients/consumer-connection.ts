@@ -3,10 +3,10 @@ import type { EntryPosition } from '../../core/message/message-id.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import { AckSet } from '../../core/client/ack-set.js';
 import type { BrokerConsumer, ConsumerSink, DeliveredEntry } from '../dispatch/broker-consumer.js';
-import { injectedLoss, type BrokerFaults, type ConnectionTarget } from './broker-faults.js';
+import { injectedConnectionLoss, type BrokerFaults, type ConnectionTarget } from './broker-faults.js';
 import type { Stored } from '../../ports/broker-store.js';
 
-export interface ConnectionParts {
+export interface ConnectionDependencies {
   readonly target: ConnectionTarget;
   readonly faults: BrokerFaults;
   readonly clock: Clock;
@@ -17,17 +17,17 @@ export interface ConnectionParts {
 /** Delayed traffic and its earliest arrival time. */
 interface DelayedDelivery {
   readonly dueMs: number;
-  readonly arrive: () => void;
+  readonly deliver: () => void;
 }
 
 export class ConsumerConnection implements ConsumerSink {
   readonly #sink: ConsumerSink;
-  readonly #parts: ConnectionParts;
+  readonly #deps: ConnectionDependencies;
   /** The broker-side consumer and its disconnect callback, set by `opened`. */
   #consumer: BrokerConsumer | undefined;
   #disconnect: () => void = () => undefined;
   /** Delayed deliveries in dispatch order. Due times never decrease. */
-  readonly #delayed: DelayedDelivery[] = [];
+  readonly #delayedDeliveries: DelayedDelivery[] = [];
   #timer: Timer | undefined;
   /** All other timers. They are cancelled when the connection closes. */
   readonly #timers = new Set<Timer>();
@@ -36,11 +36,11 @@ export class ConsumerConnection implements ConsumerSink {
   /** Entries, by `ledger:entry`, that the client returned with an ordered nack while duplicates are in flight. */
   readonly #nackedEntries = new Set<string>();
   /** Pending receipts, which fail if the connection is lost. */
-  readonly #receipts = new Set<() => void>();
+  readonly #pendingReceipts = new Set<() => void>();
 
-  constructor(sink: ConsumerSink, parts: ConnectionParts) {
+  constructor(sink: ConsumerSink, deps: ConnectionDependencies) {
     this.#sink = sink;
-    this.#parts = parts;
+    this.#deps = deps;
   }
 
   /** @param disconnect Removes the consumer and requeues its messages without raising their redelivery counts. */
@@ -54,14 +54,14 @@ export class ConsumerConnection implements ConsumerSink {
    * client treats a redelivery as proof that no earlier message is waiting.
    */
   onOrderedNack(ids: readonly EntryPosition[]): void {
-    if (!this.#parts.faults.none || this.#timers.size > 0) for (const id of ids) this.#nackedEntries.add(entryKey(id));
+    if (!this.#deps.faults.none || this.#timers.size > 0) for (const id of ids) this.#nackedEntries.add(entryKey(id));
   }
 
   deliver(delivered: DeliveredEntry): void {
     if (this.#isDropping) return;
-    const { faults, target } = this.#parts;
+    const { faults, target } = this.#deps;
     const drawn = faults.none ? undefined : faults.drawDeliveryFaults(target);
-    if (drawn === undefined && this.#delayed.length === 0) return this.#deliverToSink(delivered);
+    if (drawn === undefined && this.#delayedDeliveries.length === 0) return this.#deliverToSink(delivered);
     if (drawn?.silentMs !== undefined) return this.#startDropping(drawn.silentMs);
     const original = copyDelivery(delivered);
     this.#deliverAfter(drawn?.delayMs ?? 0, () => {
@@ -91,24 +91,24 @@ export class ConsumerConnection implements ConsumerSink {
   /** Stops deliveries and cancels timers, so that they do not keep the process alive. */
   closed(): void {
     this.#isDropping = true;
-    this.#delayed.length = 0;
+    this.#delayedDeliveries.length = 0;
     this.#timer?.cancel();
     for (const timer of this.#timers) timer.cancel();
     this.#timers.clear();
-    for (const fail of this.#receipts) fail();
-    this.#receipts.clear();
+    for (const fail of this.#pendingReceipts) fail();
+    this.#pendingReceipts.clear();
   }
 
   /** Applies injected faults to an ack receipt. */
   receipt(stored: Stored): Stored {
-    const { faults, target } = this.#parts;
+    const { faults, target } = this.#deps;
     const lateMs = faults.none ? 0 : faults.drawReceiptDelay(target);
     if (lateMs === 0) return stored;
     return new Promise<void>((resolve, reject) => {
-      const fail = (): void => reject(injectedLoss('acknowledging'));
-      this.#receipts.add(fail);
-      this.#after(lateMs, () => {
-        this.#receipts.delete(fail);
+      const fail = (): void => reject(injectedConnectionLoss('acknowledging'));
+      this.#pendingReceipts.add(fail);
+      this.#setTimer(lateMs, () => {
+        this.#pendingReceipts.delete(fail);
         resolve(stored);
       });
     });
@@ -121,39 +121,39 @@ export class ConsumerConnection implements ConsumerSink {
 
   /** Delivers after `delayMs`, without overtaking earlier delayed deliveries. */
   #deliverAfter(delayMs: number, arrive: () => void): void {
-    if (delayMs === 0 && this.#delayed.length === 0) return arrive();
-    const dueMs = Math.max(this.#parts.clock.now() + delayMs, this.#delayed.at(-1)?.dueMs ?? 0);
-    this.#delayed.push({ dueMs, arrive });
-    if (this.#delayed.length === 1) this.#armTimer(dueMs);
+    if (delayMs === 0 && this.#delayedDeliveries.length === 0) return arrive();
+    const dueMs = Math.max(this.#deps.clock.now() + delayMs, this.#delayedDeliveries.at(-1)?.dueMs ?? 0);
+    this.#delayedDeliveries.push({ dueMs, deliver: arrive });
+    if (this.#delayedDeliveries.length === 1) this.#armTimer(dueMs);
   }
 
   #armTimer(dueMs: number): void {
-    const { clock } = this.#parts;
+    const { clock } = this.#deps;
     this.#timer = clock.setTimer(dueMs - clock.now(), () => this.#deliverDue());
   }
 
   #deliverDue(): void {
-    const { clock } = this.#parts;
+    const { clock } = this.#deps;
     while (!this.#isDropping && this.#consumer?.connected === true) {
-      const [next] = this.#delayed;
+      const [next] = this.#delayedDeliveries;
       if (next === undefined) return;
       if (next.dueMs > clock.now()) return this.#armTimer(next.dueMs);
-      next.arrive();
-      this.#delayed.shift();
+      next.deliver();
+      this.#delayedDeliveries.shift();
     }
   }
 
   #startDropping(silentMs: number): void {
     this.#isDropping = true;
-    this.#delayed.length = 0;
+    this.#delayedDeliveries.length = 0;
     this.#timer?.cancel();
-    const { defer } = this.#parts;
+    const { defer } = this.#deps;
     if (silentMs === 0) defer(() => this.#dropConnection());
-    else this.#after(silentMs, () => defer(() => this.#dropConnection()));
+    else this.#setTimer(silentMs, () => defer(() => this.#dropConnection()));
   }
 
-  #after(ms: number, run: () => void): void {
-    const timer = this.#parts.clock.setTimer(ms, () => {
+  #setTimer(ms: number, run: () => void): void {
+    const timer = this.#deps.clock.setTimer(ms, () => {
       this.#timers.delete(timer);
       run();
     });
@@ -174,8 +174,8 @@ export class ConsumerConnection implements ConsumerSink {
       this.#consumer.grantPermits(-(delivered.unacked?.count ?? delivered.entry.messageCount));
       this.#sink.deliver(delivered);
     };
-    if (ms === 0) this.#parts.defer(arrive);
-    else this.#after(ms, arrive);
+    if (ms === 0) this.#deps.defer(arrive);
+    else this.#setTimer(ms, arrive);
   }
 }
 

@@ -3,7 +3,7 @@
 import { alreadyClosed, notSupported } from '../base/broker-errors.js';
 import { PulseworkError, TransportError, describeValue } from '../../core/base/errors.js';
 import { checkMessageId, checkMessageIdList, formatMessageId, type MessageId } from '../../core/message/message-id.js';
-import { seeksMessage } from '../../core/client/topic-parts.js';
+import { isMessageIdTarget } from '../../core/client/topic-parts.js';
 import type { BrokerConsumer } from '../dispatch/broker-consumer.js';
 import type { Stored } from '../../ports/broker-store.js';
 import type { ConsumerConnection } from './consumer-connection.js';
@@ -174,7 +174,7 @@ export class ConsumerHandle {
    */
   seek(to: MessageId | Date | 'earliest' | 'latest'): void {
     this.#checkConnected();
-    seeksMessage(to);
+    isMessageIdTarget(to);
     // A non-persistent topic has no history to seek in.
     if (this.#topic.isVolatile) return;
     this.#subscription.seek(this.#seekPosition(to));

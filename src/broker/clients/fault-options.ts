@@ -58,7 +58,7 @@ export interface ResolvedFault {
   readonly probability: number;
   readonly times: number;
   /** The range of the fault's duration: the silence, the delay or the time until the duplicate. */
-  readonly ms: readonly [number, number];
+  readonly durationRangeMs: readonly [number, number];
   /** For `failPublish`, whether the message is stored despite the failure. Undefined allows both. */
   readonly stored: boolean | undefined;
 }
@@ -71,7 +71,9 @@ export interface ResolvedFaults {
 }
 
 /** The name and default of each fault's duration option. */
-const TIMES: Readonly<Partial<Record<FaultName, { readonly name: string; readonly ms: readonly [number, number] }>>> = {
+const DURATION_OPTIONS: Readonly<
+  Partial<Record<FaultName, { readonly name: string; readonly ms: readonly [number, number] }>>
+> = {
   drop: { name: 'silentMs', ms: [seconds(30), seconds(30)] },
   delay: { name: 'ms', ms: [1, seconds(1)] },
   duplicate: { name: 'afterMs', ms: [0, 0] },
@@ -101,7 +103,7 @@ export function resolveFaults(options: FaultOptions): ResolvedFaults {
 }
 
 function resolveFault(name: FaultName, given: unknown, check: OptionChecker): ResolvedFault | undefined {
-  const time = TIMES[name];
+  const time = DURATION_OPTIONS[name];
   const rule = typeof given === 'number' ? { probability: given } : given;
   if (!check.object(name, rule, 'a probability or { probability, times }')) return undefined;
   const { probability = 1, times = Infinity, stored } = rule;
@@ -116,7 +118,7 @@ function resolveFault(name: FaultName, given: unknown, check: OptionChecker): Re
   const ms = time === undefined ? [0, 0] : rangeOf(rule[time.name] ?? time.ms);
   if (ms === undefined)
     check.problem(`"${name}.${time?.name}" must be an integer number of milliseconds or a [min, max] range`);
-  return { probability, times, stored, ms } as ResolvedFault;
+  return { probability, times, stored, durationRangeMs: ms } as ResolvedFault;
 }
 
 function rangeOf(value: unknown): readonly [number, number] | undefined {

@@ -4,7 +4,7 @@ import type { EncodedMessage } from '../../core/message/message.js';
 import type { MessageId } from '../../core/message/message-id.js';
 import { checkSequenceId } from '../../core/message/sequence-id.js';
 import { alreadyClosed, notSupported, producerBusy, producerFenced } from '../base/broker-errors.js';
-import { injectedLoss, type BrokerFaults } from './broker-faults.js';
+import { injectedConnectionLoss, type BrokerFaults } from './broker-faults.js';
 import type { BrokerProducer } from '../topics/broker-producer.js';
 import { checkChunk } from '../topics/broker-requests.js';
 import type { BrokerTopic } from '../topics/broker-topic.js';
@@ -12,7 +12,7 @@ import type { ChunkOrigin } from '../log/entry.js';
 import type { EntryFactory } from '../log/entry-factory.js';
 import type { StoredMessage } from '../log/stored-message.js';
 
-export interface ProducerHandleParts {
+export interface ProducerHandleDependencies {
   readonly topic: BrokerTopic;
   readonly producer: BrokerProducer;
   readonly lastSequenceId: number;
@@ -26,15 +26,15 @@ export class ProducerHandle {
   readonly producerName: string;
   /** The highest sequence id that deduplication has recorded for this producer name, or -1. */
   readonly lastSequenceId: number;
-  readonly #parts: ProducerHandleParts;
+  readonly #deps: ProducerHandleDependencies;
   readonly #producer: BrokerProducer;
 
-  constructor(parts: ProducerHandleParts) {
+  constructor(parts: ProducerHandleDependencies) {
     const { topic, producer, lastSequenceId } = parts;
     this.topic = topic.name;
     this.producerName = producer.name;
     this.lastSequenceId = lastSequenceId;
-    this.#parts = parts;
+    this.#deps = parts;
     this.#producer = producer;
   }
 
@@ -77,14 +77,14 @@ export class ProducerHandle {
     this.#checkAttached();
     const copy = this.copyOf(message, sequenceId);
     if (chunk !== undefined) this.#checkChunk(chunk, copy);
-    if (transaction !== undefined && !this.hasJoined(transaction)) await this.#joinAndCheck(transaction);
-    const fails = this.#drawFault();
-    const { topic, entries } = this.#parts;
+    if (transaction !== undefined && !this.hasJoined(transaction)) await this.#joinTransaction(transaction);
+    const fails = this.#rollPublishFault();
+    const { topic, entries } = this.#deps;
     const { producerName } = this;
     const entry = entries.single(copy, this.topic, { producerName, sequenceId, transaction }, chunk);
     const { id, stored } = topic.append(entry);
     if (stored !== undefined) await stored;
-    if (fails === 'after') throw injectedLoss('publishing');
+    if (fails === 'after') throw injectedConnectionLoss('publishing');
     return id;
   }
 
@@ -93,7 +93,7 @@ export class ProducerHandle {
    * @throws ConfigurationError
    */
   copyOf(message: EncodedMessage, sequenceId: number): StoredMessage {
-    return this.#parts.entries.numberedMessage(message, sequenceId);
+    return this.#deps.entries.numberedMessage(message, sequenceId);
   }
 
   /**
@@ -107,21 +107,21 @@ export class ProducerHandle {
   ): Promise<readonly MessageId[]> {
     this.#checkAttached();
     checkSequenceId(sequenceId);
-    const copies = this.#parts.entries.batch(messages);
-    if (transaction !== undefined && !this.hasJoined(transaction)) await this.#joinAndCheck(transaction);
-    const fails = this.#drawFault();
-    const { topic, entries } = this.#parts;
+    const copies = this.#deps.entries.batch(messages);
+    if (transaction !== undefined && !this.hasJoined(transaction)) await this.#joinTransaction(transaction);
+    const fails = this.#rollPublishFault();
+    const { topic, entries } = this.#deps;
     const { producerName } = this;
     const entry = entries.batched(copies, this.topic, { producerName, sequenceId, transaction });
     const { id, stored } = topic.append(entry);
     if (stored !== undefined) await stored;
-    if (fails === 'after') throw injectedLoss('publishing');
+    if (fails === 'after') throw injectedConnectionLoss('publishing');
     return messages.map((_, batchIndex) => ({ ...id, batchIndex }));
   }
 
   /** Whether the topic has joined the transaction, so that publishes need not wait. */
   hasJoined(transaction: string): boolean {
-    return this.#parts.topic.transactions.hasJoined(transaction);
+    return this.#deps.topic.transactions.hasJoined(transaction);
   }
 
   /**
@@ -130,24 +130,24 @@ export class ProducerHandle {
    * disabled; BROKER_ERROR, retriable.
    */
   join(transaction: string): Promise<void> {
-    return this.#parts.topic.transactions.join(transaction);
+    return this.#deps.topic.transactions.join(transaction);
   }
 
   /** Closes the producer and frees its name. Idempotent. */
   close(): void {
     const { state } = this.#producer;
-    if (state === 'attached' || state === 'waiting') this.#parts.topic.detach(this.#producer);
+    if (state === 'attached' || state === 'waiting') this.#deps.topic.detach(this.#producer);
     else this.#producer.setState('closed');
   }
 
   /** @throws ConfigurationError; TransportError NOT_SUPPORTED on a non-persistent topic. */
   #checkChunk(chunk: ChunkOrigin, { payload }: StoredMessage): void {
     checkChunk(chunk, payload?.length ?? 0);
-    const { name, isVolatile } = this.#parts.topic;
+    const { name, isVolatile } = this.#deps.topic;
     if (isVolatile) throw notSupported(`chunking is not supported on non-persistent topic "${name}"`);
   }
 
-  async #joinAndCheck(transaction: string): Promise<void> {
+  async #joinTransaction(transaction: string): Promise<void> {
     await this.join(transaction);
     this.#checkAttached();
   }
@@ -157,10 +157,10 @@ export class ProducerHandle {
   }
 
   /** @returns 'after' if an injected fault must fail the publish after the message is stored. */
-  #drawFault(): 'after' | undefined {
-    const { faults } = this.#parts;
+  #rollPublishFault(): 'after' | undefined {
+    const { faults } = this.#deps;
     const fails = faults.none ? undefined : faults.drawPublishFault(this.topic);
-    if (fails === 'before') throw injectedLoss('publishing');
+    if (fails === 'before') throw injectedConnectionLoss('publishing');
     return fails;
   }
 

@@ -54,10 +54,10 @@ export class BrokerConsumer {
   readonly #maxUnacked: number;
   #permits = 0;
   /** Permits received while the consumer is blocked. They take effect when it is unblocked (S-12). */
-  #parkedPermits = 0;
-  #unacked = 0;
-  #blocked = false;
-  #delivered = 0;
+  #permitsWhileBlocked = 0;
+  #unackedCount = 0;
+  #isBlocked = false;
+  #deliveredCount = 0;
 
   constructor(settings: ConsumerSettings, sink: ConsumerSink) {
     this.name = settings.name;
@@ -73,31 +73,31 @@ export class BrokerConsumer {
   }
 
   get unacked(): number {
-    return this.#unacked;
+    return this.#unackedCount;
   }
 
   get blocked(): boolean {
-    return this.#blocked;
+    return this.#isBlocked;
   }
 
   /** Messages sent since it connected. */
   get delivered(): number {
-    return this.#delivered;
+    return this.#deliveredCount;
   }
 
   canReceive(): boolean {
-    return this.#permits > 0 && !this.#blocked;
+    return this.#permits > 0 && !this.#isBlocked;
   }
 
   grantPermits(permits: number): void {
-    if (this.#blocked) this.#parkedPermits += permits;
+    if (this.#isBlocked) this.#permitsWhileBlocked += permits;
     else this.#permits += permits;
   }
 
   send(position: number, delivered: DeliveredEntry): number {
     const messages = delivered.unacked?.count ?? delivered.entry.messageCount;
     this.#permits -= messages;
-    this.#delivered += messages;
+    this.#deliveredCount += messages;
     this.pending.set(position, messages);
     this.#changeUnacked(messages);
     this.sink.deliver(delivered);
@@ -124,18 +124,18 @@ export class BrokerConsumer {
 
   forgetAll(): void {
     this.pending.clear();
-    this.#changeUnacked(-this.#unacked);
+    this.#changeUnacked(-this.#unackedCount);
   }
 
   #changeUnacked(by: number): void {
-    this.#unacked += by;
-    if (!this.#blocked) {
-      this.#blocked = this.#unacked >= this.#maxUnacked;
-      if (this.#blocked) this.sink.unackedLimit?.('consumer', true);
-    } else if (this.#unacked <= this.#maxUnacked / 2) {
-      this.#blocked = false;
-      this.#permits += this.#parkedPermits;
-      this.#parkedPermits = 0;
+    this.#unackedCount += by;
+    if (!this.#isBlocked) {
+      this.#isBlocked = this.#unackedCount >= this.#maxUnacked;
+      if (this.#isBlocked) this.sink.unackedLimit?.('consumer', true);
+    } else if (this.#unackedCount <= this.#maxUnacked / 2) {
+      this.#isBlocked = false;
+      this.#permits += this.#permitsWhileBlocked;
+      this.#permitsWhileBlocked = 0;
       this.sink.unackedLimit?.('consumer', false);
     }
   }

@@ -8,7 +8,7 @@ export class ChunkOwners {
   /** The consumer of each message whose first chunk was sent and whose last chunk was not. */
   readonly #owners = new Map<string, BrokerConsumer>();
   /** Queues of consumers that cannot receive yet. No queue is empty. */
-  readonly #waiting = new Map<BrokerConsumer, PositionSet>();
+  readonly #waitingChunksByConsumer = new Map<BrokerConsumer, PositionSet>();
   #size = 0;
 
   /** The number of waiting chunks. */
@@ -18,7 +18,7 @@ export class ChunkOwners {
 
   /** The consumers for which chunks wait. */
   awaitedConsumers(): readonly BrokerConsumer[] {
-    return [...this.#waiting.keys()];
+    return [...this.#waitingChunksByConsumer.keys()];
   }
 
   /**
@@ -34,30 +34,30 @@ export class ChunkOwners {
     return consumer;
   }
 
-  sent(entry: Entry, chunk: ChunkOrigin): void {
+  onChunkSent(entry: Entry, chunk: ChunkOrigin): void {
     if (chunk.index === chunk.count - 1) this.#owners.delete(chunkedMessageKey(entry, chunk));
   }
 
-  wait(consumer: BrokerConsumer, position: number): void {
-    const waiting = this.#waiting.get(consumer) ?? new PositionSet();
-    this.#waiting.set(consumer, waiting);
+  queueChunk(consumer: BrokerConsumer, position: number): void {
+    const waiting = this.#waitingChunksByConsumer.get(consumer) ?? new PositionSet();
+    this.#waitingChunksByConsumer.set(consumer, waiting);
     if (waiting.add(position)) this.#size += 1;
   }
 
   /** The first position that waits for this consumer. */
-  first(consumer: BrokerConsumer): number | undefined {
-    return this.#waiting.get(consumer)?.first;
+  firstWaitingPosition(consumer: BrokerConsumer): number | undefined {
+    return this.#waitingChunksByConsumer.get(consumer)?.first;
   }
 
   delete(position: number): void {
-    for (const [consumer, waiting] of this.#waiting) {
+    for (const [consumer, waiting] of this.#waitingChunksByConsumer) {
       if (waiting.delete(position)) this.#updateWaitingCount(consumer, waiting, waiting.size + 1);
     }
   }
 
   /** Deletes the inclusive range. */
   deleteRange(from: number, to: number): void {
-    for (const [consumer, waiting] of this.#waiting) {
+    for (const [consumer, waiting] of this.#waitingChunksByConsumer) {
       const before = waiting.size;
       waiting.removeRange(from, to);
       this.#updateWaitingCount(consumer, waiting, before);
@@ -68,23 +68,23 @@ export class ChunkOwners {
    * Releases a removed consumer's chunks to other consumers.
    * @returns The chunks that were waiting for it.
    */
-  forget(consumer: BrokerConsumer): readonly number[] {
+  removeConsumer(consumer: BrokerConsumer): readonly number[] {
     for (const [message, owner] of this.#owners) if (owner === consumer) this.#owners.delete(message);
-    const positions = [...(this.#waiting.get(consumer) ?? [])];
-    this.#waiting.delete(consumer);
+    const positions = [...(this.#waitingChunksByConsumer.get(consumer) ?? [])];
+    this.#waitingChunksByConsumer.delete(consumer);
     this.#size -= positions.length;
     return positions;
   }
 
   clear(): void {
     this.#owners.clear();
-    this.#waiting.clear();
+    this.#waitingChunksByConsumer.clear();
     this.#size = 0;
   }
 
   #updateWaitingCount(consumer: BrokerConsumer, waiting: PositionSet, before: number): void {
     this.#size -= before - waiting.size;
-    if (waiting.size === 0) this.#waiting.delete(consumer);
+    if (waiting.size === 0) this.#waitingChunksByConsumer.delete(consumer);
   }
 }
 

@@ -5,14 +5,14 @@ import { MinHeap } from '../base/min-heap.js';
 
 export class DelayedPositions {
   readonly #clock: Clock;
-  readonly #released: (positions: readonly number[]) => void;
+  readonly #onDue: (positions: readonly number[]) => void;
   readonly #byDueMs = new MinHeap();
   #timer: Timer | undefined;
   #timerDueMs = Infinity;
 
-  constructor(clock: Clock, released: (positions: readonly number[]) => void) {
+  constructor(clock: Clock, onDue: (positions: readonly number[]) => void) {
     this.#clock = clock;
-    this.#released = released;
+    this.#onDue = onDue;
   }
 
   get size(): number {
@@ -21,7 +21,7 @@ export class DelayedPositions {
 
   add(position: number, dueMs: number): void {
     this.#byDueMs.push(dueMs, position);
-    this.#arm();
+    this.#armTimer();
   }
 
   clear(): void {
@@ -29,7 +29,7 @@ export class DelayedPositions {
     this.#cancelTimer();
   }
 
-  #arm(): void {
+  #armTimer(): void {
     const firstMs = this.#byDueMs.firstKey;
     if (firstMs === undefined || firstMs >= this.#timerDueMs) return;
     this.#cancelTimer();
@@ -53,7 +53,7 @@ export class DelayedPositions {
       due.push(position);
       this.#byDueMs.removeFirst();
     }
-    this.#arm();
-    if (due.length > 0) this.#released(due);
+    this.#armTimer();
+    if (due.length > 0) this.#onDue(due);
   }
 }

@@ -5,36 +5,36 @@ import { inMicrotask } from '../../core/base/microtask.js';
 export class DispatchScheduler {
   #dispatchers = new Set<Pick<Dispatcher, 'dispatch'>>();
   /** Consecutive calls usually schedule the same task. */
-  #last: Pick<Dispatcher, 'dispatch'> | undefined;
-  #reports: (() => void)[] = [];
-  #scheduled = false;
+  #lastScheduled: Pick<Dispatcher, 'dispatch'> | undefined;
+  #deferredCallbacks: (() => void)[] = [];
+  #isScheduled = false;
   readonly #run = (): void => this.#runAll();
 
   schedule(dispatcher: Pick<Dispatcher, 'dispatch'>): void {
-    if (dispatcher === this.#last) return;
-    this.#last = dispatcher;
+    if (dispatcher === this.#lastScheduled) return;
+    this.#lastScheduled = dispatcher;
     this.#dispatchers.add(dispatcher);
     this.#ensureScheduled();
   }
 
   later(report: () => void): void {
-    this.#reports.push(report);
+    this.#deferredCallbacks.push(report);
     this.#ensureScheduled();
   }
 
   #ensureScheduled(): void {
-    if (this.#scheduled) return;
-    this.#scheduled = true;
+    if (this.#isScheduled) return;
+    this.#isScheduled = true;
     inMicrotask(this.#run);
   }
 
   #runAll(): void {
     const dispatchers = this.#dispatchers;
-    const reports = this.#reports;
+    const reports = this.#deferredCallbacks;
     this.#dispatchers = new Set();
-    this.#last = undefined;
-    this.#reports = [];
-    this.#scheduled = false;
+    this.#lastScheduled = undefined;
+    this.#deferredCallbacks = [];
+    this.#isScheduled = false;
     for (const report of reports) runIsolated(report);
     for (const dispatcher of dispatchers) runIsolated(() => dispatcher.dispatch());
   }

@@ -6,57 +6,57 @@ import type { KeySelector } from './slots.js';
 
 const POINTS_PER_CONSUMER = 100;
 /** Slots run from 1 to 65,535: 0 means "not set". */
-const SLOTS = 65_535;
+const HASH_SLOT_COUNT = 65_535;
 
 /** The slot of a key hash. */
 export function slotOf(keyHash: number): number {
-  return (keyHash % SLOTS) + 1;
+  return (keyHash % HASH_SLOT_COUNT) + 1;
 }
 
 export class HashRing<Owner extends { readonly name: string }> implements KeySelector<Owner> {
   /** The owners of each point. On a collision, the first owner holds the point and the others queue for it. */
   readonly #points = new Map<number, Owner[]>();
   /** Computed lazily, because consumers often join and leave in groups. */
-  #sorted: readonly number[] | undefined;
+  #sortedPoints: readonly number[] | undefined;
   /** Owners by name and index. The index gives consumers with the same name different points. */
-  readonly #names = new Map<string, (Owner | undefined)[]>();
+  readonly #ownersByName = new Map<string, (Owner | undefined)[]>();
 
   slotOf(keyHash: number): number {
     return slotOf(keyHash);
   }
 
   add(owner: Owner): void {
-    const namesakes = this.#names.get(owner.name) ?? [];
+    const namesakes = this.#ownersByName.get(owner.name) ?? [];
     const free = namesakes.indexOf(undefined);
     const index = free < 0 ? namesakes.length : free;
     namesakes[index] = owner;
-    this.#names.set(owner.name, namesakes);
+    this.#ownersByName.set(owner.name, namesakes);
     for (const point of pointsOf(owner.name, index)) {
       const owners = this.#points.get(point);
       if (owners === undefined) this.#points.set(point, [owner]);
       else owners.push(owner);
     }
-    this.#sorted = undefined;
+    this.#sortedPoints = undefined;
   }
 
   remove(owner: Owner): void {
-    const namesakes = this.#names.get(owner.name) ?? [];
+    const namesakes = this.#ownersByName.get(owner.name) ?? [];
     const index = namesakes.indexOf(owner);
     if (index < 0) return;
     namesakes[index] = undefined;
-    if (namesakes.every((namesake) => namesake === undefined)) this.#names.delete(owner.name);
+    if (namesakes.every((namesake) => namesake === undefined)) this.#ownersByName.delete(owner.name);
     for (const point of pointsOf(owner.name, index)) {
       const owners = this.#points.get(point) ?? [];
       const at = owners.indexOf(owner);
       if (at >= 0) owners.splice(at, 1);
       if (owners.length === 0) this.#points.delete(point);
     }
-    this.#sorted = undefined;
+    this.#sortedPoints = undefined;
   }
 
   /** Returns the owner of the first point at or after `slot`, wrapping around the ring. */
   select(slot: number): Owner | undefined {
-    const sorted = (this.#sorted ??= [...this.#points.keys()].sort((a, b) => a - b));
+    const sorted = (this.#sortedPoints ??= [...this.#points.keys()].sort((a, b) => a - b));
     const point = sorted[firstIndex(sorted.length, (i) => (sorted[i] ?? Infinity) >= slot)] ?? sorted[0];
     return point === undefined ? undefined : this.#points.get(point)?.[0];
   }

@@ -18,26 +18,26 @@ interface SlotHeads {
   readonly retryingSlots: PositionSet;
 }
 
-export class KeyReplay<Consumer> {
-  readonly #lastAllowed: (slot: number) => number | undefined;
+export class KeySharedReplayQueue<Consumer> {
+  readonly #lastAllowedPosition: (slot: number) => number | undefined;
   /** The slot of each waiting position. */
-  readonly #slotOf = new Map<number, number>();
-  readonly #waiting = new Map<number, WaitingSlot<Consumer>>();
-  readonly #heads = new Map<Consumer, SlotHeads>();
+  readonly #slotByPosition = new Map<number, number>();
+  readonly #waitingBySlot = new Map<number, WaitingSlot<Consumer>>();
+  readonly #headsByConsumer = new Map<Consumer, SlotHeads>();
 
   /** @param lastAllowed Returns the last dispatchable position of a retrying slot, or undefined for other slots. */
   constructor(lastAllowed: (slot: number) => number | undefined) {
-    this.#lastAllowed = lastAllowed;
+    this.#lastAllowedPosition = lastAllowed;
   }
 
   get size(): number {
-    return this.#slotOf.size;
+    return this.#slotByPosition.size;
   }
 
   /** @param consumer The consumer that may currently receive this slot's entries, if any. */
   add(position: number, slot: number, consumer: Consumer | undefined): void {
-    this.#slotOf.set(position, slot);
-    const waiting = this.#waiting.get(slot) ?? this.#newSlot(slot);
+    this.#slotByPosition.set(position, slot);
+    const waiting = this.#waitingBySlot.get(slot) ?? this.#newSlot(slot);
     this.#removeHead(waiting);
     waiting.positions.push(position, position);
     waiting.consumer = consumer;
@@ -46,7 +46,7 @@ export class KeyReplay<Consumer> {
 
   /** Removes and returns the first position available to `consumer`. @param retryingOnly Skips non-retrying slots. */
   next(consumer: Consumer, retryingOnly = false): number | undefined {
-    const heads = this.#heads.get(consumer);
+    const heads = this.#headsByConsumer.get(consumer);
     if (heads === undefined) return undefined;
     const ofFree = retryingOnly ? undefined : heads.freeSlots.first;
     const ofRetrying = heads.retryingSlots.first;
@@ -56,23 +56,23 @@ export class KeyReplay<Consumer> {
   }
 
   delete(position: number): void {
-    const slot = this.#slotOf.get(position);
-    const waiting = slot === undefined ? undefined : this.#waiting.get(slot);
+    const slot = this.#slotByPosition.get(position);
+    const waiting = slot === undefined ? undefined : this.#waitingBySlot.get(slot);
     if (slot === undefined || waiting === undefined) return;
     const isFirst = waiting.positions.firstKey === position;
     if (isFirst) this.#removeHead(waiting);
-    this.#slotOf.delete(position);
+    this.#slotByPosition.delete(position);
     if (isFirst) this.#addHead(slot, waiting);
   }
 
   /** Deletes the inclusive range. */
   deleteRange(from: number, to: number): void {
-    for (const position of positionsInRange(this.#slotOf, from, to)) this.delete(position);
+    for (const position of positionsInRange(this.#slotByPosition, from, to)) this.delete(position);
   }
 
   /** Reassigns a slot's waiting entries to another consumer, or to none. */
   assign(slot: number, consumer: Consumer | undefined): void {
-    const waiting = this.#waiting.get(slot);
+    const waiting = this.#waitingBySlot.get(slot);
     if (waiting === undefined || waiting.consumer === consumer) return;
     this.#removeHead(waiting);
     waiting.consumer = consumer;
@@ -80,8 +80,8 @@ export class KeyReplay<Consumer> {
   }
 
   /** Call when the result of `lastAllowed` changes for this slot. */
-  allowedChanged(slot: number): void {
-    const waiting = this.#waiting.get(slot);
+  onLastAllowedChanged(slot: number): void {
+    const waiting = this.#waitingBySlot.get(slot);
     if (waiting === undefined) return;
     this.#removeHead(waiting);
     this.#addHead(slot, waiting);
@@ -89,28 +89,28 @@ export class KeyReplay<Consumer> {
 
   /** Reassigns all waiting slots after the consumers change. */
   reassign(consumerOf: (slot: number) => Consumer | undefined): void {
-    for (const slot of this.#waiting.keys()) this.assign(slot, consumerOf(slot));
+    for (const slot of this.#waitingBySlot.keys()) this.assign(slot, consumerOf(slot));
   }
 
   /** Removes a consumer. The caller must then reassign the slots. */
   forgetConsumer(consumer: Consumer): void {
-    this.#heads.delete(consumer);
+    this.#headsByConsumer.delete(consumer);
   }
 
   clear(): void {
-    this.#slotOf.clear();
-    this.#waiting.clear();
-    this.#heads.clear();
+    this.#slotByPosition.clear();
+    this.#waitingBySlot.clear();
+    this.#headsByConsumer.clear();
   }
 
   #newSlot(slot: number): WaitingSlot<Consumer> {
     const created = { positions: new MinHeap(), consumer: undefined };
-    this.#waiting.set(slot, created);
+    this.#waitingBySlot.set(slot, created);
     return created;
   }
 
   #removeHead({ positions: { firstKey }, consumer }: WaitingSlot<Consumer>): void {
-    const heads = consumer === undefined ? undefined : this.#heads.get(consumer);
+    const heads = consumer === undefined ? undefined : this.#headsByConsumer.get(consumer);
     if (heads === undefined || firstKey === undefined) return;
     heads.freeSlots.delete(firstKey);
     heads.retryingSlots.delete(firstKey);
@@ -118,26 +118,26 @@ export class KeyReplay<Consumer> {
 
   #addHead(slot: number, { positions, consumer }: WaitingSlot<Consumer>): void {
     for (let first = positions.firstKey; first !== undefined; first = positions.firstKey) {
-      if (this.#slotOf.get(first) === slot) {
-        if (consumer !== undefined) this.#offer(first, slot, consumer);
+      if (this.#slotByPosition.get(first) === slot) {
+        if (consumer !== undefined) this.#offerToConsumer(first, slot, consumer);
         return;
       }
       positions.removeFirst();
     }
-    this.#waiting.delete(slot);
+    this.#waitingBySlot.delete(slot);
   }
 
-  #offer(first: number, slot: number, consumer: Consumer): void {
-    const last = this.#lastAllowed(slot);
+  #offerToConsumer(first: number, slot: number, consumer: Consumer): void {
+    const last = this.#lastAllowedPosition(slot);
     if (last === undefined) this.#headsOf(consumer).freeSlots.add(first);
     else if (first <= last) this.#headsOf(consumer).retryingSlots.add(first);
   }
 
   #headsOf(consumer: Consumer): SlotHeads {
-    const known = this.#heads.get(consumer);
+    const known = this.#headsByConsumer.get(consumer);
     if (known !== undefined) return known;
     const created = { freeSlots: new PositionSet(), retryingSlots: new PositionSet() };
-    this.#heads.set(consumer, created);
+    this.#headsByConsumer.set(consumer, created);
     return created;
   }
 }

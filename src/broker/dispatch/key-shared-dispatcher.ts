@@ -4,7 +4,7 @@
 import type { BrokerConsumer } from './broker-consumer.js';
 import type { DispatchContext, DispatcherStats } from './dispatcher.js';
 import { HashRing } from './hash-ring.js';
-import { KeyReplay } from './key-replay.js';
+import { KeySharedReplayQueue } from './key-replay.js';
 import type { KeySharedSettings } from './key-shared-settings.js';
 import type { KeySelector } from './slots.js';
 import { MultiDispatcher } from './multi-dispatcher.js';
@@ -15,24 +15,26 @@ import { StickyRanges } from './sticky-ranges.js';
 /** The consumer that holds a hash's unacknowledged entries, and their count. */
 interface HashOwnership {
   readonly holder: BrokerConsumer;
-  entries: number;
+  unackedEntries: number;
 }
 
 export class KeySharedDispatcher extends MultiDispatcher {
   readonly type = 'key-shared';
   readonly #selector: KeySelector<BrokerConsumer>;
   /** If false, a key that moves is not drained first (K-15). */
-  readonly #ordered: boolean;
+  readonly #preservesOrder: boolean;
   /**
    * The single holder of each slot (K-08). A slot is draining while its holder differs from the selector's choice
    * (K-09), so ownership changes need no update here. Empty if out-of-order delivery is allowed.
    */
   readonly #ownerships = new Map<number, HashOwnership>();
   /** The number of draining slots. */
-  #draining = 0;
+  #drainingHashCount = 0;
   /** Empty if out-of-order delivery is allowed or `keySharedNegativeAckOrdering` is off. */
-  readonly #retrying = new RetryingHashes();
-  readonly #replay = new KeyReplay<BrokerConsumer>((slot) => this.#retrying.earliest(slot));
+  readonly #retryingHashes = new RetryingHashes();
+  readonly #replayQueue = new KeySharedReplayQueue<BrokerConsumer>((slot) =>
+    this.#retryingHashes.earliestFailedPosition(slot),
+  );
 
   /** @param settings Those of the first consumer. */
   constructor(context: DispatchContext, settings: KeySharedSettings | undefined) {
@@ -40,7 +42,7 @@ export class KeySharedDispatcher extends MultiDispatcher {
     if (settings?.stickyRanges === undefined)
       this.#selector = context.options.keySharedConsistentHashing ? new HashRing() : new SplitRanges();
     else this.#selector = new StickyRanges((owner) => owner.keyShared?.stickyRanges ?? []);
-    this.#ordered = settings?.allowOutOfOrder !== true;
+    this.#preservesOrder = settings?.allowOutOfOrder !== true;
   }
 
   dispatch(): void {
@@ -49,8 +51,13 @@ export class KeySharedDispatcher extends MultiDispatcher {
   }
 
   override stats(): DispatcherStats {
-    const { hashes, positions } = this.#retrying;
-    return { ...super.stats(), drainingHashes: this.#draining, retryingHashes: hashes, retryingPositions: positions };
+    const { blockedHashCount, positionCount } = this.#retryingHashes;
+    return {
+      ...super.stats(),
+      drainingHashes: this.#drainingHashCount,
+      retryingHashes: blockedHashCount,
+      retryingPositions: positionCount,
+    };
   }
 
   override negativeAcknowledgeOrdered(
@@ -58,82 +65,82 @@ export class KeySharedDispatcher extends MultiDispatcher {
     nacked: Iterable<number>,
     returned: Iterable<number>,
   ): void {
-    if (this.#ordered && this.context.options.keySharedNegativeAckOrdering)
+    if (this.#preservesOrder && this.context.options.keySharedNegativeAckOrdering)
       for (const position of nacked) if (consumer.pending.has(position)) this.#markRetrying(position);
     super.negativeAcknowledgeOrdered(consumer, nacked, returned);
   }
 
   override acknowledged(consumer: BrokerConsumer | undefined, position: number): void {
     super.acknowledged(consumer, position);
-    const slot = this.#retrying.release(position);
-    if (slot !== undefined) this.#blockedSlotChanged(slot);
+    const slot = this.#retryingHashes.release(position);
+    if (slot !== undefined) this.#onBlockedSlotChanged(slot);
   }
 
   override acknowledgedUpTo(from: number, to: number): void {
     super.acknowledgedUpTo(from, to);
-    for (const slot of this.#retrying.releaseRange(from, to)) this.#blockedSlotChanged(slot);
+    for (const slot of this.#retryingHashes.releaseRange(from, to)) this.#onBlockedSlotChanged(slot);
   }
 
   protected get replaySize(): number {
-    return this.#replay.size;
+    return this.#replayQueue.size;
   }
 
   /** @throws TransportError NOT_ALLOWED, without changing state, if the selector rejects the consumer. */
   protected consumerAdded(consumer: BrokerConsumer): void {
     this.#selector.add(consumer);
-    this.#ownersChanged();
+    this.#onOwnersChanged();
   }
 
   protected consumerRemoved(consumer: BrokerConsumer): void {
     this.#selector.remove(consumer);
     for (const [slot, { holder }] of this.#ownerships) if (holder === consumer) this.#ownerships.delete(slot);
-    this.#replay.forgetConsumer(consumer);
-    this.#ownersChanged();
+    this.#replayQueue.forgetConsumer(consumer);
+    this.#onOwnersChanged();
   }
 
   protected replay(position: number): void {
     const slot = this.#slotAt(position);
-    this.#replay.add(position, slot, this.#eligibleConsumer(slot));
+    this.#replayQueue.add(position, slot, this.#eligibleConsumer(slot));
   }
 
   protected forgetReplay(position: number): void {
-    this.#replay.delete(position);
+    this.#replayQueue.delete(position);
   }
 
   protected forgetReplayRange(from: number, to: number): void {
-    this.#replay.deleteRange(from, to);
+    this.#replayQueue.deleteRange(from, to);
   }
 
   protected clearReplay(): void {
-    this.#replay.clear();
+    this.#replayQueue.clear();
     this.#ownerships.clear();
-    this.#draining = 0;
-    this.#retrying.clear();
+    this.#drainingHashCount = 0;
+    this.#retryingHashes.clear();
   }
 
-  protected released(consumer: BrokerConsumer, position: number): void {
+  protected onEntryReleased(consumer: BrokerConsumer, position: number): void {
     const slot = this.#slotAt(position);
     const held = this.#ownerships.get(slot);
     if (held?.holder !== consumer) return;
-    held.entries -= 1;
-    if (held.entries > 0) return;
+    held.unackedEntries -= 1;
+    if (held.unackedEntries > 0) return;
     this.#ownerships.delete(slot);
     const owner = this.#selector.select(slot);
     if (owner === consumer) return;
-    this.#draining -= 1;
-    this.#replay.assign(slot, owner);
+    this.#drainingHashCount -= 1;
+    this.#replayQueue.assign(slot, owner);
     this.context.schedule();
   }
 
   #markRetrying(position: number): void {
     const slot = this.#slotAt(position);
-    this.#retrying.add(position, slot);
-    this.#replay.allowedChanged(slot);
+    this.#retryingHashes.add(position, slot);
+    this.#replayQueue.onLastAllowedChanged(slot);
   }
 
   /** Transactional acks also reach this method, but only on commit (K-28). */
-  #blockedSlotChanged(slot: number): void {
-    this.#replay.allowedChanged(slot);
+  #onBlockedSlotChanged(slot: number): void {
+    this.#replayQueue.onLastAllowedChanged(slot);
     this.context.schedule();
   }
 
@@ -141,37 +148,38 @@ export class KeySharedDispatcher extends MultiDispatcher {
    * At the retry limit, send only entries that retrying hashes allow (K-31). This includes entries before the earliest
    * failure, to preserve order.
    */
-  get #isFull(): boolean {
-    return this.#retrying.positions >= this.context.options.keySharedMaxRetryingPositions;
+  get #isAtRetryLimit(): boolean {
+    return this.#retryingHashes.positionCount >= this.context.options.keySharedMaxRetryingPositions;
   }
 
   /** Linear in the number of held or waiting slots, regardless of the number of entries. */
-  #ownersChanged(): void {
-    this.#draining = 0;
-    for (const [slot, { holder }] of this.#ownerships) if (this.#selector.select(slot) !== holder) this.#draining += 1;
-    this.#replay.reassign((slot) => this.#eligibleConsumer(slot));
+  #onOwnersChanged(): void {
+    this.#drainingHashCount = 0;
+    for (const [slot, { holder }] of this.#ownerships)
+      if (this.#selector.select(slot) !== holder) this.#drainingHashCount += 1;
+    this.#replayQueue.reassign((slot) => this.#eligibleConsumer(slot));
   }
 
   #sendReplay(consumer: BrokerConsumer): void {
     while (consumer.canReceive()) {
-      const position = this.#replay.next(consumer, this.#isFull);
+      const position = this.#replayQueue.next(consumer, this.#isAtRetryLimit);
       if (position === undefined) return;
       this.#sendInSlot(this.#slotAt(position), consumer, position);
     }
   }
 
   #sendNew(): void {
-    if (this.#isFull) return;
+    if (this.#isAtRetryLimit) return;
     const { keySharedLookAheadPerConsumer: each, keySharedLookAheadPerSubscription: all } = this.context.options;
     const lookAhead = Math.min(each * this.consumers.length, all);
     let anyCanReceive = this.consumers.some((consumer) => consumer.canReceive());
-    while (anyCanReceive && this.#replay.size < lookAhead) {
+    while (anyCanReceive && this.#replayQueue.size < lookAhead) {
       const position = this.nextUnread();
       if (position === undefined) return;
       const slot = this.#slotAt(position);
       const recipient = this.#eligibleConsumer(slot);
-      if (recipient?.canReceive() !== true || this.#retrying.withholds(slot, position)) {
-        this.#replay.add(position, slot, recipient);
+      if (recipient?.canReceive() !== true || this.#retryingHashes.withholds(slot, position)) {
+        this.#replayQueue.add(position, slot, recipient);
       } else {
         this.#sendInSlot(slot, recipient, position);
         if (!recipient.canReceive()) anyCanReceive = this.consumers.some((consumer) => consumer.canReceive());
@@ -180,10 +188,10 @@ export class KeySharedDispatcher extends MultiDispatcher {
   }
 
   #sendInSlot(slot: number, consumer: BrokerConsumer, position: number): void {
-    if (!this.send(consumer, position) || !this.#ordered) return;
+    if (!this.send(consumer, position) || !this.#preservesOrder) return;
     const held = this.#ownerships.get(slot);
-    if (held === undefined) this.#ownerships.set(slot, { holder: consumer, entries: 1 });
-    else held.entries += 1;
+    if (held === undefined) this.#ownerships.set(slot, { holder: consumer, unackedEntries: 1 });
+    else held.unackedEntries += 1;
   }
 
   /** Returns the consumer for this slot, or undefined if the slot is draining (K-10) or has no owner. */

@@ -12,17 +12,17 @@ export abstract class MultiDispatcher implements Dispatcher {
   /** Sorted by priority, then by connection order. */
   readonly #consumers: BrokerConsumer[] = [];
   /** Redelivery requests per unacknowledged entry, in memory only (A-16). */
-  readonly #counts = new Map<number, number>();
-  /** The sum of `#counts`. */
-  #redeliveries = 0;
-  readonly #delayed: DelayedPositions;
+  readonly #redeliveryCounts = new Map<number, number>();
+  /** The sum of `#redeliveryCounts`. */
+  #totalRedeliveries = 0;
+  readonly #delayedPositions: DelayedPositions;
   #readPosition = 0;
-  #unacked = 0;
-  #blocked = false;
+  #unackedCount = 0;
+  #isBlocked = false;
 
   constructor(context: DispatchContext) {
     this.context = context;
-    this.#delayed = new DelayedPositions(context.clock, (positions) => this.#release(positions));
+    this.#delayedPositions = new DelayedPositions(context.clock, (positions) => this.#release(positions));
   }
 
   abstract dispatch(): void;
@@ -36,7 +36,7 @@ export abstract class MultiDispatcher implements Dispatcher {
   protected abstract forgetReplayRange(from: number, to: number): void;
   protected abstract clearReplay(): void;
   /** Called when `consumer` no longer holds an entry, after an ack or a redelivery request. */
-  protected abstract released(consumer: BrokerConsumer, position: number): void;
+  protected abstract onEntryReleased(consumer: BrokerConsumer, position: number): void;
 
   get consumers(): readonly BrokerConsumer[] {
     return this.#consumers;
@@ -50,7 +50,7 @@ export abstract class MultiDispatcher implements Dispatcher {
     this.consumerAdded(consumer);
     const later = this.#consumers.findIndex((other) => other.priority > consumer.priority);
     this.#consumers.splice(later < 0 ? this.#consumers.length : later, 0, consumer);
-    if (this.#blocked) consumer.sink.unackedLimit?.('subscription', true);
+    if (this.#isBlocked) consumer.sink.unackedLimit?.('subscription', true);
     this.context.schedule();
   }
 
@@ -105,7 +105,7 @@ export abstract class MultiDispatcher implements Dispatcher {
       return;
     }
     this.#changeUnacked(-owner.forget(position));
-    this.released(owner, position);
+    this.onEntryReleased(owner, position);
   }
 
   acknowledgedOne(consumer: BrokerConsumer | undefined, position: number): void {
@@ -139,16 +139,16 @@ export abstract class MultiDispatcher implements Dispatcher {
     for (const consumer of this.#consumers) {
       for (const position of positionsInRange(consumer.pending, from, to)) this.#removePending(consumer, position);
     }
-    for (const position of positionsInRange(this.#counts, from, to)) this.#clearRedeliveries(position);
+    for (const position of positionsInRange(this.#redeliveryCounts, from, to)) this.#clearRedeliveries(position);
     this.forgetReplayRange(from, to);
     this.context.schedule();
   }
 
   /** Clears in-flight, replay and delayed entries (G-07), and rewinds to the first unacknowledged entry. */
   reset(): void {
-    this.#counts.clear();
-    this.#redeliveries = 0;
-    this.#delayed.clear();
+    this.#redeliveryCounts.clear();
+    this.#totalRedeliveries = 0;
+    this.#delayedPositions.clear();
     this.clearReplay();
     this.#readPosition = this.context.cursor.markDelete + 1;
   }
@@ -157,22 +157,23 @@ export abstract class MultiDispatcher implements Dispatcher {
     return {
       ...EMPTY_DISPATCHER_STATS,
       replay: this.replaySize,
-      delayed: this.#delayed.size,
-      redeliveries: this.#redeliveries,
-      blocked: this.#blocked,
+      delayed: this.#delayedPositions.size,
+      redeliveries: this.#totalRedeliveries,
+      blocked: this.#isBlocked,
     };
   }
 
   /** Returns the next unread position, or undefined if there is none or the subscription is blocked (S-12). */
   protected nextUnread(): number | undefined {
     const { cursor, log, honoursDelays } = this.context;
-    while (!this.#blocked) {
+    while (!this.#isBlocked) {
       const position = cursor.nextUnacked(this.#readPosition);
       if (position >= log.readEnd) return undefined;
       this.#readPosition = position + 1;
       const entry = log.entryAt(position);
       if (entry === undefined) this.context.skip(position);
-      else if (!honoursDelays || entry.deliverAtMs <= 0 || !this.#delay(position, entry.deliverAtMs)) return position;
+      else if (!honoursDelays || entry.deliverAtMs <= 0 || !this.#delayIfNotDue(position, entry.deliverAtMs))
+        return position;
     }
     return undefined;
   }
@@ -189,18 +190,18 @@ export abstract class MultiDispatcher implements Dispatcher {
       entryId: position - ledger.first,
       entry,
       unacked: this.context.unackedOf(position),
-      redeliveryCount: this.#counts.size === 0 ? 0 : (this.#counts.get(position) ?? 0),
+      redeliveryCount: this.#redeliveryCounts.size === 0 ? 0 : (this.#redeliveryCounts.get(position) ?? 0),
     });
     this.#changeUnacked(messages);
     return true;
   }
 
   /** Parks the entry until its delivery time. Returns false if it is due now. */
-  #delay(position: number, deliverAtMs: number): boolean {
+  #delayIfNotDue(position: number, deliverAtMs: number): boolean {
     const { delayedDeliveryStrict: isStrict, delayedDeliveryTickMs: tickMs } = this.context.options;
     const dueMs = isStrict ? deliverAtMs : deliverAtMs - tickMs;
     if (dueMs <= this.context.clock.now()) return false;
-    this.#delayed.add(position, isStrict && tickMs > 0 ? Math.ceil(dueMs / tickMs) * tickMs : dueMs);
+    this.#delayedPositions.add(position, isStrict && tickMs > 0 ? Math.ceil(dueMs / tickMs) * tickMs : dueMs);
     return true;
   }
 
@@ -218,7 +219,7 @@ export abstract class MultiDispatcher implements Dispatcher {
     if (!consumer.pending.has(position)) return 0;
     const messages = consumer.forget(position);
     this.#changeUnacked(-messages);
-    this.released(consumer, position);
+    this.onEntryReleased(consumer, position);
     return messages;
   }
 
@@ -232,14 +233,14 @@ export abstract class MultiDispatcher implements Dispatcher {
   }
 
   #incrementRedeliveries(position: number): void {
-    this.#counts.set(position, (this.#counts.get(position) ?? 0) + 1);
-    this.#redeliveries += 1;
+    this.#redeliveryCounts.set(position, (this.#redeliveryCounts.get(position) ?? 0) + 1);
+    this.#totalRedeliveries += 1;
   }
 
   #clearRedeliveries(position: number): void {
-    if (this.#counts.size === 0) return;
-    this.#redeliveries -= this.#counts.get(position) ?? 0;
-    this.#counts.delete(position);
+    if (this.#redeliveryCounts.size === 0) return;
+    this.#totalRedeliveries -= this.#redeliveryCounts.get(position) ?? 0;
+    this.#redeliveryCounts.delete(position);
   }
 
   /** A consumer may acknowledge an entry that another consumer holds (A-14). */
@@ -255,10 +256,10 @@ export abstract class MultiDispatcher implements Dispatcher {
 
   #changeUnacked(by: number): void {
     const limit = this.context.options.maxUnackedPerSubscription;
-    this.#unacked += by;
-    const blocked = this.#unacked >= (this.#blocked ? limit / 2 : limit);
-    if (blocked === this.#blocked) return;
-    this.#blocked = blocked;
+    this.#unackedCount += by;
+    const blocked = this.#unackedCount >= (this.#isBlocked ? limit / 2 : limit);
+    if (blocked === this.#isBlocked) return;
+    this.#isBlocked = blocked;
     for (const { sink } of this.#consumers) sink.unackedLimit?.('subscription', blocked);
     if (!blocked) this.context.schedule();
   }

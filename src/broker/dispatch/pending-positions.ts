@@ -10,34 +10,34 @@ export interface EntryPart {
 }
 
 /** The transaction that holds the whole entry, or the transaction for each batch index. */
-type AckHolders = string | Map<number, string>;
+type PendingAckOwners = string | Map<number, string>;
 
 export class PendingPositions {
-  readonly #holders = new Map<number, AckHolders>();
-  readonly #positions = new Map<string, Set<number>>();
+  readonly #transactionsByPosition = new Map<number, PendingAckOwners>();
+  readonly #positionsByTransaction = new Map<string, Set<number>>();
 
   /** The number of entries with pending acks. */
   get size(): number {
-    return this.#holders.size;
+    return this.#transactionsByPosition.size;
   }
 
   get transactions(): Iterable<string> {
-    return this.#positions.keys();
+    return this.#positionsByTransaction.keys();
   }
 
   has(transaction: string): boolean {
-    return this.#positions.has(transaction);
+    return this.#positionsByTransaction.has(transaction);
   }
 
   /** Returns `whole`, the pending batch indexes, or undefined if the entry has no pending ack. */
   pendingAt(position: number): 'whole' | ReadonlyMap<number, string> | undefined {
-    const holders = this.#holders.get(position);
+    const holders = this.#transactionsByPosition.get(position);
     return typeof holders === 'string' ? 'whole' : holders;
   }
 
   /** Whether any of these messages is pending in any transaction. */
   overlaps({ position, indexes }: EntryPart): boolean {
-    const holders = this.#holders.get(position);
+    const holders = this.#transactionsByPosition.get(position);
     if (holders === undefined) return false;
     if (typeof holders === 'string' || indexes === undefined) return true;
     return indexes.some((index) => holders.has(index));
@@ -46,21 +46,21 @@ export class PendingPositions {
   /** The part must not overlap a pending ack. */
   add(transaction: string, { position, indexes }: EntryPart): void {
     if (indexes === undefined) {
-      this.#holders.set(position, transaction);
+      this.#transactionsByPosition.set(position, transaction);
     } else {
-      const before = this.#holders.get(position);
+      const before = this.#transactionsByPosition.get(position);
       const holders = before instanceof Map ? before : new Map<number, string>();
       for (const index of indexes) holders.set(index, transaction);
-      this.#holders.set(position, holders);
+      this.#transactionsByPosition.set(position, holders);
     }
-    const positions = this.#positions.get(transaction);
-    if (positions === undefined) this.#positions.set(transaction, new Set([position]));
+    const positions = this.#positionsByTransaction.get(transaction);
+    if (positions === undefined) this.#positionsByTransaction.set(transaction, new Set([position]));
     else positions.add(position);
   }
 
   /** Removes the part from any transaction. Single messages cannot be removed from an entry held as a whole. */
   remove({ position, indexes }: EntryPart): void {
-    const holders = this.#holders.get(position);
+    const holders = this.#transactionsByPosition.get(position);
     if (holders === undefined) return;
     if (indexes === undefined) this.#removeEntry(position, holders);
     else if (holders instanceof Map) this.#removeIndexes(position, holders, indexes);
@@ -68,22 +68,23 @@ export class PendingPositions {
 
   /** Removes the inclusive range. */
   removeRange(from: number, to: number): void {
-    for (const position of positionsInRange(this.#holders, from, to)) this.remove({ position, indexes: undefined });
+    for (const position of positionsInRange(this.#transactionsByPosition, from, to))
+      this.remove({ position, indexes: undefined });
   }
 
   /** Removes and returns the transaction's pending acks in ascending order. */
   take(transaction: string): readonly EntryPart[] {
-    const positions = [...(this.#positions.get(transaction) ?? [])].sort((a, b) => a - b);
+    const positions = [...(this.#positionsByTransaction.get(transaction) ?? [])].sort((a, b) => a - b);
     const parts = positions.map((position) => {
-      const holders = this.#holders.get(position);
+      const holders = this.#transactionsByPosition.get(position);
       return { position, indexes: holders instanceof Map ? indexesOf(holders, transaction) : undefined };
     });
     for (const part of parts) this.remove(part);
     return parts;
   }
 
-  #removeEntry(position: number, holders: AckHolders): void {
-    this.#holders.delete(position);
+  #removeEntry(position: number, holders: PendingAckOwners): void {
+    this.#transactionsByPosition.delete(position);
     for (const transaction of typeof holders === 'string' ? [holders] : new Set(holders.values()))
       this.#forget(transaction, position);
   }
@@ -95,15 +96,15 @@ export class PendingPositions {
       if (transaction !== undefined) affected.add(transaction);
       holders.delete(index);
     }
-    if (holders.size === 0) this.#holders.delete(position);
+    if (holders.size === 0) this.#transactionsByPosition.delete(position);
     const left = new Set(holders.values());
     for (const transaction of affected) if (!left.has(transaction)) this.#forget(transaction, position);
   }
 
   #forget(transaction: string, position: number): void {
-    const positions = this.#positions.get(transaction);
+    const positions = this.#positionsByTransaction.get(transaction);
     positions?.delete(position);
-    if (positions?.size === 0) this.#positions.delete(transaction);
+    if (positions?.size === 0) this.#positionsByTransaction.delete(transaction);
   }
 }
 

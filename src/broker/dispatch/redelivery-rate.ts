@@ -5,8 +5,8 @@ const PERIOD_SECONDS = 60;
 
 export class RedeliveryRate {
   #total = 0;
-  #inPeriod = 0;
-  #lastPeriod = 0;
+  #currentPeriodCount = 0;
+  #lastPeriodCount = 0;
   #periodEndsMs: number;
 
   constructor(nowMs: number) {
@@ -20,20 +20,20 @@ export class RedeliveryRate {
   count(messages: number, nowMs: number): void {
     this.#endPeriod(nowMs);
     this.#total += messages;
-    this.#inPeriod += messages;
+    this.#currentPeriodCount += messages;
   }
 
   /** Returns the rate over the last full minute. */
   perSecond(nowMs: number): number {
     this.#endPeriod(nowMs);
-    return this.#lastPeriod / PERIOD_SECONDS;
+    return this.#lastPeriodCount / PERIOD_SECONDS;
   }
 
   #endPeriod(nowMs: number): void {
     if (nowMs < this.#periodEndsMs) return;
     const periods = 1 + Math.floor((nowMs - this.#periodEndsMs) / (PERIOD_SECONDS * 1_000));
-    this.#lastPeriod = periods === 1 ? this.#inPeriod : 0;
-    this.#inPeriod = 0;
+    this.#lastPeriodCount = periods === 1 ? this.#currentPeriodCount : 0;
+    this.#currentPeriodCount = 0;
     this.#periodEndsMs += periods * PERIOD_SECONDS * 1_000;
   }
 }

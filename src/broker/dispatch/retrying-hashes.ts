@@ -5,31 +5,31 @@ import { positionsInRange } from '../base/positions-in-range.js';
 
 export class RetryingHashes {
   /** The slot of each position. */
-  readonly #slotOf = new Map<number, number>();
+  readonly #slotByPosition = new Map<number, number>();
   /** Failed positions by slot. A heap may contain released positions, but never at the top. */
-  readonly #positions = new Map<number, MinHeap>();
+  readonly #failedPositionsBySlot = new Map<number, MinHeap>();
 
   /** The number of blocked slots. */
-  get hashes(): number {
-    return this.#positions.size;
+  get blockedHashCount(): number {
+    return this.#failedPositionsBySlot.size;
   }
 
-  get positions(): number {
-    return this.#slotOf.size;
+  get positionCount(): number {
+    return this.#slotByPosition.size;
   }
 
   /** Adding a position again changes nothing (K-26). */
   add(position: number, slot: number): void {
-    if (this.#slotOf.has(position)) return;
-    this.#slotOf.set(position, slot);
-    const positions = this.#positions.get(slot) ?? new MinHeap();
-    this.#positions.set(slot, positions);
+    if (this.#slotByPosition.has(position)) return;
+    this.#slotByPosition.set(position, slot);
+    const positions = this.#failedPositionsBySlot.get(slot) ?? new MinHeap();
+    this.#failedPositionsBySlot.set(slot, positions);
     positions.push(position, position);
   }
 
   /** Returns the slot's first failed position, or undefined if the slot is not blocked. */
-  earliest(slot: number): number | undefined {
-    return this.#positions.get(slot)?.firstKey;
+  earliestFailedPosition(slot: number): number | undefined {
+    return this.#failedPositionsBySlot.get(slot)?.firstKey;
   }
 
   /**
@@ -37,14 +37,14 @@ export class RetryingHashes {
    * deadlock.
    */
   withholds(slot: number, position: number): boolean {
-    return position > (this.earliest(slot) ?? Infinity);
+    return position > (this.earliestFailedPosition(slot) ?? Infinity);
   }
 
   /** Call when a whole entry is acknowledged. @returns The slot that it blocked, if any. */
   release(position: number): number | undefined {
-    const slot = this.#slotOf.get(position);
+    const slot = this.#slotByPosition.get(position);
     if (slot === undefined) return undefined;
-    this.#slotOf.delete(position);
+    this.#slotByPosition.delete(position);
     this.#dropReleased(slot);
     return slot;
   }
@@ -52,7 +52,7 @@ export class RetryingHashes {
   /** Call when an inclusive range is acknowledged. @returns The slots that its entries blocked. */
   releaseRange(from: number, to: number): ReadonlySet<number> {
     const slots = new Set<number>();
-    for (const position of positionsInRange(this.#slotOf, from, to)) {
+    for (const position of positionsInRange(this.#slotByPosition, from, to)) {
       const slot = this.release(position);
       if (slot !== undefined) slots.add(slot);
     }
@@ -60,17 +60,17 @@ export class RetryingHashes {
   }
 
   clear(): void {
-    this.#slotOf.clear();
-    this.#positions.clear();
+    this.#slotByPosition.clear();
+    this.#failedPositionsBySlot.clear();
   }
 
   #dropReleased(slot: number): void {
-    const positions = this.#positions.get(slot);
+    const positions = this.#failedPositionsBySlot.get(slot);
     if (positions === undefined) return;
     for (let first = positions.firstKey; first !== undefined; first = positions.firstKey) {
-      if (this.#slotOf.has(first)) return;
+      if (this.#slotByPosition.has(first)) return;
       positions.removeFirst();
     }
-    this.#positions.delete(slot);
+    this.#failedPositionsBySlot.delete(slot);
   }
 }

@@ -7,14 +7,14 @@ import { PositionSet } from '../base/position-set.js';
 
 export class SharedDispatcher extends MultiDispatcher {
   readonly type = 'shared';
-  readonly #replay = new PositionSet();
-  readonly #chunks = new ChunkOwners();
+  readonly #replayPositions = new PositionSet();
+  readonly #chunkOwners = new ChunkOwners();
   /** Where the next search for a consumer begins. */
   #roundRobinIndex = 0;
 
   dispatch(): void {
-    for (const consumer of this.#chunks.awaitedConsumers()) this.#sendWaiting(consumer);
-    for (let index = this.#nextAvailable(); index >= 0; index = this.#nextAvailable()) {
+    for (const consumer of this.#chunkOwners.awaitedConsumers()) this.#sendWaiting(consumer);
+    for (let index = this.#nextAvailableConsumerIndex(); index >= 0; index = this.#nextAvailableConsumerIndex()) {
       const consumer = this.consumers[index];
       if (consumer === undefined || !this.#sendRound(consumer)) return;
       this.#roundRobinIndex = index + 1;
@@ -22,7 +22,7 @@ export class SharedDispatcher extends MultiDispatcher {
   }
 
   protected get replaySize(): number {
-    return this.#replay.size + this.#chunks.size;
+    return this.#replayPositions.size + this.#chunkOwners.size;
   }
 
   protected consumerAdded(): void {
@@ -30,29 +30,29 @@ export class SharedDispatcher extends MultiDispatcher {
   }
 
   protected consumerRemoved(consumer: BrokerConsumer): void {
-    for (const position of this.#chunks.forget(consumer)) this.#replay.add(position);
+    for (const position of this.#chunkOwners.removeConsumer(consumer)) this.#replayPositions.add(position);
   }
 
-  protected released(): void {
+  protected onEntryReleased(): void {
     // A released entry needs no bookkeeping here.
   }
 
   protected replay(position: number): void {
-    this.#replay.add(position);
+    this.#replayPositions.add(position);
   }
 
   protected forgetReplay(position: number): void {
-    if (!this.#replay.delete(position)) this.#chunks.delete(position);
+    if (!this.#replayPositions.delete(position)) this.#chunkOwners.delete(position);
   }
 
   protected forgetReplayRange(from: number, to: number): void {
-    this.#replay.removeRange(from, to);
-    this.#chunks.deleteRange(from, to);
+    this.#replayPositions.removeRange(from, to);
+    this.#chunkOwners.deleteRange(from, to);
   }
 
   protected clearReplay(): void {
-    this.#replay.clear();
-    this.#chunks.clear();
+    this.#replayPositions.clear();
+    this.#chunkOwners.clear();
   }
 
   /** False when there was nothing to send. */
@@ -60,7 +60,7 @@ export class SharedDispatcher extends MultiDispatcher {
     const limit = consumer.delivered + this.context.options.roundRobinChunk;
     let sent = false;
     while (consumer.canReceive() && consumer.delivered < limit) {
-      const position = this.#replay.shift() ?? this.#nextUnread();
+      const position = this.#replayPositions.shift() ?? this.#nextUnread();
       if (position === undefined) break;
       if (this.#sendOrWait(consumer, position)) sent = true;
     }
@@ -69,14 +69,18 @@ export class SharedDispatcher extends MultiDispatcher {
 
   /** Reads no new entry while a chunk waits for its consumer. Earlier reads go first (S-20), as on Pulsar 4.0.7. */
   #nextUnread(): number | undefined {
-    return this.#chunks.size > 0 ? undefined : this.nextUnread();
+    return this.#chunkOwners.size > 0 ? undefined : this.nextUnread();
   }
 
   /** Sends the consumer's waiting chunks and the shared replay entries in position order. */
   #sendWaiting(consumer: BrokerConsumer): void {
-    for (let own = this.#chunks.first(consumer); own !== undefined; own = this.#chunks.first(consumer)) {
+    for (
+      let own = this.#chunkOwners.firstWaitingPosition(consumer);
+      own !== undefined;
+      own = this.#chunkOwners.firstWaitingPosition(consumer)
+    ) {
       if (!consumer.canReceive()) return;
-      const first = this.#replay.first ?? Infinity;
+      const first = this.#replayPositions.first ?? Infinity;
       const position = Math.min(first, own);
       this.forgetReplay(position);
       this.#sendOrWait(consumer, position);
@@ -88,18 +92,18 @@ export class SharedDispatcher extends MultiDispatcher {
     const entry = this.context.log.entryAt(position);
     const chunk = entry?.chunk;
     if (entry === undefined || chunk === undefined) return this.send(consumer, position);
-    const owner = this.#chunks.ownerOf(entry, chunk, consumer);
+    const owner = this.#chunkOwners.ownerOf(entry, chunk, consumer);
     if (!owner.canReceive()) {
-      this.#chunks.wait(owner, position);
+      this.#chunkOwners.queueChunk(owner, position);
       return false;
     }
     const isSent = this.send(owner, position);
-    if (isSent) this.#chunks.sent(entry, chunk);
+    if (isSent) this.#chunkOwners.onChunkSent(entry, chunk);
     return isSent;
   }
 
   /** Returns the index of the next available consumer at the highest priority, round-robin, or -1. */
-  #nextAvailable(): number {
+  #nextAvailableConsumerIndex(): number {
     const { consumers } = this;
     const first = consumers.findIndex((consumer) => consumer.canReceive());
     if (first < 0) return -1;

@@ -12,9 +12,9 @@ export class SingleActiveDispatcher implements Dispatcher {
   readonly type: 'exclusive' | 'failover';
   readonly #context: DispatchContext;
   #consumers: BrokerConsumer[] = [];
-  #active: BrokerConsumer | undefined;
+  #activeConsumer: BrokerConsumer | undefined;
   /** Runs while a new active Failover consumer waits for its first message (S-03). */
-  #takeover: Timer | undefined;
+  #failoverDelayTimer: Timer | undefined;
   #readPosition = 0;
   /**
    * Entries that were fully or partly skipped because a transaction acknowledged them. The value is the set of batch
@@ -32,12 +32,12 @@ export class SingleActiveDispatcher implements Dispatcher {
   }
 
   isActive(consumer: BrokerConsumer): boolean {
-    return consumer === this.#active && this.#takeover === undefined;
+    return consumer === this.#activeConsumer && this.#failoverDelayTimer === undefined;
   }
 
   add(consumer: BrokerConsumer): void {
     this.#consumers = [...this.#consumers, consumer];
-    if (!this.#reelectActive() && this.type === 'failover') this.#report(consumer);
+    if (!this.#reelectActive() && this.type === 'failover') this.#notifyActiveChange(consumer);
   }
 
   remove(consumer: BrokerConsumer): void {
@@ -56,14 +56,14 @@ export class SingleActiveDispatcher implements Dispatcher {
 
   /** Removes only the active consumer. Standby consumers stay connected (S-28). */
   removeForSeek(): readonly BrokerConsumer[] {
-    const active = this.#active;
+    const active = this.#activeConsumer;
     if (active === undefined) return [];
     this.remove(active);
     return [active];
   }
 
   redeliver(consumer: BrokerConsumer): void {
-    if (consumer !== this.#active) return;
+    if (consumer !== this.#activeConsumer) return;
     consumer.redeliveries.count(consumer.unacked, this.#context.clock.now());
     this.reset();
   }
@@ -73,16 +73,16 @@ export class SingleActiveDispatcher implements Dispatcher {
   }
 
   acknowledged(_consumer: BrokerConsumer | undefined, position: number): void {
-    this.#active?.forget(position);
+    this.#activeConsumer?.forget(position);
   }
 
   acknowledgedOne(consumer: BrokerConsumer | undefined, position: number): void {
     // A committed message was already removed from its consumer (T-19) and has not been dispatched since.
-    if (consumer !== undefined) this.#active?.forgetOne(position);
+    if (consumer !== undefined) this.#activeConsumer?.forgetOne(position);
   }
 
   removeFromConsumer({ position, indexes }: EntryPart): void {
-    const consumer = this.#active;
+    const consumer = this.#activeConsumer;
     indexes?.forEach(() => consumer?.forgetOne(position));
     // Release the entry if the consumer has none of its messages left to acknowledge.
     if (indexes === undefined || consumer?.pending.get(position) === 0) consumer?.forget(position);
@@ -96,12 +96,12 @@ export class SingleActiveDispatcher implements Dispatcher {
       if (this.#context.hasPendingAck(position)) continue;
       if (cursor.isAcked(position)) this.#skippedPendingAcks.delete(position);
       // Preserving order requires a full rewind.
-      else if (this.#hasMore(position, sent)) return this.reset();
+      else if (this.#hasUnsentMessages(position, sent)) return this.reset();
     }
   }
 
   acknowledgedUpTo(from: number, to: number): void {
-    const consumer = this.#active;
+    const consumer = this.#activeConsumer;
     if (consumer !== undefined)
       for (const position of positionsInRange(consumer.pending, from, to)) consumer.forget(position);
   }
@@ -115,11 +115,11 @@ export class SingleActiveDispatcher implements Dispatcher {
   }
 
   dispatch(): void {
-    if (this.#takeover !== undefined) return;
-    while (this.#active?.canReceive() === true) {
-      const position = this.#next();
+    if (this.#failoverDelayTimer !== undefined) return;
+    while (this.#activeConsumer?.canReceive() === true) {
+      const position = this.#nextPosition();
       if (position === undefined) return;
-      this.#send(this.#active, position);
+      this.#send(this.#activeConsumer, position);
     }
   }
 
@@ -127,7 +127,7 @@ export class SingleActiveDispatcher implements Dispatcher {
     return EMPTY_DISPATCHER_STATS;
   }
 
-  #next(): number | undefined {
+  #nextPosition(): number | undefined {
     const { cursor, log } = this.#context;
     for (;;) {
       const position = cursor.nextUnacked(this.#readPosition);
@@ -145,7 +145,7 @@ export class SingleActiveDispatcher implements Dispatcher {
   }
 
   /** Whether the entry has dispatchable messages that are not in `sent`. */
-  #hasMore(position: number, sent: AckSet | undefined): boolean {
+  #hasUnsentMessages(position: number, sent: AckSet | undefined): boolean {
     if (sent === undefined) return true;
     const now = this.#context.unackedOf(position);
     const batchSize = this.#context.log.entryAt(position)?.batchSize ?? 0;
@@ -165,12 +165,12 @@ export class SingleActiveDispatcher implements Dispatcher {
   /** True when the active consumer changed. */
   #reelectActive(): boolean {
     const chosen = chooseActive(this.#context.topic, this.#consumers);
-    if (chosen === this.#active) return false;
-    this.#active = chosen;
+    if (chosen === this.#activeConsumer) return false;
+    this.#activeConsumer = chosen;
     if (chosen !== undefined) this.#startTakeover();
     else {
-      this.#takeover?.cancel();
-      this.#takeover = undefined;
+      this.#failoverDelayTimer?.cancel();
+      this.#failoverDelayTimer = undefined;
     }
     return true;
   }
@@ -179,16 +179,16 @@ export class SingleActiveDispatcher implements Dispatcher {
   #startTakeover(): void {
     const delayMs = this.type === 'failover' ? this.#context.options.activeConsumerFailoverDelayMs : 0;
     if (delayMs === 0) this.#finishTakeover();
-    else this.#takeover ??= this.#context.clock.setTimer(delayMs, () => this.#finishTakeover());
+    else this.#failoverDelayTimer ??= this.#context.clock.setTimer(delayMs, () => this.#finishTakeover());
   }
 
   #finishTakeover(): void {
-    this.#takeover = undefined;
+    this.#failoverDelayTimer = undefined;
     this.reset();
-    if (this.type === 'failover') for (const consumer of this.#consumers) this.#report(consumer);
+    if (this.type === 'failover') for (const consumer of this.#consumers) this.#notifyActiveChange(consumer);
   }
 
-  #report(consumer: BrokerConsumer): void {
+  #notifyActiveChange(consumer: BrokerConsumer): void {
     this.#context.later(() => {
       if (this.#consumers.includes(consumer)) consumer.sink.activeChanged(this.isActive(consumer));
     });

@@ -17,7 +17,7 @@ export class SplitRanges<Owner> implements KeySelector<Owner> {
   }
 
   add(owner: Owner): void {
-    const { index, size } = this.#largest();
+    const { index, size } = this.#largestRange();
     const largest = this.#ranges[index];
     if (largest === undefined) {
       this.#ranges = [{ end: RANGE_SLOTS, owner }];
@@ -48,7 +48,7 @@ export class SplitRanges<Owner> implements KeySelector<Owner> {
   }
 
   /** The lowest range wins a tie. */
-  #largest(): { readonly index: number; readonly size: number } {
+  #largestRange(): { readonly index: number; readonly size: number } {
     let largest = { index: 0, size: 0 };
     let start = 0;
     for (const [index, { end }] of this.#ranges.entries()) {

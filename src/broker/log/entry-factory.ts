@@ -39,7 +39,8 @@ export class EntryFactory {
    * @throws ConfigurationError; TransportError PUBLISH_REFUSED if the batch is empty or has delayed messages.
    */
   batch(messages: readonly EncodedMessage[]): readonly StoredMessage[] {
-    if (!isList(messages)) throw publishRefused(`a batch must be an array of messages, got ${describeValue(messages)}`);
+    if (!isArray(messages))
+      throw publishRefused(`a batch must be an array of messages, got ${describeValue(messages)}`);
     if (messages.length === 0) throw publishRefused('a batch must hold at least one message');
     const stored = messages.map((message) => this.message(message));
     if (stored.some(({ deliverAtMs }) => deliverAtMs !== undefined)) {
@@ -92,6 +93,6 @@ function isInTransaction(origin: EntryOrigin): origin is EntryOrigin & { readonl
 }
 
 /** Like Array.isArray, but does not narrow the item type to `any`. */
-function isList(value: unknown): boolean {
+function isArray(value: unknown): boolean {
   return Array.isArray(value);
 }

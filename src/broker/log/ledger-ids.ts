@@ -10,19 +10,19 @@ const LEDGERS_PER_SECOND = 1_000;
  * derive from the clock, so tests stay deterministic.
  */
 export class LedgerIds {
-  #last: number;
+  #lastLedgerId: number;
 
   constructor(nowMs: number) {
-    this.#last = Math.max(0, Math.floor(((nowMs - LEDGER_EPOCH_MS) / 1_000) * LEDGERS_PER_SECOND));
+    this.#lastLedgerId = Math.max(0, Math.floor(((nowMs - LEDGER_EPOCH_MS) / 1_000) * LEDGERS_PER_SECOND));
   }
 
   /** Skips the ids up to `last`, which an earlier broker used, regardless of the clock. */
   skipThrough(last: number): void {
-    this.#last = Math.max(this.#last, last);
+    this.#lastLedgerId = Math.max(this.#lastLedgerId, last);
   }
 
   next(): number {
-    this.#last += 1;
-    return this.#last;
+    this.#lastLedgerId += 1;
+    return this.#lastLedgerId;
   }
 }

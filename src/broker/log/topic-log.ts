@@ -25,13 +25,13 @@ export class TopicLog {
   readonly #nextLedgerId: () => number;
   #ledgers: Ledger[] = [];
   /** Caches the last ledger read, because reads are mostly sequential. */
-  #lastRead: Ledger | undefined;
-  #end = 0;
-  #confirmedEnd = 0;
+  #lastReadLedger: Ledger | undefined;
+  #endPosition = 0;
+  #confirmedEndPosition = 0;
   /** The first entry of an open transaction; Infinity for none. */
-  #hiddenFrom = Infinity;
+  #firstUncommittedPosition = Infinity;
   /** Whether the last ledger is closed for appends. */
-  #sealed = false;
+  #isLastLedgerClosed = false;
 
   constructor(limits: LedgerLimits, nextLedgerId: () => number) {
     this.#limits = limits;
@@ -45,17 +45,17 @@ export class TopicLog {
 
   /** The exclusive end of the completed appends. */
   get end(): number {
-    return this.#confirmedEnd;
+    return this.#confirmedEndPosition;
   }
 
   /** The exclusive end of the dispatchable entries. Stops at the first entry of an open transaction. */
   get readEnd(): number {
-    return Math.min(this.#confirmedEnd, this.#hiddenFrom);
+    return Math.min(this.#confirmedEndPosition, this.#firstUncommittedPosition);
   }
 
   /** The position of the next append. */
   get appendEnd(): number {
-    return this.#end;
+    return this.#endPosition;
   }
 
   /** -1 when there is none. */
@@ -72,36 +72,36 @@ export class TopicLog {
     for (const { id, entries } of ledgers) {
       const bytes = entries.reduce((sum, entry) => sum + (entry?.bytes ?? 0), 0);
       const startMs = entries.find((entry) => entry !== undefined)?.publishTimeMs ?? Infinity;
-      this.#ledgers.push({ id, first: this.#end, entries, bytes, startMs });
-      this.#end += entries.length;
+      this.#ledgers.push({ id, first: this.#endPosition, entries, bytes, startMs });
+      this.#endPosition += entries.length;
     }
-    this.#confirmedEnd = this.#end;
-    this.#sealed = true;
+    this.#confirmedEndPosition = this.#endPosition;
+    this.#isLastLedgerClosed = true;
   }
 
   append(entry: Entry): number {
     let ledger = this.#ledgers.at(-1);
-    if (ledger === undefined || this.#sealed || this.#isFull(ledger)) ledger = this.#openLedger();
+    if (ledger === undefined || this.#isLastLedgerClosed || this.#isFull(ledger)) ledger = this.#openLedger();
     if (ledger.entries.length === 0) ledger.startMs = entry.publishTimeMs;
     ledger.entries.push(entry);
     ledger.bytes += entry.bytes;
-    return this.#end++;
+    return this.#endPosition++;
   }
 
   /** Closes the current ledger, so that the next append opens a new one. */
   seal(): void {
-    this.#sealed = true;
+    this.#isLastLedgerClosed = true;
   }
 
   /** Completes the append at `position`. If it failed, the position stays empty. */
   confirm(position: number, stored: boolean): void {
     if (!stored) this.remove(position);
-    this.#confirmedEnd = Math.max(this.#confirmedEnd, position + 1);
+    this.#confirmedEndPosition = Math.max(this.#confirmedEndPosition, position + 1);
   }
 
   /** Blocks dispatch from this position onwards. @param position Infinity unblocks all entries. */
   hideFrom(position: number): void {
-    this.#hiddenFrom = position;
+    this.#firstUncommittedPosition = position;
   }
 
   /** Removes an entry, for example after its transaction aborts. The position stays empty. */
@@ -117,11 +117,11 @@ export class TopicLog {
 
   /** Undefined when the position was trimmed or is not there yet. */
   ledgerOf(position: number): Ledger | undefined {
-    const last = this.#lastRead;
+    const last = this.#lastReadLedger;
     if (last !== undefined && position >= last.first && position < last.first + last.entries.length) return last;
-    if (position < this.first || position >= this.#end) return undefined;
+    if (position < this.first || position >= this.#endPosition) return undefined;
     const found = this.#ledgers[this.#lastLedgerUpTo('first', position)];
-    this.#lastRead = found;
+    this.#lastReadLedger = found;
     return found;
   }
 
@@ -155,7 +155,7 @@ export class TopicLog {
     // Ledger ids are broker-wide, so a topic's ids have gaps. An id in a gap maps to the start of the next ledger.
     const at = this.#lastLedgerUpTo('id', ledgerId);
     const later = (this.#ledgers[at]?.id ?? Infinity) > ledgerId ? this.#ledgers[at] : this.#ledgers[at + 1];
-    return later?.first ?? this.#end;
+    return later?.first ?? this.#endPosition;
   }
 
   /** The exclusive end of the oldest ledger, or Infinity if it is the only ledger, which is never trimmed. */
@@ -166,12 +166,12 @@ export class TopicLog {
 
   /** Removes ledgers that are full, or closed, and whose entries lie before `position`; the open one stays. */
   trim(position: number): void {
-    if (this.#sealed && position >= this.#end) this.#openLedger();
+    if (this.#isLastLedgerClosed && position >= this.#endPosition) this.#openLedger();
     // Where a ledger ends the next one begins.
     const passed = Math.min(this.#lastLedgerUpTo('first', position), this.#ledgers.length - 1);
     if (passed <= 0) return;
     this.#ledgers.splice(0, passed);
-    this.#lastRead = undefined;
+    this.#lastReadLedger = undefined;
   }
 
   /** Returns the first position published at or after `timeMs`, or the end of the log. */
@@ -191,14 +191,20 @@ export class TopicLog {
   }
 
   #openLedger(): Ledger {
-    const ledger: Ledger = { id: this.#nextLedgerId(), first: this.#end, entries: [], bytes: 0, startMs: Infinity };
+    const ledger: Ledger = {
+      id: this.#nextLedgerId(),
+      first: this.#endPosition,
+      entries: [],
+      bytes: 0,
+      startMs: Infinity,
+    };
     this.#ledgers.push(ledger);
-    this.#sealed = false;
+    this.#isLastLedgerClosed = false;
     return ledger;
   }
 
   #ledgerWithId(id: number): Ledger | undefined {
-    if (this.#lastRead?.id === id) return this.#lastRead;
+    if (this.#lastReadLedger?.id === id) return this.#lastReadLedger;
     const found = this.#ledgers[this.#lastLedgerUpTo('id', id)];
     return found?.id === id ? found : undefined;
   }

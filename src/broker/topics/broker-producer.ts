@@ -16,14 +16,14 @@ export type ProducerState = 'attached' | 'waiting' | 'disconnected' | 'fenced' |
 export class BrokerProducer {
   readonly name: string;
   readonly accessMode: AccessMode;
-  readonly #disconnected: () => void;
+  readonly #onDisconnected: () => void;
   state: ProducerState = 'attached';
   #admission: Deferred | undefined;
 
   constructor({ name, accessMode, disconnected }: ProducerSettings) {
     this.name = name;
     this.accessMode = accessMode;
-    this.#disconnected = disconnected;
+    this.#onDisconnected = disconnected;
   }
 
   /** Settles when the wait for exclusive access ends. Check `state` for the result. Undefined if there was no wait. */
@@ -46,6 +46,6 @@ export class BrokerProducer {
   /** Called in the broker's turn, in admission order, so that producers reconnect in the same order. */
   notifyDisconnected(): void {
     this.#admission?.resolve();
-    this.#disconnected();
+    this.#onDisconnected();
   }
 }

@@ -20,7 +20,7 @@ import {
   nonPersistentStore,
 } from './non-persistent-topic.js';
 
-export interface Appended {
+export interface AppendResult {
   /** -1:-1 for a duplicate, which is not stored. */
   readonly id: MessageId;
   readonly stored: Stored;
@@ -56,8 +56,8 @@ export class BrokerTopic {
     const store = this.isVolatile ? nonPersistentStore(context.store) : context.store;
     const { isVolatile, log } = this;
     this.#context = { ...context, options, store, isVolatile, log, onLedgerConsumed: () => this.#trimIfConsumed() };
-    const readable = (): void => this.#wake();
-    const dropped = (positions: readonly number[]): void => this.#dropped(positions);
+    const readable = (): void => this.#scheduleDispatch();
+    const dropped = (positions: readonly number[]): void => this.#dropAbortedEntries(positions);
     const written = (): Stored => (isDurable(store) ? store.written() : undefined);
     const buffered = { name, log, clock, written, readable, dropped };
     this.transactions = new TopicTransactions(buffered, isVolatile, context.transactionBuffers);
@@ -107,24 +107,24 @@ export class BrokerTopic {
    * @throws TransportError TOPIC_TERMINATED; BROKER_ERROR if it is not yet known whether the entry is a duplicate;
    * TRANSACTION_ENDED if its transaction has not joined (see `transactions`).
    */
-  append(entry: Entry): Appended {
+  append(entry: Entry): AppendResult {
     if (this.#terminated) throw topicTerminated(this.name);
     const { transaction } = entry;
     if (transaction !== undefined) this.transactions.checkJoined(transaction);
-    if (this.#deduplication?.pushed(entry) === false) return this.#duplicateReceipt(entry);
+    if (this.#deduplication?.tryRecordPushed(entry) === false) return this.#duplicateReceipt(entry);
     const position = this.log.append(entry);
     const id = this.#idOf(position, entry.batchSize);
     const stored = this.#context.store.append(id, entry, this.#deduplication?.highestSequenceId(entry));
     if (stored === undefined) {
       if (transaction !== undefined) this.transactions.appended(transaction, position, stored);
-      this.#appended(position, entry);
+      this.#onAppended(position, entry);
       return { id, stored };
     }
     const confirmed = stored.then(
-      () => this.#appended(position, entry),
+      () => this.#onAppended(position, entry),
       (error: unknown) => {
         this.log.confirm(position, false);
-        this.#deduplication?.failed(entry);
+        this.#deduplication?.recordFailed(entry);
         throw error;
       },
     );
@@ -250,25 +250,25 @@ export class BrokerTopic {
     return undefined;
   }
 
-  #duplicateReceipt({ batchSize }: Entry): Appended {
+  #duplicateReceipt({ batchSize }: Entry): AppendResult {
     const { partition, name: topic } = this;
     return { id: { ledgerId: -1, entryId: -1, partition, batchIndex: -1, batchSize, topic }, stored: undefined };
   }
 
-  #appended(position: number, entry: Entry): void {
+  #onAppended(position: number, entry: Entry): void {
     this.log.confirm(position, true);
-    this.#deduplication?.stored(entry);
+    this.#deduplication?.recordPersisted(entry);
     this.#messagesIn += entry.messageCount;
-    this.#wake();
+    this.#scheduleDispatch();
     if (this.#subscriptions.size === 0) this.#trim();
   }
 
-  #wake(): void {
+  #scheduleDispatch(): void {
     for (const subscription of this.#subscriptions.values()) subscription.wake();
   }
 
   /** Removes the entries of an aborted transaction (T-07). */
-  #dropped(positions: readonly number[]): void {
+  #dropAbortedEntries(positions: readonly number[]): void {
     for (const position of positions) this.log.remove(position);
     for (const subscription of this.#subscriptions.values()) subscription.skip(positions);
   }

@@ -7,20 +7,20 @@ import type { Entry } from '../log/entry.js';
 /** Matches Pulsar's brokerDeduplicationProducerInactivityTimeoutMinutes. */
 const INACTIVITY_TIMEOUT_MS = hours(6);
 
-interface Sequence {
+interface ProducerSequenceIds {
   /** The highest sequence id passed to the store. */
-  pushed: number;
+  highestPushedId: number;
   /** The highest sequence id that the store confirmed. */
-  stored: number;
+  highestPersistedId: number;
 }
 
 export class Deduplication {
   readonly #clock: Clock;
   readonly #onExpired: (name: string) => void;
   /** By producer name. */
-  readonly #sequences = new Map<string, Sequence>();
+  readonly #sequences = new Map<string, ProducerSequenceIds>();
   /** The names of connected and waiting producers. */
-  readonly #live = new Set<string>();
+  readonly #connectedProducers = new Set<string>();
   /** The last activity of each disconnected producer, oldest first. */
   readonly #inactiveSince = new Map<string, number>();
 
@@ -33,14 +33,14 @@ export class Deduplication {
   /** Restores stored sequence ids. */
   restore(sequenceIds: ReadonlyMap<string, number>): void {
     for (const [name, stored] of sequenceIds) {
-      this.#sequences.set(name, { pushed: stored, stored });
-      this.#inactive(name);
+      this.#sequences.set(name, { highestPushedId: stored, highestPersistedId: stored });
+      this.#markInactive(name);
     }
   }
 
   /** Returns the highest accepted sequence id for this producer name, or -1. */
   lastSequenceId(name: string): number {
-    return this.#sequences.get(name)?.pushed ?? -1;
+    return this.#sequences.get(name)?.highestPushedId ?? -1;
   }
 
   /**
@@ -49,55 +49,55 @@ export class Deduplication {
    * consumers discard the earlier ones.
    * @throws TransportError BROKER_ERROR (retriable) if it may duplicate an unconfirmed write.
    */
-  pushed(entry: Entry): boolean {
+  tryRecordPushed(entry: Entry): boolean {
     if (isBeforeLastChunk(entry)) return true;
     const { producerName, sequenceId } = entry;
-    const highest = highestOf(entry);
-    if (!this.#live.has(producerName)) this.#inactive(producerName);
+    const highest = highestSequenceIdOf(entry);
+    if (!this.#connectedProducers.has(producerName)) this.#markInactive(producerName);
     const known = this.#sequences.get(producerName);
     if (known === undefined) {
-      this.#sequences.set(producerName, { pushed: highest, stored: -1 });
+      this.#sequences.set(producerName, { highestPushedId: highest, highestPersistedId: -1 });
       return true;
     }
-    if (sequenceId <= known.stored) return false;
-    if (sequenceId <= known.pushed) {
+    if (sequenceId <= known.highestPersistedId) return false;
+    if (sequenceId <= known.highestPushedId) {
       const text = 'Cannot determine whether the message is a duplicate at this time';
       throw new TransportError('BROKER_ERROR', text, { retriable: true });
     }
-    known.pushed = highest;
+    known.highestPushedId = highest;
     return true;
   }
 
   /** The deduplication state to store with the entry, if any. */
   highestSequenceId(entry: Entry): number | undefined {
-    return isBeforeLastChunk(entry) ? undefined : highestOf(entry);
+    return isBeforeLastChunk(entry) ? undefined : highestSequenceIdOf(entry);
   }
 
-  stored(entry: Entry): void {
+  recordPersisted(entry: Entry): void {
     if (isBeforeLastChunk(entry)) return;
     const known = this.#sequences.get(entry.producerName);
-    if (known !== undefined) known.stored = Math.max(known.stored, highestOf(entry));
+    if (known !== undefined) known.highestPersistedId = Math.max(known.highestPersistedId, highestSequenceIdOf(entry));
   }
 
   /** Allows this producer to republish sequence ids that were not stored. */
-  failed({ producerName }: Entry): void {
+  recordFailed({ producerName }: Entry): void {
     const known = this.#sequences.get(producerName);
-    if (known !== undefined) known.pushed = known.stored;
+    if (known !== undefined) known.highestPushedId = known.highestPersistedId;
   }
 
   producerConnected(name: string): void {
     this.#expireInactive();
     this.#inactiveSince.delete(name);
-    this.#live.add(name);
+    this.#connectedProducers.add(name);
   }
 
   /** Call when a producer is closed, fenced or disconnected. */
   producerDisconnected(name: string): void {
-    this.#live.delete(name);
-    this.#inactive(name);
+    this.#connectedProducers.delete(name);
+    this.#markInactive(name);
   }
 
-  #inactive(name: string): void {
+  #markInactive(name: string): void {
     this.#expireInactive();
     this.#inactiveSince.delete(name);
     this.#inactiveSince.set(name, this.#clock.now());
@@ -119,6 +119,6 @@ function isBeforeLastChunk({ chunk }: Entry): boolean {
 }
 
 /** Messages of a batch have consecutive ids. */
-function highestOf({ sequenceId, messageCount }: Entry): number {
+function highestSequenceIdOf({ sequenceId, messageCount }: Entry): number {
   return sequenceId + messageCount - 1;
 }

@@ -1,7 +1,7 @@
 // Keeps the schema versions of each topic and checks new ones with Pulsar's default strategy, FULL.
 import { TransportError } from '../../core/base/errors.js';
 import { parseAvro, resolutionProblems } from '../../core/message/avro-schema.js';
-import { keyValueParts } from '../../core/message/key-value-schema.js';
+import { splitKeyValueSchema } from '../../core/message/key-value-schema.js';
 import { schemaIdentity, type SchemaInfo } from '../../core/message/schema-info.js';
 import { withoutPartition } from '../../core/message/topic-name.js';
 import type { StoredBroker } from '../../ports/broker-store.js';
@@ -62,7 +62,7 @@ export class SchemaRegistry {
 function incompatibilities(latest: SchemaInfo, next: SchemaInfo): string[] {
   if (latest.type !== next.type) return [`the type is ${latest.type}, not ${next.type}`];
   if (next.type === 'key-value') {
-    const [before, after] = [keyValueParts(latest), keyValueParts(next)];
+    const [before, after] = [splitKeyValueSchema(latest), splitKeyValueSchema(next)];
     return [...incompatibilities(before.key, after.key), ...incompatibilities(before.value, after.value)];
   }
   if (next.type === 'protobuf-native')

@@ -5,11 +5,11 @@ import type { BrokerProducer } from './broker-producer.js';
 export class TopicProducers {
   readonly #topic: string;
   /** By name. */
-  readonly #live = new Map<string, BrokerProducer>();
+  readonly #connectedProducers = new Map<string, BrokerProducer>();
   /** The producer with exclusive access. */
-  #exclusive: BrokerProducer | undefined;
+  #exclusiveProducer: BrokerProducer | undefined;
   /** Producers waiting for exclusive access, in arrival order. There is no timeout. */
-  #waiting: BrokerProducer[] = [];
+  #waitingProducers: BrokerProducer[] = [];
 
   /** @param topic full name, for errors. */
   constructor(topic: string) {
@@ -17,22 +17,22 @@ export class TopicProducers {
   }
 
   get live(): readonly BrokerProducer[] {
-    return [...this.#live.values()];
+    return [...this.#connectedProducers.values()];
   }
 
   /** Whether a producer of this name may publish. */
   has(name: string): boolean {
-    return this.#live.has(name);
+    return this.#connectedProducers.has(name);
   }
 
   /** The number of producers waiting for exclusive access. */
   get waiting(): number {
-    return this.#waiting.length;
+    return this.#waitingProducers.length;
   }
 
   /** Whether only one producer may publish. */
   get isExclusive(): boolean {
-    return this.#exclusive !== undefined;
+    return this.#exclusiveProducer !== undefined;
   }
 
   /**
@@ -49,13 +49,14 @@ export class TopicProducers {
       case 'exclusive':
         if (this.#hasExclusiveProducer)
           throw producerFenced(`topic "${this.#topic}" has an existing exclusive producer`);
-        if (this.#live.size > 0) throw producerFenced(`topic "${this.#topic}" has existing shared producers`);
+        if (this.#connectedProducers.size > 0)
+          throw producerFenced(`topic "${this.#topic}" has existing shared producers`);
         this.#admitExclusive(producer);
         return [];
       case 'wait-for-exclusive':
-        if (this.#hasExclusiveProducer || this.#live.size > 0) {
+        if (this.#hasExclusiveProducer || this.#connectedProducers.size > 0) {
           producer.wait();
-          this.#waiting.push(producer);
+          this.#waitingProducers.push(producer);
         } else this.#admitExclusive(producer);
         return [];
       case 'exclusive-with-fencing': {
@@ -69,12 +70,12 @@ export class TopicProducers {
   /** Removes a closed producer. Once none remain, admits the one that has waited longest. */
   detach(producer: BrokerProducer): void {
     producer.setState('closed');
-    this.#waiting = this.#waiting.filter((other) => other !== producer);
-    if (this.#live.get(producer.name) !== producer) return;
-    this.#live.delete(producer.name);
-    if (this.#exclusive === producer) this.#exclusive = undefined;
-    if (this.#live.size > 0) return;
-    const next = this.#waiting.shift();
+    this.#waitingProducers = this.#waitingProducers.filter((other) => other !== producer);
+    if (this.#connectedProducers.get(producer.name) !== producer) return;
+    this.#connectedProducers.delete(producer.name);
+    if (this.#exclusiveProducer === producer) this.#exclusiveProducer = undefined;
+    if (this.#connectedProducers.size > 0) return;
+    const next = this.#waitingProducers.shift();
     if (next !== undefined) this.#admitExclusive(next);
   }
 
@@ -86,22 +87,22 @@ export class TopicProducers {
   }
 
   get #hasExclusiveProducer(): boolean {
-    return this.#exclusive !== undefined || this.#waiting.length > 0;
+    return this.#exclusiveProducer !== undefined || this.#waitingProducers.length > 0;
   }
 
   /** Names are reserved on admission, so a waiting producer may have the same name as the active one. */
   #admit(producer: BrokerProducer): void {
     const { name } = producer;
-    if (this.#live.has(name)) {
+    if (this.#connectedProducers.has(name)) {
       throw producerBusy(`Producer with name '${name}' is already connected to topic '${this.#topic}'`);
     }
-    this.#live.set(name, producer);
+    this.#connectedProducers.set(name, producer);
     producer.setState('attached');
   }
 
   #admitExclusive(producer: BrokerProducer): void {
     this.#admit(producer);
-    this.#exclusive = producer;
+    this.#exclusiveProducer = producer;
   }
 
   /**
@@ -115,9 +116,9 @@ export class TopicProducers {
   }
 
   #removeAll(): readonly BrokerProducer[] {
-    const all = [...this.#live.values(), ...this.#waiting.splice(0)];
-    this.#live.clear();
-    this.#exclusive = undefined;
+    const all = [...this.#connectedProducers.values(), ...this.#waitingProducers.splice(0)];
+    this.#connectedProducers.clear();
+    this.#exclusiveProducer = undefined;
     return all;
   }
 }

@@ -23,18 +23,18 @@ interface PartitionedTopic {
 /** Called asynchronously with the full names of created or deleted topics. Query the broker for their current state. */
 export type TopicsChanged = (names: readonly string[]) => void;
 
-export interface TopicRegistryParts {
+export interface TopicRegistryDependencies {
   readonly create: (name: string) => BrokerTopic;
   /** Defers `report` to the broker's next turn. */
-  readonly later: (report: () => void) => void;
+  readonly defer: (report: () => void) => void;
   /** Reports a change to the store. */
-  readonly changed: (change: BrokerChange) => void;
+  readonly onChange: (change: BrokerChange) => void;
 }
 
 export class TopicRegistry {
-  readonly #parts: TopicRegistryParts;
+  readonly #deps: TopicRegistryDependencies;
   readonly #topics = new Map<string, BrokerTopic>();
-  readonly #partitioned = new Map<string, PartitionedTopic>();
+  readonly #partitionedTopics = new Map<string, PartitionedTopic>();
   /**
    * Caches the full names of existing topics, by the name used to publish. Parsing takes 0.3 to 0.9 µs, up to half the
    * cost of storing a message. Cleared when a topic is deleted.
@@ -42,22 +42,23 @@ export class TopicRegistry {
   readonly #fullNames = new Map<string, string>();
   readonly #watchers = new Set<TopicsChanged>();
   /** Topics created or deleted since the watchers were last notified. */
-  #changed: string[] = [];
+  #changedTopicNames: string[] = [];
 
-  constructor(parts: TopicRegistryParts) {
-    this.#parts = parts;
+  constructor(deps: TopicRegistryDependencies) {
+    this.#deps = deps;
   }
 
   /** Restores the stored topics. Call this first. */
   restore({ partitions, topics }: StoredBroker): void {
-    for (const [full, count] of partitions) this.#partitioned.set(full, { partitions: count, roundRobinIndex: 0 });
+    for (const [full, count] of partitions)
+      this.#partitionedTopics.set(full, { partitions: count, roundRobinIndex: 0 });
     for (const stored of topics) {
-      const topic = this.#parts.create(stored.name);
+      const topic = this.#deps.create(stored.name);
       topic.restore(stored);
       this.#topics.set(stored.name, topic);
     }
     // Recreate the partitions that have no stored state.
-    for (const full of partitions.keys()) for (const name of this.parts(full)) this.open(name);
+    for (const full of partitions.keys()) for (const name of this.partitionNames(full)) this.open(name);
   }
 
   /** @throws PulseworkError TOPIC_NAME_INVALID. */
@@ -83,11 +84,11 @@ export class TopicRegistry {
 
   /** Returns the number of partitions, or 0 if the topic is not partitioned or does not exist. */
   partitions(full: string): number {
-    return this.#partitioned.get(full)?.partitions ?? 0;
+    return this.#partitionedTopics.get(full)?.partitions ?? 0;
   }
 
   /** The partitions of a topic, or the topic itself when it has none. */
-  parts(full: string): readonly string[] {
+  partitionNames(full: string): readonly string[] {
     const partitions = this.partitions(full);
     return partitions === 0 ? [full] : Array.from({ length: partitions }, (_, i) => partitionName(full, i));
   }
@@ -97,19 +98,19 @@ export class TopicRegistry {
     if (isSegmentTopic(full)) throw notSupported(`"${full}" is a segment and cannot be partitioned`);
     if (isScalableTopic(full)) throw notSupported(`"${full}" is a scalable topic and cannot be partitioned`);
     if (partitionOf(full) >= 0) throw notSupported(`"${full}" is a partition and cannot itself be partitioned`);
-    if (this.#partitioned.has(full)) throw notSupported(`topic "${full}" already exists`);
+    if (this.#partitionedTopics.has(full)) throw notSupported(`topic "${full}" already exists`);
     if (this.#topics.has(full))
       throw notSupported(
         `topic "${full}" already exists without partitions; create the partitioned topic before any client connects`,
       );
-    this.#partitioned.set(full, { partitions, roundRobinIndex: 0 });
-    this.#parts.changed({ kind: 'partitions', topic: full, partitions });
-    for (const name of this.parts(full)) this.open(name);
+    this.#partitionedTopics.set(full, { partitions, roundRobinIndex: 0 });
+    this.#deps.onChange({ kind: 'partitions', topic: full, partitions });
+    for (const name of this.partitionNames(full)) this.open(name);
   }
 
   /** New partitions inherit the first partition's subscriptions. @throws TransportError NOT_SUPPORTED. */
-  grow(full: string, partitions: number): void {
-    const known = this.#partitioned.get(full);
+  increasePartitions(full: string, partitions: number): void {
+    const known = this.#partitionedTopics.get(full);
     if (known === undefined)
       throw notSupported(`topic "${full}" ${this.#topics.has(full) ? 'is not partitioned' : 'does not exist'}`);
     const { partitions: before } = known;
@@ -117,9 +118,9 @@ export class TopicRegistry {
       throw notSupported(`topic "${full}" has ${before} partitions and cannot be reduced to ${partitions}`);
     }
     known.partitions = partitions;
-    this.#parts.changed({ kind: 'partitions', topic: full, partitions });
+    this.#deps.onChange({ kind: 'partitions', topic: full, partitions });
     const subscriptions = [...this.open(partitionName(full, 0)).subscriptions.keys()];
-    for (const name of this.parts(full).slice(before)) {
+    for (const name of this.partitionNames(full).slice(before)) {
       const partition = this.open(name);
       for (const subscription of subscriptions) partition.subscription(subscription, 'earliest');
     }
@@ -129,18 +130,18 @@ export class TopicRegistry {
   open(full: string): BrokerTopic {
     const known = this.#topics.get(full);
     if (known !== undefined) return known;
-    const parent = this.#partitioned.get(withoutPartition(full));
+    const parent = this.#partitionedTopics.get(withoutPartition(full));
     if (parent !== undefined && partitionOf(full) >= parent.partitions) throw topicNotFound(full);
-    const created = this.#parts.create(full);
+    const created = this.#deps.create(full);
     this.#topics.set(full, created);
-    if (!created.isVolatile) this.#parts.changed({ kind: 'topic-created', topic: full });
+    if (!created.isVolatile) this.#deps.onChange({ kind: 'topic-created', topic: full });
     this.#notifyWatchers(full);
     return created;
   }
 
   /** The topic, or its partitions. @throws TransportError TOPIC_NOT_FOUND. */
-  loaded(full: string): readonly BrokerTopic[] {
-    const topics = this.parts(full).map((name) => this.#topics.get(name));
+  existingTopicsOf(full: string): readonly BrokerTopic[] {
+    const topics = this.partitionNames(full).map((name) => this.#topics.get(name));
     const found = topics.filter((topic) => topic !== undefined);
     if (found.length === 0) throw topicNotFound(full);
     return found;
@@ -156,7 +157,7 @@ export class TopicRegistry {
 
   /** @throws TransportError TOPIC_NOT_FOUND; NOT_ALLOWED if clients are connected and `force` is false. */
   delete(full: string, force: boolean): void {
-    const topics = this.loaded(full);
+    const topics = this.existingTopicsOf(full);
     const connected = topics.reduce((sum, topic) => sum + topic.clients, 0);
     if (connected > 0 && !force) {
       throw inUseError(
@@ -165,10 +166,10 @@ export class TopicRegistry {
     }
     // Remove it before notifying clients, so that a reconnect recreates it.
     this.#fullNames.clear();
-    if (this.#partitioned.delete(full)) this.#parts.changed({ kind: 'partitions', topic: full, partitions: 0 });
+    if (this.#partitionedTopics.delete(full)) this.#deps.onChange({ kind: 'partitions', topic: full, partitions: 0 });
     for (const { name, isVolatile } of topics) {
       this.#topics.delete(name);
-      if (!isVolatile) this.#parts.changed({ kind: 'topic-deleted', topic: name });
+      if (!isVolatile) this.#deps.onChange({ kind: 'topic-deleted', topic: name });
     }
     for (const topic of topics) {
       topic.disconnectAll();
@@ -184,7 +185,7 @@ export class TopicRegistry {
   }
 
   #partitionFor(full: string, message: EncodedMessage): string {
-    const partitioned = this.#partitioned.size === 0 ? undefined : this.#partitioned.get(full);
+    const partitioned = this.#partitionedTopics.size === 0 ? undefined : this.#partitionedTopics.get(full);
     if (partitioned === undefined) return full;
     const index = partitionFor(message, partitioned.partitions, partitioned.roundRobinIndex);
     if (message.key === undefined) partitioned.roundRobinIndex += 1;
@@ -193,10 +194,10 @@ export class TopicRegistry {
 
   #notifyWatchers(name: string): void {
     if (this.#watchers.size === 0) return;
-    if (this.#changed.push(name) > 1) return;
-    this.#parts.later(() => {
-      const names = this.#changed;
-      this.#changed = [];
+    if (this.#changedTopicNames.push(name) > 1) return;
+    this.#deps.defer(() => {
+      const names = this.#changedTopicNames;
+      this.#changedTopicNames = [];
       for (const changed of [...this.#watchers]) changed(names);
     });
   }

@@ -16,7 +16,7 @@ import { SingleActiveDispatcher } from '../dispatch/single-active-dispatcher.js'
 import type { TopicLog } from '../log/topic-log.js';
 import type { PendingAckStoreProvider } from '../transactions/pending-ack-store.js';
 import type { PendingAcks } from '../transactions/pending-acks.js';
-import { SubscriptionAcks, type SubscriptionSteps } from '../transactions/subscription-acks.js';
+import { SubscriptionAcks, type SubscriptionHooks } from '../transactions/subscription-acks.js';
 import type { TransactionBuffers } from '../transactions/topic-transactions.js';
 import type { DispatchScheduler } from '../dispatch/dispatch-scheduler.js';
 import type { MessagePosition } from '../log/entry.js';
@@ -55,7 +55,7 @@ export class TopicSubscription {
   /** The acks of open transactions. Created on first use. */
   #transactionAcks: SubscriptionAcks | undefined;
   /** On a non-persistent topic, drops undelivered entries after each dispatch. */
-  readonly #dropUndelivered = { dispatch: () => this.#dropAll() };
+  readonly #dropUndelivered = { dispatch: () => this.#dropUndeliveredEntries() };
   /** Whether the topic is terminated. */
   #terminated = false;
 
@@ -99,7 +99,7 @@ export class TopicSubscription {
     const dispatcher = known?.type === type ? known : this.#newDispatcher(type, consumer.keyShared);
     dispatcher.add(consumer);
     this.#dispatcher = dispatcher;
-    this.#transactionAcks?.connecting();
+    this.#transactionAcks?.onConsumerConnecting();
     if (this.#terminated) this.#notifyEndOfTopic();
   }
 
@@ -145,7 +145,7 @@ export class TopicSubscription {
   /** Call when new entries or permits arrive. */
   wake(): void {
     if (this.consumers.length > 0 && this.#dispatcher !== undefined) this.#schedule(this.#dispatcher);
-    else if (this.#topic.isVolatile) this.#dropAll();
+    else if (this.#topic.isVolatile) this.#dropUndeliveredEntries();
   }
 
   redeliver(consumer: BrokerConsumer, positions: Iterable<number>): void {
@@ -166,15 +166,15 @@ export class TopicSubscription {
     const { position } = place;
     const batchSize = this.#topic.log.entryAt(position)?.batchSize ?? 0;
     const single = place.batchIndex >= 0 && place.batchIndex < batchSize;
-    if (single && this.#ignoresIndex(consumer, position)) return this.#acknowledgeIgnoredIndex(position);
+    if (single && this.#ignoresBatchIndex(consumer, position)) return this.#acknowledgeIgnoredIndex(position);
     const effect = single
       ? this.cursor.acknowledgeIndex(position, place.batchIndex, batchSize)
       : this.cursor.acknowledge(position);
-    if (effect === 'duplicate') return this.#record(position, single ? place.batchIndex : -1, false);
-    this.#transactionAcks?.current.acknowledged(position, effect === 'partial' ? place.batchIndex : -1);
+    if (effect === 'duplicate') return this.#persistAck(position, single ? place.batchIndex : -1, false);
+    this.#transactionAcks?.current.onNonTransactionalAck(position, effect === 'partial' ? place.batchIndex : -1);
     if (effect === 'partial') this.#dispatcher?.acknowledgedOne(consumer, position);
     else this.#dispatcher?.acknowledged(consumer, position);
-    const stored = this.#record(position, effect === 'partial' ? place.batchIndex : -1, false);
+    const stored = this.#persistAck(position, effect === 'partial' ? place.batchIndex : -1, false);
     this.#trim();
     return stored;
   }
@@ -227,7 +227,7 @@ export class TopicSubscription {
     if (this.batchIndexAck && batchIndex < batchSize) {
       for (let index = 0; index < batchIndex; index++) {
         this.cursor.acknowledgeIndex(position, index, batchSize);
-        void this.#record(position, index, false);
+        void this.#persistAck(position, index, false);
       }
     }
     this.#dispatcher?.reset();
@@ -236,14 +236,14 @@ export class TopicSubscription {
   }
 
   /** Without batch index acknowledgement, only a commit makes the broker track the messages of a batch. */
-  #ignoresIndex(consumer: BrokerConsumer | undefined, position: number): boolean {
+  #ignoresBatchIndex(consumer: BrokerConsumer | undefined, position: number): boolean {
     return !this.batchIndexAck && consumer !== undefined && this.cursor.unackedOf(position) === undefined;
   }
 
   /** The redelivery count is still reset, and a finished entry is recorded again. */
   #acknowledgeIgnoredIndex(position: number): Stored {
     this.#dispatcher?.acknowledgedOne(undefined, position);
-    return this.cursor.isAcked(position) ? this.#record(position, -1, false) : undefined;
+    return this.cursor.isAcked(position) ? this.#persistAck(position, -1, false) : undefined;
   }
 
   #notifyDisconnected(consumers: readonly BrokerConsumer[]): void {
@@ -255,10 +255,10 @@ export class TopicSubscription {
 
   #acknowledgeEntriesUpTo(position: number): Stored {
     const from = this.cursor.markDelete + 1;
-    if (!this.cursor.acknowledgeUpTo(position)) return this.#record(position, -1, true);
-    this.#transactionAcks?.current.acknowledgedRange(from, this.cursor.markDelete);
+    if (!this.cursor.acknowledgeUpTo(position)) return this.#persistAck(position, -1, true);
+    this.#transactionAcks?.current.onNonTransactionalAckRange(from, this.cursor.markDelete);
     this.#dispatcher?.acknowledgedUpTo(from, position);
-    const stored = this.#record(position, -1, true);
+    const stored = this.#persistAck(position, -1, true);
     this.#trim();
     return stored;
   }
@@ -279,7 +279,7 @@ export class TopicSubscription {
   #openAcks(): SubscriptionAcks | undefined {
     const { pendingAcks, isVolatile } = this.#topic;
     if (pendingAcks === undefined || isVolatile) return undefined;
-    const steps: SubscriptionSteps = {
+    const steps: SubscriptionHooks = {
       subscription: this.name,
       cursor: this.cursor,
       removeFromConsumer: (part) => this.#dispatcher?.removeFromConsumer(part),
@@ -293,7 +293,7 @@ export class TopicSubscription {
     return this.#transactionAcks;
   }
 
-  #record(position: number, batchIndex: number, cumulative: boolean): Stored {
+  #persistAck(position: number, batchIndex: number, cumulative: boolean): Stored {
     const { store, name: topic, log } = this.#topic;
     const ledger = log.ledgerOf(position);
     // A trimmed entry was already acknowledged, but that write may still be in progress.
@@ -355,7 +355,7 @@ export class TopicSubscription {
   }
 
   /** Sent entries need no acknowledgement, and unsent entries are dropped. */
-  #dropAll(): void {
+  #dropUndeliveredEntries(): void {
     void this.#acknowledgeEntriesUpTo(this.#topic.log.end - 1);
   }
 }

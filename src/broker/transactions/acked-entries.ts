@@ -20,7 +20,7 @@ interface PositionLookup {
  * Groups messages by entry, preserving order. An index into a non-batched entry means the whole entry, and a whole
  * entry supersedes its individual messages.
  */
-export function entryParts(places: readonly MessagePosition[], batches: BatchSizes): readonly EntryPart[] {
+export function groupByEntry(places: readonly MessagePosition[], batches: BatchSizes): readonly EntryPart[] {
   const byPosition = new Map<number, Set<number> | 'whole'>();
   for (const { position, batchIndex } of places) {
     const part = byPosition.get(position);

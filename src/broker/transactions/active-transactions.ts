@@ -6,26 +6,26 @@ import type { TxnMetadataStore } from './txn-metadata-store.js';
 export class ActiveTransactions {
   readonly #store: TxnMetadataStore;
   readonly #coordinator: number;
-  readonly #max: number;
-  readonly #known = new Set<string>();
+  readonly #maxActive: number;
+  readonly #activeKeys = new Set<string>();
   /** The number of transactions whose headers are being written. */
-  #starting = 0;
+  #startingCount = 0;
 
   /** @param max The limit on open transactions, or 0 for no limit. */
   constructor(store: TxnMetadataStore, coordinator: number, max: number) {
     this.#store = store;
     this.#coordinator = coordinator;
-    this.#max = max;
+    this.#maxActive = max;
   }
 
   get isEmpty(): boolean {
-    return this.#known.size + this.#starting === 0;
+    return this.#activeKeys.size + this.#startingCount === 0;
   }
 
   /** Loads the transactions left open by earlier coordinators with the same id. */
   async load(): Promise<void> {
     for (const { transaction } of await this.#store.open()) {
-      if (transaction.startsWith(`${this.#coordinator}_`)) this.#known.add(transaction);
+      if (transaction.startsWith(`${this.#coordinator}_`)) this.#activeKeys.add(transaction);
     }
   }
 
@@ -35,30 +35,30 @@ export class ActiveTransactions {
    */
   async begin(start: () => Promise<string>): Promise<string> {
     if (this.#isFull) await this.forgetEnded();
-    if (this.#isFull) throw tooManyActive(this.#coordinator, this.#max);
-    this.#starting += 1;
+    if (this.#isFull) throw tooManyActive(this.#coordinator, this.#maxActive);
+    this.#startingCount += 1;
     try {
       const transaction = await start();
-      this.#known.add(transaction);
+      this.#activeKeys.add(transaction);
       return transaction;
     } finally {
-      this.#starting -= 1;
+      this.#startingCount -= 1;
     }
   }
 
-  ended(transaction: string): void {
-    this.#known.delete(transaction);
+  markEnded(transaction: string): void {
+    this.#activeKeys.delete(transaction);
   }
 
   /** Stops tracking transactions that a sweep or another process ended. */
   async forgetEnded(): Promise<void> {
-    const known = [...this.#known];
+    const known = [...this.#activeKeys];
     if (known.length === 0) return;
     const open = new Set((await this.#store.open()).map(({ transaction }) => transaction));
-    for (const transaction of known) if (!open.has(transaction)) this.#known.delete(transaction);
+    for (const transaction of known) if (!open.has(transaction)) this.#activeKeys.delete(transaction);
   }
 
   get #isFull(): boolean {
-    return this.#max > 0 && this.#known.size + this.#starting >= this.#max;
+    return this.#maxActive > 0 && this.#activeKeys.size + this.#startingCount >= this.#maxActive;
   }
 }

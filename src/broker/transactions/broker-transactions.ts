@@ -13,7 +13,7 @@ import { DispatchingPendingAckStoreProvider } from './pending-ack-providers.js';
 import type { PendingAckOwner, PendingAckStoreProvider } from './pending-ack-store.js';
 import { TransactionBuffers } from './topic-transactions.js';
 import { TransactionCoordinator, type NewTransaction, type TransactionAction } from './transaction-coordinator.js';
-import { allDone } from './transaction-ending.js';
+import { settleAllOrThrow } from './transaction-ending.js';
 import { storeFailed } from './transaction-errors.js';
 import { TxnMetadataStore } from './txn-metadata-store.js';
 import { parseSegmentKey, parseSubscriptionKey, segmentKey, subscriptionKey } from './txn-paths.js';
@@ -42,23 +42,23 @@ export class BrokerTransactions {
   readonly #coordinator: TransactionCoordinator;
   readonly #pendingCloses: PendingCloses;
   readonly #provider: PendingAckStoreProvider;
-  readonly #report: (error: unknown) => void;
+  readonly #onError: (error: unknown) => void;
   /** Keys of the topics and subscriptions that have records from an earlier broker. */
-  readonly #leftoverKeys = new Set<string>();
+  readonly #keysWithOldRecords = new Set<string>();
   #opening: Promise<void> | undefined;
 
   /** @throws ConfigurationError */
   constructor(options: BrokerTransactionOptions, clock: Clock) {
-    const { store, onFailed, ...coordinator } = checkedOptions(options);
+    const { store, onFailed, ...coordinator } = validateOptions(options);
     const report = (error: unknown): void => onFailed?.(toError(error));
-    this.#report = report;
+    this.#onError = report;
     this.#options = options;
     this.#records = new TxnMetadataStore(store);
     this.#coordinator = new TransactionCoordinator({
       ...{ store: this.#records, clock, options: coordinator, onSweepFailed: report },
     });
     const dependencies = { records: this.#records, report };
-    this.buffers = new TransactionBuffers(dependencies, (topic) => this.#hasLeftovers(() => segmentKey(topic)));
+    this.buffers = new TransactionBuffers(dependencies, (topic) => this.#hasOldRecords(() => segmentKey(topic)));
     this.#pendingCloses = new PendingCloses(report);
     this.#provider = new DispatchingPendingAckStoreProvider({ ...dependencies, logs: metadataPendingAckLogs(store) });
     this.pendingAcks = this.#lazyProvider(this.#provider);
@@ -86,13 +86,13 @@ export class BrokerTransactions {
 
   /** @throws TransportError from the coordinator, or any error from the store. */
   async begin(request: NewTransaction): Promise<TransactionId> {
-    await this.open().catch(asStoreFailed);
+    await this.open().catch(rethrowAsStoreError);
     return this.#coordinator.newTransaction(request);
   }
 
   /** @throws TransportError from the coordinator, or any error from the store. */
   async end(id: TransactionId, action: TransactionAction): Promise<void> {
-    await this.open().catch(asStoreFailed);
+    await this.open().catch(rethrowAsStoreError);
     await this.#coordinator.end(id, action);
   }
 
@@ -108,21 +108,21 @@ export class BrokerTransactions {
   async #open(existing: readonly ExistingTopic[] | undefined): Promise<void> {
     await this.#options.store.open();
     const left = [await this.#records.writtenSegments(), await this.#records.acknowledgingSubscriptions()];
-    for (const key of left.flat()) this.#leftoverKeys.add(key);
+    for (const key of left.flat()) this.#keysWithOldRecords.add(key);
     // A full disk must not prevent topics from loading. Timeouts or the next broker finish a failed cleanup.
-    if (existing !== undefined) await this.#cleanUp(existing).catch(this.#report);
+    if (existing !== undefined) await this.#cleanUp(existing).catch(this.#onError);
     await this.#coordinator.start();
   }
 
   /** Aborts open transactions, and removes the records that a crash during a deletion left behind. */
   async #cleanUp(existing: readonly ExistingTopic[]): Promise<void> {
     await this.#coordinator.abortOpen();
-    const orphans = new Set(this.#leftoverKeys);
+    const orphans = new Set(this.#keysWithOldRecords);
     for (const { name, subscriptions } of existing) {
       orphans.delete(segmentKey(name));
       for (const subscription of subscriptions) orphans.delete(subscriptionKey(name, subscription.name));
     }
-    await allDone([...orphans].map((key) => this.#removeOrphan(key)));
+    await settleAllOrThrow([...orphans].map((key) => this.#removeOrphan(key)));
   }
 
   async #removeOrphan(key: string): Promise<void> {
@@ -136,18 +136,18 @@ export class BrokerTransactions {
         await store.close();
       }
     }
-    this.#leftoverKeys.delete(key);
+    this.#keysWithOldRecords.delete(key);
   }
 
-  #hasLeftovers(keyOf: () => string): boolean {
-    return this.#leftoverKeys.size > 0 && this.#leftoverKeys.has(keyOf());
+  #hasOldRecords(keyOf: () => string): boolean {
+    return this.#keysWithOldRecords.size > 0 && this.#keysWithOldRecords.has(keyOf());
   }
 
   /** Avoids opening a store for subscriptions that never took part in a transaction. */
   #lazyProvider(provider: PendingAckStoreProvider): PendingAckStoreProvider {
     const keyOf = ({ topic, subscription }: PendingAckOwner): string => subscriptionKey(topic, subscription);
     return {
-      mayHaveRecords: (owner) => this.#hasLeftovers(() => keyOf(owner)),
+      mayHaveRecords: (owner) => this.#hasOldRecords(() => keyOf(owner)),
       open: async (owner) => {
         await this.open();
         await this.#pendingCloses.waitFor(keyOf(owner));
@@ -159,7 +159,7 @@ export class BrokerTransactions {
 }
 
 /** @throws ConfigurationError listing every problem. */
-function checkedOptions(options: BrokerTransactionOptions): BrokerTransactionOptions {
+function validateOptions(options: BrokerTransactionOptions): BrokerTransactionOptions {
   const check = new OptionChecker('transactions');
   if (check.object('options', options)) {
     check.required(options, { store: 'a MetadataStore' });
@@ -171,6 +171,6 @@ function checkedOptions(options: BrokerTransactionOptions): BrokerTransactionOpt
   return { store, onFailed, ...resolveCoordinatorOptions(coordinator) };
 }
 
-function asStoreFailed(error: unknown): never {
+function rethrowAsStoreError(error: unknown): never {
   throw storeFailed(error);
 }

@@ -3,7 +3,7 @@
 import type { EntryId } from '../log/entry.js';
 import type { Stored } from '../../ports/broker-store.js';
 import type { TopicLog } from '../log/topic-log.js';
-import { allDone } from './transaction-ending.js';
+import { settleAllOrThrow } from './transaction-ending.js';
 import { isEnded } from './transaction-errors.js';
 import type { TxnMetadataStore } from './txn-metadata-store.js';
 import type { FinalState } from './txn-paths.js';
@@ -19,18 +19,18 @@ export interface RecordedTopic {
 interface EndedTransaction {
   readonly state: FinalState;
   /** The position of its last entry, if it has any. */
-  readonly last: number | undefined;
+  readonly lastPosition: number | undefined;
 }
 
 export class BufferRecords {
   readonly #topic: RecordedTopic;
   readonly #records: TxnMetadataStore;
-  readonly #ended = new Map<string, EndedTransaction>();
+  readonly #endedTransactions = new Map<string, EndedTransaction>();
   /** The last entry of each transaction that is recorded as aborted. */
-  readonly #aborted = new Map<string, EntryId>();
+  readonly #abortedLastEntries = new Map<string, EntryId>();
   #watermark = -1;
   /** Serializes writes, because their order matters. */
-  #writing: Promise<void> = Promise.resolve();
+  #writeChain: Promise<void> = Promise.resolve();
 
   constructor(topic: RecordedTopic, records: TxnMetadataStore) {
     this.#topic = topic;
@@ -43,9 +43,9 @@ export class BufferRecords {
     const id = await this.#records.readWatermark(name);
     if (id !== undefined) this.#watermark = log.lastPositionUpTo(id.ledgerId, id.entryId);
     for (const { transaction, ledgerId, entryId } of await this.#records.abortedOn(name))
-      this.#aborted.set(transaction, { ledgerId, entryId });
-    const aborted = new Set(this.#aborted.keys());
-    this.trimmed();
+      this.#abortedLastEntries.set(transaction, { ledgerId, entryId });
+    const aborted = new Set(this.#abortedLastEntries.keys());
+    this.onTrimmed();
     return { watermark: this.#watermark, aborted };
   }
 
@@ -69,14 +69,17 @@ export class BufferRecords {
    * transaction without a header looks aborted.
    * @param last The position of the transaction's last entry.
    */
-  ended(transaction: string, state: FinalState, last: number | undefined): void {
-    const known = this.#ended.get(transaction);
-    this.#ended.set(transaction, { state: known?.state ?? state, last: last ?? known?.last });
+  markEnded(transaction: string, state: FinalState, last: number | undefined): void {
+    const known = this.#endedTransactions.get(transaction);
+    this.#endedTransactions.set(transaction, {
+      state: known?.state ?? state,
+      lastPosition: last ?? known?.lastPosition,
+    });
   }
 
   /** Inherits outcomes that the previous buffer could not record. Their dropped entries are no longer in the log. */
   inherit(before: BufferRecords): void {
-    for (const [transaction, ended] of before.#ended) this.#ended.set(transaction, ended);
+    for (const [transaction, ended] of before.#endedTransactions) this.#endedTransactions.set(transaction, ended);
   }
 
   /**
@@ -85,31 +88,31 @@ export class BufferRecords {
    * @param firstHidden Returns the current position of the first entry of any open transaction.
    */
   write(firstHidden: () => number): Promise<void> {
-    const writing = this.#writing.then(() => this.#write(firstHidden));
-    this.#writing = writing.catch(() => undefined);
+    const writing = this.#writeChain.then(() => this.#write(firstHidden));
+    this.#writeChain = writing.catch(() => undefined);
     return writing;
   }
 
   /** Resolves when nothing is being written. */
-  written(): Promise<void> {
-    return this.#writing;
+  whenWritten(): Promise<void> {
+    return this.#writeChain;
   }
 
   /** Deletes the abort records of trimmed entries. Failed deletions are retried on the next call. */
-  trimmed(): void {
-    if (this.#aborted.size === 0) return;
+  onTrimmed(): void {
+    if (this.#abortedLastEntries.size === 0) return;
     const { name, log } = this.#topic;
     // Compare ledgers: if the store rejected the last entry, earlier entries may still exist.
-    const trimmed = [...this.#aborted].filter(
+    const trimmed = [...this.#abortedLastEntries].filter(
       ([, { ledgerId }]) => log.ledgerCount === 0 || ledgerId < log.firstLedgerId,
     );
     for (const [transaction, id] of trimmed) {
-      this.#aborted.delete(transaction);
+      this.#abortedLastEntries.delete(transaction);
       // Wait until the entries are deleted from storage, or the next broker would treat them as committed.
-      this.#writing = this.#writing
+      this.#writeChain = this.#writeChain
         .then(() => this.#topic.written())
         .then(() => this.#records.deleteAborted(name, transaction))
-        .catch(() => void this.#aborted.set(transaction, id));
+        .catch(() => void this.#abortedLastEntries.set(transaction, id));
     }
   }
 
@@ -121,26 +124,26 @@ export class BufferRecords {
   async #write(firstHidden: () => number): Promise<void> {
     // Leave transactions that end meanwhile to the next write. An abort must be recorded before its operations are
     // deleted.
-    const ended = [...this.#ended];
-    for (const [transaction, { state, last }] of ended) {
+    const ended = [...this.#endedTransactions];
+    for (const [transaction, { state, lastPosition: last }] of ended) {
       if (state !== 'ABORTED' || last === undefined) continue;
       const id = this.#topic.log.entryIdAt(last);
       // Until a trimmed entry is deleted from storage, the next broker would treat it as committed.
       if (id === undefined) await this.#topic.written();
-      else if (!this.#aborted.has(transaction)) {
+      else if (!this.#abortedLastEntries.has(transaction)) {
         await this.#records.writeAborted(this.#topic.name, { transaction, ...id });
-        this.#aborted.set(transaction, id);
+        this.#abortedLastEntries.set(transaction, id);
       }
     }
     await this.#moveWatermark(firstHidden());
-    for (const [transaction, { state, last }] of ended) {
+    for (const [transaction, { state, lastPosition: last }] of ended) {
       // Once the header is gone, only the watermark distinguishes a committed transaction from an unknown one.
       if (state === 'COMMITTED' && (last ?? -1) > this.#watermark) continue;
       await this.#deleteOps(transaction);
-      this.#ended.delete(transaction);
+      this.#endedTransactions.delete(transaction);
     }
     // Clean up after entries that were trimmed before their abort was recorded.
-    this.trimmed();
+    this.onTrimmed();
   }
 
   async #moveWatermark(firstHidden: number): Promise<void> {
@@ -156,7 +159,7 @@ export class BufferRecords {
   async #deleteOps(transaction: string): Promise<void> {
     const ops = await this.#records.opsOf(transaction);
     const own = ops.filter(({ op }) => op.kind === 'WRITE' && op.segment === this.#topic.name);
-    await allDone(own.map(({ path }) => this.#records.deleteOp(path)));
+    await settleAllOrThrow(own.map(({ path }) => this.#records.deleteOp(path)));
   }
 }
 
@@ -164,7 +167,7 @@ export class BufferRecords {
 export async function removeRecordsOf(topic: string, records: TxnMetadataStore): Promise<void> {
   const ops = await records.writesTo(topic);
   const aborted = await records.abortedOn(topic);
-  await allDone([
+  await settleAllOrThrow([
     ...ops.map(({ path }) => records.deleteOp(path)),
     ...aborted.map(({ transaction }) => records.deleteAborted(topic, transaction)),
     records.deleteWatermark(topic),

@@ -4,7 +4,7 @@ import type { SequenceWatch } from '../../ports/metadata-store.js';
 import { OpenTransactions } from './open-transactions.js';
 import { pendingAckStoreClosed } from './pending-ack-errors.js';
 import type { AckedEntry, PendingAckOwner, PendingAckStore, PendingAckTarget } from './pending-ack-store.js';
-import { allDone, deleteAckOps } from './transaction-ending.js';
+import { settleAllOrThrow, deleteAckOps } from './transaction-ending.js';
 import { isEnded } from './transaction-errors.js';
 import type { StoredOp, TxnMetadataStore } from './txn-metadata-store.js';
 import type { FinalState } from './txn-paths.js';
@@ -13,7 +13,7 @@ import type { AckOp, TransactionState } from './txn-records.js';
 export class MetadataPendingAckStore implements PendingAckStore {
   readonly #records: TxnMetadataStore;
   readonly #owner: PendingAckOwner;
-  readonly #open: OpenTransactions;
+  readonly #openTransactions: OpenTransactions;
   #target: PendingAckTarget | undefined;
   #watch: SequenceWatch | undefined;
 
@@ -21,7 +21,11 @@ export class MetadataPendingAckStore implements PendingAckStore {
   constructor(records: TxnMetadataStore, owner: PendingAckOwner, report: (error: Error) => void) {
     this.#records = records;
     this.#owner = owner;
-    this.#open = new OpenTransactions({ records, apply: (...end) => this.#apply(...end), report });
+    this.#openTransactions = new OpenTransactions({
+      records,
+      applyOutcome: (...end) => this.#applyOutcome(...end),
+      onError: report,
+    });
   }
 
   /** Follows the order in T-41: watch, scan, read headers, restore open transactions, apply ended ones. */
@@ -36,8 +40,8 @@ export class MetadataPendingAckStore implements PendingAckStore {
       this.#watch.close();
       throw error;
     }
-    if (this.#open.isClosed) this.#watch.close();
-    this.#open.recovered();
+    if (this.#openTransactions.isClosed) this.#watch.close();
+    this.#openTransactions.markRecovered();
   }
 
   appendIndividual(transaction: string, entries: readonly AckedEntry[]): Promise<void> {
@@ -61,35 +65,37 @@ export class MetadataPendingAckStore implements PendingAckStore {
   async applied(transaction: string): Promise<void> {
     this.#checkOpen();
     await deleteAckOps(this.#records, this.#owner, transaction);
-    this.#open.delete(transaction);
+    this.#openTransactions.delete(transaction);
   }
 
   reconcile(): Promise<void> {
-    return this.#open.reconcile();
+    return this.#openTransactions.reconcile();
   }
 
   async removeAll(): Promise<void> {
     this.#checkOpen();
-    this.#open.clear();
+    this.#openTransactions.clear();
     await deleteAckOps(this.#records, this.#owner);
   }
 
   async close(): Promise<void> {
     this.#watch?.close();
-    await this.#open.close();
+    await this.#openTransactions.close();
   }
 
   async #recover(target: PendingAckTarget): Promise<void> {
     const { topic, subscription } = this.#owner;
     const ops = byTransaction(await this.#records.acksOf(topic, subscription));
     const states = new Map<string, TransactionState>();
-    await Promise.all([...ops.keys()].map(async (each) => states.set(each, await this.#open.stateOf(each))));
-    for (const transaction of ops.keys()) this.#open.add(transaction);
+    await Promise.all(
+      [...ops.keys()].map(async (each) => states.set(each, await this.#openTransactions.stateOf(each))),
+    );
+    for (const transaction of ops.keys()) this.#openTransactions.add(transaction);
     // Apply ended transactions first, because an open one may have acknowledged the same messages later.
     for (const [transaction, own] of ops) {
       const state = states.get(transaction);
       if (state === 'COMMITTED') restoreAcks(target, transaction, own);
-      if (state !== undefined && state !== 'OPEN') await this.#open.ended(transaction, state);
+      if (state !== undefined && state !== 'OPEN') await this.#openTransactions.onEnded(transaction, state);
     }
     for (const [transaction, own] of ops) if (states.get(transaction) === 'OPEN') restoreAcks(target, transaction, own);
   }
@@ -99,30 +105,30 @@ export class MetadataPendingAckStore implements PendingAckStore {
     this.#checkOpen();
     // Track the transaction first. An ack that fails here stays pending until the transaction ends, and the end event
     // of an untracked transaction would be lost.
-    this.#open.add(transaction);
-    await this.#open.checkOpen(transaction);
+    this.#openTransactions.add(transaction);
+    await this.#openTransactions.checkOpen(transaction);
     const { topic: segment, subscription } = this.#owner;
     const appends = entries.map((entry) =>
       this.#records.appendOp(transaction, { kind: 'ACK', segment, subscription, ...entry, cumulative }),
     );
-    await allDone(appends);
+    await settleAllOrThrow(appends);
     try {
-      await this.#open.checkOpen(transaction);
+      await this.#openTransactions.checkOpen(transaction);
     } catch (error) {
       // The outcome may already have been applied without these operations.
-      if (isEnded(error)) await allDone(appends.map(async (path) => this.#records.deleteOp(await path)));
+      if (isEnded(error)) await settleAllOrThrow(appends.map(async (path) => this.#records.deleteOp(await path)));
       throw error;
     }
   }
 
   /** Applies the outcome to the subscription, then deletes the transaction's operations (T-40). */
-  async #apply(transaction: string, state: FinalState): Promise<void> {
+  async #applyOutcome(transaction: string, state: FinalState): Promise<void> {
     await (state === 'COMMITTED' ? this.#target?.committed(transaction) : this.#target?.aborted(transaction));
     await deleteAckOps(this.#records, this.#owner, transaction);
   }
 
   #checkOpen(): void {
-    if (this.#open.isClosed) throw pendingAckStoreClosed();
+    if (this.#openTransactions.isClosed) throw pendingAckStoreClosed();
   }
 }
 

@@ -7,30 +7,30 @@ import type { TxnMetadataStore } from './txn-metadata-store.js';
 import { parseTransactionKey, type FinalState } from './txn-paths.js';
 import type { TransactionState } from './txn-records.js';
 
-export interface OpenTransactionsParts {
+export interface OpenTransactionsDependencies {
   readonly records: TxnMetadataStore;
   /** Applies the outcome, then removes this participant's records of the transaction. Must be retried if it rejects. */
-  readonly apply: (transaction: string, state: FinalState) => Promise<void>;
+  readonly applyOutcome: (transaction: string, state: FinalState) => Promise<void>;
   /** Called with background errors. The failed operation is retried later. */
-  readonly report: (error: Error) => void;
+  readonly onError: (error: Error) => void;
 }
 
 export class OpenTransactions {
-  readonly #parts: OpenTransactionsParts;
+  readonly #deps: OpenTransactionsDependencies;
   /** Keys of the transactions that are presumed open or whose outcome is not fully applied. */
-  readonly #open = new Set<string>();
+  readonly #openKeys = new Set<string>();
   /** Events are ignored until recovery completes, because recovery reads the full state. */
   #isRecovered = false;
   #isClosed = false;
-  #running: Promise<void> | undefined;
-  #next: Promise<void> | undefined;
+  #runningReconcile: Promise<void> | undefined;
+  #queuedReconcile: Promise<void> | undefined;
 
-  constructor(parts: OpenTransactionsParts) {
-    this.#parts = parts;
+  constructor(deps: OpenTransactionsDependencies) {
+    this.#deps = deps;
   }
 
   get size(): number {
-    return this.#open.size;
+    return this.#openKeys.size;
   }
 
   get isClosed(): boolean {
@@ -38,30 +38,30 @@ export class OpenTransactions {
   }
 
   add(transaction: string): void {
-    this.#open.add(transaction);
+    this.#openKeys.add(transaction);
   }
 
   delete(transaction: string): void {
-    this.#open.delete(transaction);
+    this.#openKeys.delete(transaction);
   }
 
   clear(): void {
-    this.#open.clear();
+    this.#openKeys.clear();
   }
 
   /** Marks recovery as complete, which enables `reconcile`. */
-  recovered(): void {
+  markRecovered(): void {
     this.#isRecovered = true;
   }
 
   /** A missing header means ABORTED, because only an aborted transaction's records can outlive its header (T-38). */
   async stateOf(transaction: string): Promise<TransactionState> {
-    return (await this.#parts.records.readHeader(transaction))?.header.state ?? 'ABORTED';
+    return (await this.#deps.records.readHeader(transaction))?.header.state ?? 'ABORTED';
   }
 
   /** @throws TransportError TRANSACTION_ENDED unless its header says that it is open (T-42, T-44). */
   async checkOpen(transaction: string): Promise<void> {
-    const stored = await this.#parts.records.readHeader(transaction);
+    const stored = await this.#deps.records.readHeader(transaction);
     if (stored?.header.state === 'OPEN') return;
     const id = parseTransactionKey(transaction);
     throw stored === undefined ? transactionNotFound(id) : transactionNotOpen(id, stored.header.state);
@@ -73,45 +73,45 @@ export class OpenTransactions {
    */
   reconcile(): Promise<void> {
     if (!this.#isRecovered || this.#isClosed) return Promise.resolve();
-    if (this.#running === undefined) {
-      this.#running = this.#readHeaders().finally(() => (this.#running = undefined));
-      return this.#running;
+    if (this.#runningReconcile === undefined) {
+      this.#runningReconcile = this.#readHeaders().finally(() => (this.#runningReconcile = undefined));
+      return this.#runningReconcile;
     }
-    this.#next ??= this.#running.then(() => {
-      this.#next = undefined;
+    this.#queuedReconcile ??= this.#runningReconcile.then(() => {
+      this.#queuedReconcile = undefined;
       return this.reconcile();
     });
-    return this.#next;
+    return this.#queuedReconcile;
   }
 
   /** Only the caller that removes the transaction from the open set applies the outcome (T-40). */
-  async ended(transaction: string, state: FinalState): Promise<void> {
-    if (this.#isClosed || !this.#open.delete(transaction)) return;
+  async onEnded(transaction: string, state: FinalState): Promise<void> {
+    if (this.#isClosed || !this.#openKeys.delete(transaction)) return;
     try {
-      await this.#parts.apply(transaction, state);
+      await this.#deps.applyOutcome(transaction, state);
     } catch (error) {
       // Retry even if only the cleanup failed. Nothing else deletes these records, and they keep the header alive.
-      this.#open.add(transaction);
-      this.#parts.report(toError(error));
+      this.#openKeys.add(transaction);
+      this.#deps.onError(toError(error));
     }
   }
 
   /** Waits for outcomes that are being applied. Idempotent. */
   async close(): Promise<void> {
     this.#isClosed = true;
-    await this.#running;
+    await this.#runningReconcile;
   }
 
   async #readHeaders(): Promise<void> {
-    await Promise.all([...this.#open].map((transaction) => this.#readHeader(transaction)));
+    await Promise.all([...this.#openKeys].map((transaction) => this.#readHeader(transaction)));
   }
 
   async #readHeader(transaction: string): Promise<void> {
     try {
       const state = await this.stateOf(transaction);
-      if (state !== 'OPEN') await this.ended(transaction, state);
+      if (state !== 'OPEN') await this.onEnded(transaction, state);
     } catch (error) {
-      this.#parts.report(toError(error));
+      this.#deps.onError(toError(error));
     }
   }
 }

@@ -6,39 +6,39 @@ import { parseTransactionKey } from './txn-paths.js';
 import type { TransactionState } from './txn-records.js';
 
 /** Identifies an acknowledgement in error messages. */
-export interface AckSubject {
+export interface AckErrorContext {
   readonly topic: string;
   readonly subscription: string;
   /** The transaction key. */
   readonly transaction: string;
 }
 
-export function alreadyAcknowledged(subject: AckSubject, id: EntryId): TransportError {
+export function alreadyAcknowledged(subject: AckErrorContext, id: EntryId): TransportError {
   return conflict(subject, `try to ack message:${entryText(id)} already acked before.`);
 }
 
 /** @param ofBatch Whether the acknowledgement was for individual messages of a batch. */
-export function alreadyPending(subject: AckSubject, id: EntryId, ofBatch: boolean): TransportError {
+export function alreadyPending(subject: AckErrorContext, id: EntryId, ofBatch: boolean): TransportError {
   return conflict(subject, `try to ack ${ofBatch ? 'batch ' : ''}message:${entryText(id)} in pending ack status.`);
 }
 
-export function behindMarkDelete(subject: AckSubject, id: EntryId, markDelete: EntryId): TransportError {
+export function behindMarkDeleteError(subject: AckErrorContext, id: EntryId, markDelete: EntryId): TransportError {
   const range = `within range of cursor's markDeletePosition: ${entryText(markDelete)}`;
   return conflict(subject, `try to cumulative ack position: ${entryText(id)} ${range}`);
 }
 
-export function behindCumulative(subject: AckSubject, id: EntryId, current: EntryId): TransportError {
+export function behindCumulativeAckError(subject: AckErrorContext, id: EntryId, current: EntryId): TransportError {
   const range = `within range of current currentPosition: ${entryText(current)}`;
   return conflict(subject, `try to cumulative batch ack position: ${entryText(id)} ${range}`);
 }
 
-export function multipleCumulativeAcks(subject: AckSubject): TransportError {
+export function multipleCumulativeAcks(subject: AckErrorContext): TransportError {
   const text = `${prefixOf(subject)} invalid cumulative ack received with multiple message ids.`;
   return new TransportError('NOT_ALLOWED', text, { retriable: false });
 }
 
 /** The records could not be read, so pending acks are unknown until the subscription is reopened. */
-export function notReplayed(cause: unknown): TransportError {
+export function replayFailedError(cause: unknown): TransportError {
   return new TransportError('BROKER_ERROR', 'PendingAckHandle not replay error!', { retriable: true, cause });
 }
 
@@ -64,11 +64,11 @@ export function isTransactionConflict(error: unknown): boolean {
   return error instanceof PulseworkError && error.code === 'TRANSACTION_CONFLICT';
 }
 
-function conflict(subject: AckSubject, what: string): TransportError {
+function conflict(subject: AckErrorContext, what: string): TransportError {
   return new TransportError('TRANSACTION_CONFLICT', `${prefixOf(subject)} ${what}`, { retriable: false });
 }
 
-function prefixOf({ topic, subscription, transaction }: AckSubject): string {
+function prefixOf({ topic, subscription, transaction }: AckErrorContext): string {
   return `[${topic}][${subscription}] Transaction:${transactionText(parseTransactionKey(transaction))}`;
 }
 

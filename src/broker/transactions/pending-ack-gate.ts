@@ -1,32 +1,32 @@
 // Queues calls until pending acknowledgements are recovered, then runs them in order (T-20).
-import { containRejection } from '../../core/base/errors.js';
+import { catchIfPromise } from '../../core/base/errors.js';
 import * as errors from './pending-ack-errors.js';
 import type { PendingAckStore } from './pending-ack-store.js';
 
 /** `error` means that the stored acks could not be read. It lasts until the subscription is reopened (T-20). */
 export type PendingAcksState = 'none' | 'initializing' | 'ready' | 'error' | 'closed';
 
-interface Waiting {
+interface QueuedCall {
   readonly start: () => void;
   readonly reject: (error: Error) => void;
 }
 
-export interface GateSteps {
+export interface PendingAckGateHooks {
   open(): Promise<PendingAckStore>;
   /** Restores the pending acks from the store. */
   replay(store: PendingAckStore): Promise<void>;
 }
 
 export class PendingAckGate {
-  readonly #steps: GateSteps;
+  readonly #hooks: PendingAckGateHooks;
   #state: PendingAcksState = 'none';
   #store: PendingAckStore | undefined;
   #opening: Promise<void> | undefined;
   #failure: unknown;
-  readonly #waiting: Waiting[] = [];
+  readonly #queuedCalls: QueuedCall[] = [];
 
-  constructor(steps: GateSteps) {
-    this.#steps = steps;
+  constructor(hooks: PendingAckGateHooks) {
+    this.#hooks = hooks;
   }
 
   get state(): PendingAcksState {
@@ -49,16 +49,16 @@ export class PendingAckGate {
    * Runs `call` as soon as the store is ready.
    * @throws TransportError BROKER_ERROR, retriable, in the states `error` and `closed`.
    */
-  async pass(call: (store: PendingAckStore) => Promise<void>): Promise<void> {
+  async runWhenReady(call: (store: PendingAckStore) => Promise<void>): Promise<void> {
     if (this.#isClosed) throw errors.pendingAcksClosed();
-    if (this.#state === 'error') throw errors.notReplayed(this.#failure);
+    if (this.#state === 'error') throw errors.replayFailedError(this.#failure);
     const { store } = this;
     if (store !== undefined) return call(store);
     const passed = new Promise<void>((resolve, reject) => {
-      const start = (): void => void this.pass(call).then(resolve, reject);
-      this.#waiting.push({ start, reject });
+      const start = (): void => void this.runWhenReady(call).then(resolve, reject);
+      this.#queuedCalls.push({ start, reject });
     });
-    containRejection(this.open());
+    catchIfPromise(this.open());
     return passed;
   }
 
@@ -79,32 +79,32 @@ export class PendingAckGate {
   async #open(): Promise<void> {
     this.#state = 'initializing';
     try {
-      this.#store = await this.#steps.open();
-      if (!this.#isClosed) await this.#steps.replay(this.#store);
+      this.#store = await this.#hooks.open();
+      if (!this.#isClosed) await this.#hooks.replay(this.#store);
     } catch (cause) {
-      await this.#failed(cause);
+      await this.#onOpenFailed(cause);
     }
     if (this.#isClosed) {
       await this.#store?.close();
       throw errors.pendingAcksClosed();
     }
     this.#state = 'ready';
-    for (const { start } of this.#waiting.splice(0)) start();
+    for (const { start } of this.#queuedCalls.splice(0)) start();
     // Catch up on events that were missed during recovery (T-41).
     void this.#store?.reconcile();
   }
 
-  async #failed(cause: unknown): Promise<void> {
+  async #onOpenFailed(cause: unknown): Promise<void> {
     if (this.#isClosed) return;
     this.#state = 'error';
     this.#failure = cause;
-    const error = errors.notReplayed(cause);
+    const error = errors.replayFailedError(cause);
     this.#rejectWaiting(error);
     await this.#store?.close().catch(() => undefined);
     throw error;
   }
 
   #rejectWaiting(error: Error): void {
-    for (const { reject } of this.#waiting.splice(0)) reject(error);
+    for (const { reject } of this.#queuedCalls.splice(0)) reject(error);
   }
 }

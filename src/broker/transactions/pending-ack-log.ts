@@ -1,7 +1,7 @@
 // The per-subscription log of transactional acknowledgements and outcomes, used for non-segment topics.
 import type { MetadataStore } from '../../ports/metadata-store.js';
 import type { AckedEntry, PendingAckOwner } from './pending-ack-store.js';
-import { allDone } from './transaction-ending.js';
+import { settleAllOrThrow } from './transaction-ending.js';
 import { subscriptionKey } from './txn-paths.js';
 import { decodeRecord, encodeRecord } from './txn-records.js';
 
@@ -58,7 +58,7 @@ class MetadataPendingAckLog implements PendingAckLog {
   async forget(transaction: string): Promise<void> {
     const found = await this.#store.scanIndex({ index: INDEXES.byTransaction, key: this.#keyOf(transaction) });
     // Delete the mark last, so that a partly deleted transaction does not look open.
-    await allDone(found.map(({ path }) => this.#store.delete(path)));
+    await settleAllOrThrow(found.map(({ path }) => this.#store.delete(path)));
   }
 
   async close(): Promise<void> {

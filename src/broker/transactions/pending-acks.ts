@@ -7,7 +7,7 @@ import type { MessagePosition } from '../log/entry.js';
 import {
   ackedEntry,
   cumulativeAckedEntry,
-  entryParts,
+  groupByEntry,
   normalizePosition,
   partOf,
   cumulativePositionOf,
@@ -16,7 +16,7 @@ import * as errors from './pending-ack-errors.js';
 import { PendingAckGate, type PendingAcksState } from './pending-ack-gate.js';
 import type { PendingAckStore, PendingAckStoreProvider, PendingAckTarget } from './pending-ack-store.js';
 import type { EntryPart } from '../dispatch/pending-positions.js';
-import { PendingState, type CursorView, type PendingOfTransaction } from './pending-state.js';
+import { PendingState, type CursorView, type TransactionPendingAcks } from './pending-state.js';
 import { isEnded } from './transaction-errors.js';
 import { TransactionSequencer } from './transaction-sequencer.js';
 
@@ -41,7 +41,7 @@ export interface PendingAckSubscription extends CursorView {
   redeliver(positions: readonly number[]): void;
 }
 
-interface RecordSteps {
+interface AckRecordingSteps {
   /** @throws TransportError TRANSACTION_CONFLICT, without changing any state. */
   readonly reserve: () => void;
   readonly append: () => Promise<void>;
@@ -59,22 +59,22 @@ const RECONCILE_INTERVAL_MS = 1_000;
 export class PendingAcks {
   readonly #subscription: PendingAckSubscription;
   readonly #clock: Clock;
-  readonly #pending: PendingState;
+  readonly #pendingState: PendingState;
   readonly #gate: PendingAckGate;
   readonly #sequencer = new TransactionSequencer();
   /** All acks of each transaction. Includes messages since acked outside it, as that write may have failed (T-14). */
-  readonly #recorded = new Map<string, EntryPart[]>();
+  readonly #acksByTransaction = new Map<string, EntryPart[]>();
   /** Acks that were applied to the cursor in memory but are not yet confirmed as stored. */
-  readonly #unstored = new Map<string, PendingOfTransaction>();
+  readonly #unpersistedAcks = new Map<string, TransactionPendingAcks>();
   #reconciledAtMs = -Infinity;
 
   constructor(subscription: PendingAckSubscription, provider: PendingAckStoreProvider, clock: Clock) {
     this.#subscription = subscription;
     this.#clock = clock;
-    this.#pending = new PendingState(subscription);
+    this.#pendingState = new PendingState(subscription);
     this.#gate = new PendingAckGate({
       open: () => provider.open({ topic: subscription.topic, subscription: subscription.subscription }),
-      replay: (store) => store.replay(this.#target()),
+      replay: (store) => store.replay(this.#replayTarget()),
     });
   }
 
@@ -84,7 +84,7 @@ export class PendingAcks {
 
   /** Keys of the transactions with pending acks, so that the caller can look up their outcomes. */
   get transactions(): readonly string[] {
-    return [...new Set([...this.#pending.transactions, ...this.#unstored.keys()])];
+    return [...new Set([...this.#pendingState.transactions, ...this.#unpersistedAcks.keys()])];
   }
 
   /**
@@ -97,12 +97,12 @@ export class PendingAcks {
 
   /** Whether dispatchers must skip the whole entry (T-15). Only `redeliver` makes it available again. */
   withholds(position: number): boolean {
-    return this.#pending.withholds(position);
+    return this.#pendingState.withholds(position);
   }
 
   /** The dispatchable messages of a batch, or undefined for all. Dispatchers use this instead of the cursor's set. */
   unackedOf(position: number): AckSet | undefined {
-    return this.#pending.unackedOf(position);
+    return this.#pendingState.unackedOf(position);
   }
 
   /**
@@ -114,20 +114,20 @@ export class PendingAcks {
    * `closed`.
    */
   acknowledge(transaction: string, places: readonly MessagePosition[]): Promise<void> {
-    return this.#gate.pass(async (store) => {
-      const parts = entryParts(places, this.#subscription);
+    return this.#gate.runWhenReady(async (store) => {
+      const parts = groupByEntry(places, this.#subscription);
       const entries = parts.map((part) => ackedEntry(part, this.#subscription));
       await this.#record(transaction, store, {
-        reserve: () => this.#pending.reserve(transaction, parts),
+        reserve: () => this.#pendingState.reserve(transaction, parts),
         append: () => store.appendIndividual(transaction, entries),
         recorded: () => {
           for (const part of parts) this.#subscription.removeFromConsumer(part);
         },
         confirm: () => {
-          this.#pending.confirm(transaction, parts);
+          this.#pendingState.confirm(transaction, parts);
           this.#addPending(transaction, parts);
         },
-        release: () => this.#pending.release(parts),
+        release: () => this.#pendingState.release(parts),
       });
     });
   }
@@ -137,7 +137,7 @@ export class PendingAcks {
    * @throws TransportError as for `acknowledge`; NOT_ALLOWED unless `places` has exactly one element.
    */
   acknowledgeUpTo(transaction: string, places: readonly MessagePosition[]): Promise<void> {
-    return this.#gate.pass(async (store) => {
+    return this.#gate.runWhenReady(async (store) => {
       const { topic, subscription } = this.#subscription;
       const [only, ...more] = places;
       if (only === undefined || more.length > 0)
@@ -145,17 +145,17 @@ export class PendingAcks {
       const place = normalizePosition(only, this.#subscription);
       const entry = cumulativeAckedEntry(place, this.#subscription);
       await this.#record(transaction, store, {
-        reserve: () => this.#pending.reserveUpTo(transaction, place),
+        reserve: () => this.#pendingState.reserveUpTo(transaction, place),
         append: () => store.appendCumulative(transaction, entry),
-        confirm: () => this.#pending.confirmUpTo(transaction, place),
-        release: () => this.#pending.releaseUpTo(transaction),
+        confirm: () => this.#pendingState.confirmUpTo(transaction, place),
+        release: () => this.#pendingState.releaseUpTo(transaction),
       });
     });
   }
 
   /** Applies the coordinator's commit. Succeeds for an unknown transaction (T-16). Must be retried if it rejects. */
   commit(transaction: string): Promise<void> {
-    return this.#gate.pass(async (store) => {
+    return this.#gate.runWhenReady(async (store) => {
       await this.#sequencer.end(transaction, () =>
         this.#commit(transaction, () => store.appendCommitMark(transaction)),
       );
@@ -165,20 +165,20 @@ export class PendingAcks {
 
   /** Like `commit`, but releases the messages (T-17). Aborting a cumulative ack does not trigger redelivery. */
   abort(transaction: string): Promise<void> {
-    return this.#gate.pass(async (store) => {
+    return this.#gate.runWhenReady(async (store) => {
       await this.#sequencer.end(transaction, () => this.#abort(transaction, () => store.appendAbortMark(transaction)));
       await store.applied(transaction);
     });
   }
 
   /** Notes a non-transactional ack. @param batchIndex -1 for the whole entry. */
-  acknowledged(position: number, batchIndex: number): void {
-    this.#pending.acknowledged(position, batchIndex);
+  onNonTransactionalAck(position: number, batchIndex: number): void {
+    this.#pendingState.onNonTransactionalAck(position, batchIndex);
   }
 
   /** Notes a non-transactional ack of the inclusive range. */
-  acknowledgedRange(from: number, to: number): void {
-    this.#pending.acknowledgedRange(from, to);
+  onNonTransactionalAckRange(from: number, to: number): void {
+    this.#pendingState.onNonTransactionalAckRange(from, to);
   }
 
   /** Called on subscription activity. Periodically checks for ended transactions whose events were lost. */
@@ -192,8 +192,8 @@ export class PendingAcks {
 
   /** Removes the records of a deleted subscription and closes. If it rejects, some records may remain. */
   async remove(): Promise<void> {
-    await this.#gate.pass(async (store) => {
-      await this.#sequencer.allRecorded();
+    await this.#gate.runWhenReady(async (store) => {
+      await this.#sequencer.whenWritesSettled();
       await store.removeAll();
     });
     await this.close();
@@ -201,10 +201,10 @@ export class PendingAcks {
 
   /** Waits for writes in progress. Idempotent. */
   close(): Promise<void> {
-    return this.#gate.close(() => this.#sequencer.allRecorded());
+    return this.#gate.close(() => this.#sequencer.whenWritesSettled());
   }
 
-  async #record(transaction: string, store: PendingAckStore, steps: RecordSteps): Promise<void> {
+  async #record(transaction: string, store: PendingAckStore, steps: AckRecordingSteps): Promise<void> {
     try {
       await this.#recordOnce(transaction, steps);
     } catch (error) {
@@ -216,8 +216,8 @@ export class PendingAcks {
     }
   }
 
-  async #recordOnce(transaction: string, steps: RecordSteps): Promise<void> {
-    if (this.#sequencer.isEnding(transaction) || this.#unstored.has(transaction))
+  async #recordOnce(transaction: string, steps: AckRecordingSteps): Promise<void> {
+    if (this.#sequencer.isEnding(transaction) || this.#unpersistedAcks.has(transaction))
       throw errors.transactionEnding(transaction);
     // Reserve before recording, so that a conflicting ack leaves no record (T-13).
     steps.reserve();
@@ -225,51 +225,51 @@ export class PendingAcks {
   }
 
   async #commit(transaction: string, mark: () => Promise<void>): Promise<void> {
-    const unstored = this.#unstored.get(transaction);
+    const unstored = this.#unpersistedAcks.get(transaction);
     if (unstored === undefined) {
-      if (!this.#pending.has(transaction) && !this.#recorded.has(transaction)) return;
+      if (!this.#pendingState.has(transaction) && !this.#acksByTransaction.has(transaction)) return;
       await mark();
     }
     const { parts, cumulative } = unstored ?? this.#removePending(transaction);
-    this.#unstored.set(transaction, { parts, cumulative });
+    this.#unpersistedAcks.set(transaction, { parts, cumulative });
     const stored = parts.flatMap((part) => positionsOf(part)).map((place) => this.#subscription.acknowledge(place));
     if (cumulative !== undefined) stored.push(this.#subscription.acknowledgeUpTo(cumulative));
     await Promise.all(stored.filter((one) => one !== undefined));
-    this.#unstored.delete(transaction);
+    this.#unpersistedAcks.delete(transaction);
   }
 
   #addPending(transaction: string, parts: readonly EntryPart[]): void {
-    const known = this.#recorded.get(transaction);
-    if (known === undefined) this.#recorded.set(transaction, [...parts]);
+    const known = this.#acksByTransaction.get(transaction);
+    if (known === undefined) this.#acksByTransaction.set(transaction, [...parts]);
     else known.push(...parts);
   }
 
-  #removePending(transaction: string): PendingOfTransaction {
-    const { cumulative } = this.#pending.take(transaction);
-    const parts = this.#recorded.get(transaction) ?? [];
-    this.#recorded.delete(transaction);
+  #removePending(transaction: string): TransactionPendingAcks {
+    const { cumulative } = this.#pendingState.take(transaction);
+    const parts = this.#acksByTransaction.get(transaction) ?? [];
+    this.#acksByTransaction.delete(transaction);
     return { parts, cumulative };
   }
 
   async #abort(transaction: string, mark: () => Promise<void>): Promise<void> {
-    this.#recorded.delete(transaction);
-    if (!this.#pending.has(transaction)) return;
+    this.#acksByTransaction.delete(transaction);
+    if (!this.#pendingState.has(transaction)) return;
     await mark();
-    const { parts } = this.#pending.take(transaction);
+    const { parts } = this.#pendingState.take(transaction);
     this.#subscription.redeliver(parts.map(({ position }) => position));
   }
 
-  #target(): PendingAckTarget {
+  #replayTarget(): PendingAckTarget {
     const unmarked = (): Promise<void> => Promise.resolve();
     return {
       individual: (transaction, entries) => {
         const parts = entries.map((entry) => partOf(entry, this.#subscription)).filter((part) => part !== undefined);
-        this.#pending.restore(transaction, parts);
+        this.#pendingState.restore(transaction, parts);
         this.#addPending(transaction, parts);
       },
       cumulative: (transaction, entry) => {
         const place = cumulativePositionOf(entry, this.#subscription);
-        if (place !== undefined) this.#pending.restoreUpTo(transaction, place);
+        if (place !== undefined) this.#pendingState.restoreUpTo(transaction, place);
       },
       committed: (transaction) => this.#sequencer.end(transaction, () => this.#commit(transaction, unmarked)),
       aborted: (transaction) => this.#sequencer.end(transaction, () => this.#abort(transaction, unmarked)),
@@ -277,7 +277,7 @@ export class PendingAcks {
   }
 }
 
-async function recordReserved({ append, recorded, confirm, release }: RecordSteps): Promise<void> {
+async function recordReserved({ append, recorded, confirm, release }: AckRecordingSteps): Promise<void> {
   try {
     await append();
   } catch (error) {

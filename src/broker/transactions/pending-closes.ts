@@ -2,15 +2,15 @@
 
 export class PendingCloses {
   readonly #pending = new Map<string, Promise<void>>();
-  readonly #report: (error: unknown) => void;
+  readonly #onError: (error: unknown) => void;
 
   /** @param report Called when a cleanup fails. */
   constructor(report: (error: unknown) => void) {
-    this.#report = report;
+    this.#onError = report;
   }
 
   add(name: string, end: Promise<void>): void {
-    const settled = Promise.all([this.#pending.get(name), end]).then(() => undefined, this.#report);
+    const settled = Promise.all([this.#pending.get(name), end]).then(() => undefined, this.#onError);
     this.#pending.set(name, settled);
     void settled.then(() => {
       if (this.#pending.get(name) === settled) this.#pending.delete(name);

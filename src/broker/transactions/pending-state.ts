@@ -20,48 +20,49 @@ export interface CursorView {
 interface CumulativeAck {
   readonly transaction: string;
   /** Undefined until a cumulative ack is recorded. */
-  pending: MessagePosition | undefined;
+  pendingPosition: MessagePosition | undefined;
   /** The furthest position that is recorded or being recorded. */
-  reserved: MessagePosition;
+  reservedPosition: MessagePosition;
   /** The number of writes in progress. */
-  recording: number;
+  writesInProgress: number;
 }
 
 /** One transaction's pending acks on this subscription. */
-export interface PendingOfTransaction {
+export interface TransactionPendingAcks {
   readonly parts: readonly EntryPart[];
   readonly cumulative: MessagePosition | undefined;
 }
 
 export class PendingState {
-  readonly #view: CursorView;
-  readonly #pending = new PendingPositions();
-  readonly #reserved = new PendingPositions();
-  #cumulative: CumulativeAck | undefined;
+  readonly #cursorView: CursorView;
+  readonly #pendingPositions = new PendingPositions();
+  readonly #reservedPositions = new PendingPositions();
+  #cumulativeAck: CumulativeAck | undefined;
 
-  constructor(view: CursorView) {
-    this.#view = view;
+  constructor(cursorView: CursorView) {
+    this.#cursorView = cursorView;
   }
 
   /** Keys of the transactions with pending acks. */
   get transactions(): readonly string[] {
-    const all = new Set(this.#pending.transactions);
-    if (this.#cumulative?.pending !== undefined) all.add(this.#cumulative.transaction);
+    const all = new Set(this.#pendingPositions.transactions);
+    if (this.#cumulativeAck?.pendingPosition !== undefined) all.add(this.#cumulativeAck.transaction);
     return [...all];
   }
 
   has(transaction: string): boolean {
-    const cumulative = this.#cumulative;
+    const cumulative = this.#cumulativeAck;
     return (
-      this.#pending.has(transaction) || (cumulative?.transaction === transaction && cumulative.pending !== undefined)
+      this.#pendingPositions.has(transaction) ||
+      (cumulative?.transaction === transaction && cumulative.pendingPosition !== undefined)
     );
   }
 
   /** Whether pending acks leave the entry with no message to dispatch. */
   withholds(position: number): boolean {
     if (!this.#hasAnyAck(position)) return false;
-    const { cursor } = this.#view;
-    const batchSize = this.#view.batchSizeAt(position);
+    const { cursor } = this.#cursorView;
+    const batchSize = this.#cursorView.batchSizeAt(position);
     const unacked = cursor.unackedOf(position);
     // A non-batched entry is always pending as a whole.
     for (let index = 0; index < batchSize; index++)
@@ -71,9 +72,9 @@ export class PendingState {
 
   /** The messages of the batch that may be sent; undefined for all. */
   unackedOf(position: number): AckSet | undefined {
-    const unacked = this.#view.cursor.unackedOf(position);
+    const unacked = this.#cursorView.cursor.unackedOf(position);
     if (!this.#hasAnyAck(position)) return unacked;
-    const batchSize = this.#view.batchSizeAt(position);
+    const batchSize = this.#cursorView.batchSizeAt(position);
     const sendable = new AckSet(batchSize);
     for (let index = 0; index < batchSize; index++)
       if (unacked?.has(index) === false || this.#isPendingAt(position, index)) sendable.clear(index);
@@ -82,111 +83,118 @@ export class PendingState {
 
   /** Reserves all parts atomically (T-11). @throws TransportError TRANSACTION_CONFLICT on the first conflict (T-10). */
   reserve(transaction: string, parts: readonly EntryPart[]): void {
-    for (const part of parts) this.#check(transaction, part);
-    for (const part of parts) this.#reserved.add(transaction, part);
+    for (const part of parts) this.#checkConflict(transaction, part);
+    for (const part of parts) this.#reservedPositions.add(transaction, part);
   }
 
   /** Marks the parts as pending, except those acknowledged outside the transaction in the meantime (T-14). */
   confirm(transaction: string, parts: readonly EntryPart[]): void {
     this.release(parts);
     for (const part of parts) {
-      const left = this.#unacked(part);
-      if (left !== undefined) this.#pending.add(transaction, left);
+      const left = this.#unackedSubset(part);
+      if (left !== undefined) this.#pendingPositions.add(transaction, left);
     }
   }
 
   /** Cancels the reservation of these parts. */
   release(parts: readonly EntryPart[]): void {
-    for (const part of parts) this.#reserved.remove(part);
+    for (const part of parts) this.#reservedPositions.remove(part);
   }
 
   /** @throws TransportError TRANSACTION_CONFLICT (T-12). */
   reserveUpTo(transaction: string, place: MessagePosition): void {
-    this.#checkUpTo(transaction, place);
-    const current = this.#cumulative;
+    this.#checkCumulativeConflict(transaction, place);
+    const current = this.#cumulativeAck;
     if (current === undefined) {
-      this.#cumulative = { transaction, pending: undefined, reserved: place, recording: 1 };
+      this.#cumulativeAck = { transaction, pendingPosition: undefined, reservedPosition: place, writesInProgress: 1 };
     } else {
-      current.reserved = place;
-      current.recording += 1;
+      current.reservedPosition = place;
+      current.writesInProgress += 1;
     }
   }
 
   confirmUpTo(transaction: string, place: MessagePosition): void {
-    const current = this.#cumulative;
+    const current = this.#cumulativeAck;
     if (current?.transaction !== transaction) return;
-    current.recording -= 1;
-    if (current.pending === undefined || isAfter(place, current.pending)) current.pending = place;
+    current.writesInProgress -= 1;
+    if (current.pendingPosition === undefined || isAfter(place, current.pendingPosition))
+      current.pendingPosition = place;
   }
 
   releaseUpTo(transaction: string): void {
-    const current = this.#cumulative;
+    const current = this.#cumulativeAck;
     if (current?.transaction !== transaction) return;
-    current.recording -= 1;
-    if (current.recording > 0) return;
-    if (current.pending === undefined) this.#cumulative = undefined;
-    else current.reserved = current.pending;
+    current.writesInProgress -= 1;
+    if (current.writesInProgress > 0) return;
+    if (current.pendingPosition === undefined) this.#cumulativeAck = undefined;
+    else current.reservedPosition = current.pendingPosition;
   }
 
   /** Restores recorded acks. Skips conflicting acks, which were never confirmed to a client (T-13). */
   restore(transaction: string, parts: readonly EntryPart[]): void {
     for (const part of parts) {
-      const left = this.#unacked(part);
-      if (left !== undefined && !this.#pending.overlaps(left)) this.#pending.add(transaction, left);
+      const left = this.#unackedSubset(part);
+      if (left !== undefined && !this.#pendingPositions.overlaps(left)) this.#pendingPositions.add(transaction, left);
     }
   }
 
   restoreUpTo(transaction: string, place: MessagePosition): void {
-    const current = this.#cumulative;
-    if (place.position <= this.#view.cursor.markDelete) return;
-    if (current === undefined) this.#cumulative = { transaction, pending: place, reserved: place, recording: 0 };
-    else if (current.transaction === transaction && (!current.pending || isAfter(place, current.pending)))
-      current.pending = current.reserved = place;
+    const current = this.#cumulativeAck;
+    if (place.position <= this.#cursorView.cursor.markDelete) return;
+    if (current === undefined)
+      this.#cumulativeAck = { transaction, pendingPosition: place, reservedPosition: place, writesInProgress: 0 };
+    else if (
+      current.transaction === transaction &&
+      (!current.pendingPosition || isAfter(place, current.pendingPosition))
+    )
+      current.pendingPosition = current.reservedPosition = place;
   }
 
   /** Removes a pending ack after a non-transactional ack (T-14). @param batchIndex -1 for the whole entry. */
-  acknowledged(position: number, batchIndex: number): void {
-    if (this.#pending.size === 0) return;
-    const isWhole = batchIndex < 0 || this.#view.cursor.isAcked(position);
-    this.#pending.remove({ position, indexes: isWhole ? undefined : [batchIndex] });
+  onNonTransactionalAck(position: number, batchIndex: number): void {
+    if (this.#pendingPositions.size === 0) return;
+    const isWhole = batchIndex < 0 || this.#cursorView.cursor.isAcked(position);
+    this.#pendingPositions.remove({ position, indexes: isWhole ? undefined : [batchIndex] });
   }
 
-  /** Like `acknowledged`, for an inclusive range. */
-  acknowledgedRange(from: number, to: number): void {
-    this.#pending.removeRange(from, to);
+  /** Like `onNonTransactionalAck`, for an inclusive range. */
+  onNonTransactionalAckRange(from: number, to: number): void {
+    this.#pendingPositions.removeRange(from, to);
   }
 
   /** Removes and returns the transaction's pending acks. The transaction must have no reservations. */
-  take(transaction: string): PendingOfTransaction {
-    const cumulative = this.#cumulative?.transaction === transaction ? this.#cumulative.pending : undefined;
-    if (cumulative !== undefined) this.#cumulative = undefined;
-    return { parts: this.#pending.take(transaction), cumulative };
+  take(transaction: string): TransactionPendingAcks {
+    const cumulative =
+      this.#cumulativeAck?.transaction === transaction ? this.#cumulativeAck.pendingPosition : undefined;
+    if (cumulative !== undefined) this.#cumulativeAck = undefined;
+    return { parts: this.#pendingPositions.take(transaction), cumulative };
   }
 
-  #check(transaction: string, part: EntryPart): void {
-    const { topic, subscription, cursor } = this.#view;
+  #checkConflict(transaction: string, part: EntryPart): void {
+    const { topic, subscription, cursor } = this.#cursorView;
     const subject = { topic, subscription, transaction };
     const unacked = cursor.unackedOf(part.position);
     const isAcked = cursor.isAcked(part.position) || part.indexes?.some((index) => unacked?.has(index) === false);
-    if (isAcked === true) throw errors.alreadyAcknowledged(subject, this.#view.idOf(part.position));
-    if (this.#pending.overlaps(part) || this.#reserved.overlaps(part))
-      throw errors.alreadyPending(subject, this.#view.idOf(part.position), part.indexes !== undefined);
+    if (isAcked === true) throw errors.alreadyAcknowledged(subject, this.#cursorView.idOf(part.position));
+    if (this.#pendingPositions.overlaps(part) || this.#reservedPositions.overlaps(part))
+      throw errors.alreadyPending(subject, this.#cursorView.idOf(part.position), part.indexes !== undefined);
   }
 
-  #checkUpTo(transaction: string, place: MessagePosition): void {
-    const { topic, subscription, cursor } = this.#view;
+  #checkCumulativeConflict(transaction: string, place: MessagePosition): void {
+    const { topic, subscription, cursor } = this.#cursorView;
     const subject = { topic, subscription, transaction };
-    const id = this.#view.idOf(place.position);
+    const id = this.#cursorView.idOf(place.position);
     if (place.position <= cursor.markDelete)
-      throw errors.behindMarkDelete(subject, id, this.#view.idOf(cursor.markDelete));
-    const current = this.#cumulative;
-    if (current === undefined || (current.transaction === transaction && isAfter(place, current.reserved))) return;
-    throw errors.behindCumulative(subject, id, this.#view.idOf(current.reserved.position));
+      throw errors.behindMarkDeleteError(subject, id, this.#cursorView.idOf(cursor.markDelete));
+    const current = this.#cumulativeAck;
+    if (current === undefined || (current.transaction === transaction && isAfter(place, current.reservedPosition)))
+      return;
+    throw errors.behindCumulativeAckError(subject, id, this.#cursorView.idOf(current.reservedPosition.position));
   }
 
   /** Returns the subset of `part` that the cursor has not acknowledged, or undefined if it is empty. */
-  #unacked(part: EntryPart): EntryPart | undefined {
-    const { cursor } = this.#view;
+  #unackedSubset(part: EntryPart): EntryPart | undefined {
+    const { cursor } = this.#cursorView;
     if (cursor.isAcked(part.position)) return undefined;
     const unacked = cursor.unackedOf(part.position);
     if (part.indexes === undefined || unacked === undefined) return part;
@@ -195,15 +203,15 @@ export class PendingState {
   }
 
   #hasAnyAck(position: number): boolean {
-    const upTo = this.#cumulative?.pending;
+    const upTo = this.#cumulativeAck?.pendingPosition;
     if (upTo !== undefined && position <= upTo.position) return true;
-    return this.#pending.size > 0 && this.#pending.pendingAt(position) !== undefined;
+    return this.#pendingPositions.size > 0 && this.#pendingPositions.pendingAt(position) !== undefined;
   }
 
   #isPendingAt(position: number, batchIndex: number): boolean {
-    const upTo = this.#cumulative?.pending;
+    const upTo = this.#cumulativeAck?.pendingPosition;
     if (upTo !== undefined && !isAfter({ position, batchIndex }, upTo)) return true;
-    const pending = this.#pending.pendingAt(position);
+    const pending = this.#pendingPositions.pendingAt(position);
     return pending === 'whole' || pending?.has(batchIndex) === true;
   }
 }

@@ -12,9 +12,9 @@ export class RegisteredPendingAckStore implements PendingAckStore {
   readonly #inner: PendingAckStore;
   readonly #records: TxnMetadataStore;
   readonly #owner: PendingAckOwner;
-  readonly #open: OpenTransactions;
+  readonly #openTransactions: OpenTransactions;
   /** Paths of operations, by transaction. */
-  readonly #registered = new Map<string, Promise<string>>();
+  readonly #opPathByTransaction = new Map<string, Promise<string>>();
   #target: PendingAckTarget | undefined;
   #watch: SequenceWatch | undefined;
 
@@ -28,7 +28,11 @@ export class RegisteredPendingAckStore implements PendingAckStore {
     this.#inner = inner;
     this.#records = records;
     this.#owner = owner;
-    this.#open = new OpenTransactions({ records, apply: (...end) => this.#apply(...end), report });
+    this.#openTransactions = new OpenTransactions({
+      records,
+      applyOutcome: (...end) => this.#applyOutcome(...end),
+      onError: report,
+    });
   }
 
   /** Applies ended transactions before dispatch starts (T-41), so that released messages are delivered in order. */
@@ -38,17 +42,17 @@ export class RegisteredPendingAckStore implements PendingAckStore {
     this.#watch = await this.#records.watchSubscription(topic, subscription, () => void this.reconcile());
     try {
       for (const { transaction, path } of await this.#records.acksOf(topic, subscription)) {
-        this.#open.add(transaction);
-        this.#registered.set(transaction, Promise.resolve(path));
+        this.#openTransactions.add(transaction);
+        this.#opPathByTransaction.set(transaction, Promise.resolve(path));
       }
       await this.#inner.replay(target);
     } catch (error) {
       this.#watch.close();
       throw error;
     }
-    if (this.#open.isClosed) this.#watch.close();
-    this.#open.recovered();
-    await this.#open.reconcile();
+    if (this.#openTransactions.isClosed) this.#watch.close();
+    this.#openTransactions.markRecovered();
+    await this.#openTransactions.reconcile();
   }
 
   async appendIndividual(transaction: string, entries: readonly AckedEntry[]): Promise<void> {
@@ -72,22 +76,22 @@ export class RegisteredPendingAckStore implements PendingAckStore {
   async applied(transaction: string): Promise<void> {
     await this.#inner.applied(transaction);
     await this.#deleteOps(transaction);
-    this.#open.delete(transaction);
+    this.#openTransactions.delete(transaction);
   }
 
   reconcile(): Promise<void> {
-    return this.#open.reconcile();
+    return this.#openTransactions.reconcile();
   }
 
   async removeAll(): Promise<void> {
-    this.#open.clear();
+    this.#openTransactions.clear();
     await this.#inner.removeAll();
     await deleteAckOps(this.#records, this.#owner);
   }
 
   async close(): Promise<void> {
     this.#watch?.close();
-    await this.#open.close();
+    await this.#openTransactions.close();
     await this.#inner.close();
   }
 
@@ -97,28 +101,28 @@ export class RegisteredPendingAckStore implements PendingAckStore {
    */
   async #register(transaction: string): Promise<void> {
     // Track the transaction first, because an ack that fails here stays pending until the transaction ends.
-    this.#open.add(transaction);
-    await this.#open.checkOpen(transaction);
-    const known = this.#registered.get(transaction);
+    this.#openTransactions.add(transaction);
+    await this.#openTransactions.checkOpen(transaction);
+    const known = this.#opPathByTransaction.get(transaction);
     if (known !== undefined) return void (await known);
     const { topic: segment, subscription } = this.#owner;
     const op = { kind: 'ACK', segment, subscription, ledgerId: 0, entryId: 0, cumulative: null, batch: null } as const;
     const path = this.#records.appendOp(transaction, op);
-    this.#registered.set(transaction, path);
+    this.#opPathByTransaction.set(transaction, path);
     try {
       await path;
     } catch (error) {
-      this.#registered.delete(transaction);
+      this.#opPathByTransaction.delete(transaction);
       throw error;
     }
     // If the transaction ended during registration, this subscription was not notified.
-    void this.#open.reconcile();
+    void this.#openTransactions.reconcile();
   }
 
   /** Writes the mark first, so that later acks do not appear to conflict with this transaction after a restart. */
-  async #apply(transaction: string, state: FinalState): Promise<void> {
+  async #applyOutcome(transaction: string, state: FinalState): Promise<void> {
     // An unregistered transaction has no records, and a mark written now would never be cleaned up.
-    const isRegistered = this.#registered.has(transaction);
+    const isRegistered = this.#opPathByTransaction.has(transaction);
     if (state === 'COMMITTED') {
       if (isRegistered) await this.#inner.appendCommitMark(transaction);
       await this.#target?.committed(transaction);
@@ -132,6 +136,6 @@ export class RegisteredPendingAckStore implements PendingAckStore {
 
   async #deleteOps(transaction: string): Promise<void> {
     await deleteAckOps(this.#records, this.#owner, transaction);
-    this.#registered.delete(transaction);
+    this.#opPathByTransaction.delete(transaction);
   }
 }

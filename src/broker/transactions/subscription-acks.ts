@@ -10,7 +10,7 @@ export interface AckedTopic {
   readonly clock: Clock;
 }
 
-export interface SubscriptionSteps extends Pick<
+export interface SubscriptionHooks extends Pick<
   PendingAckSubscription,
   'subscription' | 'cursor' | 'removeFromConsumer' | 'acknowledge' | 'acknowledgeUpTo' | 'redeliver'
 > {
@@ -24,29 +24,29 @@ export class SubscriptionAcks {
   /** Replaced by `reopen`. */
   current: PendingAcks;
   readonly #subscription: PendingAckSubscription;
-  readonly #steps: SubscriptionSteps;
+  readonly #hooks: SubscriptionHooks;
   readonly #provider: PendingAckStoreProvider;
   readonly #clock: Clock;
   /** Ensures that a subscription has only one open store at a time. */
   #closing: Promise<void> = Promise.resolve();
 
-  constructor(topic: AckedTopic, steps: SubscriptionSteps, provider: PendingAckStoreProvider) {
+  constructor(topic: AckedTopic, hooks: SubscriptionHooks, provider: PendingAckStoreProvider) {
     const { log } = topic;
     this.#subscription = {
-      ...steps,
+      ...hooks,
       topic: topic.name,
       batchSizeAt: (position) => log.entryAt(position)?.batchSize ?? 0,
       idOf: (position) => log.entryIdAt(position) ?? { ledgerId: -1, entryId: -1 },
       positionOf: (ledgerId, entryId) => log.positionOf(ledgerId, entryId),
     };
-    this.#steps = steps;
+    this.#hooks = hooks;
     this.#provider = provider;
     this.#clock = topic.clock;
     this.current = this.#open();
   }
 
   /** Called when a consumer connects. Retries a failed recovery. */
-  connecting(): void {
+  onConsumerConnecting(): void {
     if (this.current.state === 'error') this.reopen();
     else this.current.reconcileIfDue();
   }
@@ -85,9 +85,9 @@ export class SubscriptionAcks {
     };
     const acks = new PendingAcks(this.#subscription, { open }, this.#clock);
     void acks.open().then(
-      () => this.#steps.ready(),
+      () => this.#hooks.ready(),
       () => {
-        if (acks === this.current && acks.state === 'error') this.#steps.failed();
+        if (acks === this.current && acks.state === 'error') this.#hooks.failed();
       },
     );
     return acks;

@@ -9,7 +9,7 @@ export interface Sweep {
   readonly run: () => Promise<void>;
 }
 
-export interface SweepTimerParts {
+export interface SweepTimerDependencies {
   readonly clock: Clock;
   readonly sweeps: readonly Sweep[];
   /** Whether a later sweep may have work to do. */
@@ -26,80 +26,80 @@ interface DueSweep extends Sweep {
 }
 
 export class SweepTimer {
-  readonly #parts: SweepTimerParts;
+  readonly #deps: SweepTimerDependencies;
   readonly #sweeps: readonly DueSweep[];
   #timer: Timer | undefined;
   #timerDueMs = 0;
   #isSweepRequested = false;
   #isClosed = false;
-  #running: Promise<void> | undefined;
+  #runningSweep: Promise<void> | undefined;
 
-  constructor(parts: SweepTimerParts) {
-    this.#parts = parts;
-    this.#sweeps = parts.sweeps.map((sweep) => ({ ...sweep, dueMs: parts.clock.now() + sweep.intervalMs }));
+  constructor(deps: SweepTimerDependencies) {
+    this.#deps = deps;
+    this.#sweeps = deps.sweeps.map((sweep) => ({ ...sweep, dueMs: deps.clock.now() + sweep.intervalMs }));
   }
 
   /** Schedules sweeps because a transaction may be open. */
-  arm(): void {
+  scheduleSweeps(): void {
     this.#isSweepRequested = true;
-    if (this.#timer !== undefined || this.#running !== undefined) return;
-    this.#set(this.#nextDueMs());
+    if (this.#timer !== undefined || this.#runningSweep !== undefined) return;
+    this.#setTimer(this.#nextDueMs());
   }
 
   /** Brings the next check forward when the caller believes that no transaction is open. */
   checkSoon(): void {
-    const soonMs = this.#parts.clock.now() + FINAL_CHECK_DELAY_MS;
+    const soonMs = this.#deps.clock.now() + FINAL_CHECK_DELAY_MS;
     if (this.#timer === undefined || this.#timerDueMs <= soonMs) return;
     this.#timer.cancel();
-    this.#set(soonMs);
+    this.#setTimer(soonMs);
   }
 
   /** Runs all sweeps now, whether due or not. @throws Any error from a sweep. */
   async runAll(): Promise<void> {
     for (const sweep of this.#sweeps) await this.#run(sweep);
-    if (await this.#parts.isNeeded()) this.arm();
+    if (await this.#deps.isNeeded()) this.scheduleSweeps();
   }
 
   /** Stops scheduling and waits for the running sweep. */
   async close(): Promise<void> {
     this.#isClosed = true;
     this.#timer?.cancel();
-    await this.#running;
+    await this.#runningSweep;
   }
 
-  #set(dueMs: number): void {
+  #setTimer(dueMs: number): void {
     if (this.#isClosed) return;
-    const { clock } = this.#parts;
+    const { clock } = this.#deps;
     this.#timerDueMs = dueMs;
     this.#timer = clock.setTimer(Math.max(0, dueMs - clock.now()), () => {
       this.#timer = undefined;
-      this.#running = this.#runDue();
+      this.#runningSweep = this.#runDue();
     });
   }
 
   async #runDue(): Promise<void> {
     this.#isSweepRequested = false;
     try {
-      for (const sweep of this.#sweeps) if (sweep.dueMs <= this.#parts.clock.now()) await this.#run(sweep);
-      // Do not assign the result directly, because `arm` may be called during the await.
-      if (await this.#parts.isNeeded()) this.#isSweepRequested = true;
+      for (const sweep of this.#sweeps) if (sweep.dueMs <= this.#deps.clock.now()) await this.#run(sweep);
+      // Do not assign the result directly, because `scheduleSweeps` may be called during the await.
+      if (await this.#deps.isNeeded()) this.#isSweepRequested = true;
     } catch (error) {
       this.#isSweepRequested = true;
-      if (!this.#isClosed) this.#parts.onFailed(toError(error));
+      if (!this.#isClosed) this.#deps.onFailed(toError(error));
     }
-    this.#running = undefined;
-    if (this.#isSweepRequested) this.#set(this.#nextDueMs());
+    this.#runningSweep = undefined;
+    if (this.#isSweepRequested) this.#setTimer(this.#nextDueMs());
   }
 
   /** A failed sweep is retried at its next interval. */
   async #run(sweep: DueSweep): Promise<void> {
-    sweep.dueMs = this.#parts.clock.now() + sweep.intervalMs;
+    sweep.dueMs = this.#deps.clock.now() + sweep.intervalMs;
     if (!this.#isClosed) await sweep.run();
   }
 
   /** A sweep that became due while no timer was set does not make the timer fire immediately. */
   #nextDueMs(): number {
-    const nowMs = this.#parts.clock.now();
+    const nowMs = this.#deps.clock.now();
     return Math.min(...this.#sweeps.map(({ dueMs, intervalMs }) => (dueMs > nowMs ? dueMs : nowMs + intervalMs)));
   }
 }

@@ -37,14 +37,14 @@ export class TransactionBuffers {
 
 export class TopicTransactions {
   readonly #topic: BufferedTopic;
-  readonly #isVolatile: boolean;
+  readonly #isNonPersistent: boolean;
   readonly #buffers: TransactionBuffers | undefined;
   #buffer: TransactionBuffer | undefined;
 
   /** @param buffers Undefined if transactions are disabled. */
-  constructor(topic: BufferedTopic, isVolatile: boolean, buffers: TransactionBuffers | undefined) {
+  constructor(topic: BufferedTopic, isNonPersistent: boolean, buffers: TransactionBuffers | undefined) {
     this.#topic = topic;
-    this.#isVolatile = isVolatile;
+    this.#isNonPersistent = isNonPersistent;
     this.#buffers = buffers;
   }
 
@@ -64,7 +64,7 @@ export class TopicTransactions {
    */
   async join(transaction: string): Promise<void> {
     const { name } = this.#topic;
-    if (this.#isVolatile) throw notSupported(`transactions are not supported on non-persistent topic "${name}"`);
+    if (this.#isNonPersistent) throw notSupported(`transactions are not supported on non-persistent topic "${name}"`);
     if (this.#buffers === undefined) throw transactionsDisabled();
     this.#buffer ??= this.#buffers.open(this.#topic);
     await this.#buffer.join(transaction);
@@ -97,7 +97,7 @@ export class TopicTransactions {
 
   /** Opens the buffer for a topic that has transactional entries or records. */
   load(before?: TransactionBuffer): void {
-    if (this.#buffers === undefined || this.#isVolatile) return;
+    if (this.#buffers === undefined || this.#isNonPersistent) return;
     if (before !== undefined) this.#buffers.closing(this.#topic.name, before.close());
     this.#buffer = this.#buffers.open(this.#topic, before);
     this.#buffer.start();

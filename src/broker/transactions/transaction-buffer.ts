@@ -38,16 +38,16 @@ export class TransactionBuffer {
   readonly #topic: BufferedTopic;
   readonly #metadata: TxnMetadataStore;
   readonly #records: BufferRecords;
-  readonly #open: OpenTransactions;
-  readonly #report: (error: Error) => void;
+  readonly #openTransactions: OpenTransactions;
+  readonly #onError: (error: Error) => void;
   readonly #sequencer = new TransactionSequencer();
   /** Resolves when the previous buffer has stopped using this topic's entries and records. */
   readonly #previousClosed: Promise<unknown>;
   /** Transactions whose operation is recorded: entries may follow (T-44). */
-  readonly #joined = new Set<string>();
-  readonly #joining = new Map<string, Promise<void>>();
+  readonly #joinedTransactions = new Set<string>();
+  readonly #pendingJoins = new Map<string, Promise<void>>();
   /** The entry positions of each open transaction, ordered by each transaction's first entry. */
-  #entries: Map<string, number[]>;
+  #positionsByTransaction: Map<string, number[]>;
   #watch: SequenceWatch | undefined;
   #opening: Promise<void> | undefined;
   #retryTimer: Timer | undefined;
@@ -64,11 +64,15 @@ export class TransactionBuffer {
     this.#topic = topic;
     this.#metadata = records;
     this.#records = new BufferRecords(topic, records);
-    this.#open = new OpenTransactions({ records, apply: (...end) => this.#apply(...end), report });
-    this.#report = report;
+    this.#openTransactions = new OpenTransactions({
+      records,
+      applyOutcome: (...end) => this.#applyOutcome(...end),
+      onError: report,
+    });
+    this.#onError = report;
     this.#previousClosed = before.catch(() => undefined).then(() => this.#recoverAfter(previous));
-    this.#entries = transactionalEntries(topic.log);
-    this.#hide();
+    this.#positionsByTransaction = transactionalEntries(topic.log);
+    this.#updateMaxReadPosition();
   }
 
   /**
@@ -86,15 +90,15 @@ export class TransactionBuffer {
   /** Retries `open` in the background until it succeeds or the buffer is closed. */
   start(): void {
     this.open().catch((error: unknown) => {
-      if (this.#open.isClosed) return;
-      this.#report(toError(error));
+      if (this.#openTransactions.isClosed) return;
+      this.#onError(toError(error));
       this.#retryTimer = this.#topic.clock.setTimer(RECONCILE_INTERVAL_MS, () => this.start());
     });
   }
 
   /** Whether entries of the transaction may be appended now. */
   hasJoined(transaction: string): boolean {
-    return this.#joined.has(transaction) && !this.#sequencer.isEnding(transaction);
+    return this.#joinedTransactions.has(transaction) && !this.#sequencer.isEnding(transaction);
   }
 
   /**
@@ -104,10 +108,10 @@ export class TransactionBuffer {
    */
   join(transaction: string): Promise<void> {
     if (this.hasJoined(transaction)) return Promise.resolve();
-    const known = this.#joining.get(transaction);
+    const known = this.#pendingJoins.get(transaction);
     if (known !== undefined) return known;
-    const joining = this.#join(transaction).finally(() => this.#joining.delete(transaction));
-    this.#joining.set(transaction, joining);
+    const joining = this.#join(transaction).finally(() => this.#pendingJoins.delete(transaction));
+    this.#pendingJoins.set(transaction, joining);
     return joining;
   }
 
@@ -120,11 +124,11 @@ export class TransactionBuffer {
 
   /** Tracks an entry of a joined transaction. @param stored The entry's write. Applying the outcome waits for it. */
   appended(transaction: string, position: number, stored: Stored): void {
-    const positions = this.#entries.get(transaction);
+    const positions = this.#positionsByTransaction.get(transaction);
     if (positions !== undefined) positions.push(position);
     else {
-      this.#entries.set(transaction, [position]);
-      if (this.#entries.size === 1) this.#hide();
+      this.#positionsByTransaction.set(transaction, [position]);
+      if (this.#positionsByTransaction.size === 1) this.#updateMaxReadPosition();
     }
     if (stored !== undefined) void this.#sequencer.record(transaction, stored).catch(() => undefined);
   }
@@ -132,24 +136,24 @@ export class TransactionBuffer {
   /** Called on topic activity. Periodically checks for ended transactions whose events were lost. */
   reconcileIfDue(): void {
     const nowMs = this.#topic.clock.now();
-    if (this.#open.size === 0 || nowMs - this.#reconciledAtMs < RECONCILE_INTERVAL_MS) return;
+    if (this.#openTransactions.size === 0 || nowMs - this.#reconciledAtMs < RECONCILE_INTERVAL_MS) return;
     this.#reconciledAtMs = nowMs;
-    void this.#open.reconcile();
+    void this.#openTransactions.reconcile();
   }
 
   /** Deletes the records of trimmed entries. */
   trimmed(): void {
-    this.#records.trimmed();
+    this.#records.onTrimmed();
   }
 
   /** Waits for operations in progress. Open transactions stay open. Idempotent. */
   async close(): Promise<void> {
     this.#retryTimer?.cancel();
     this.#watch?.close();
-    await this.#open.close();
+    await this.#openTransactions.close();
     await this.#opening?.catch(() => undefined);
-    await this.#sequencer.allRecorded();
-    await this.#records.written();
+    await this.#sequencer.whenWritesSettled();
+    await this.#records.whenWritten();
   }
 
   /** Closes the buffer of a deleted topic and removes its records. If it rejects, some records may remain. */
@@ -164,19 +168,19 @@ export class TransactionBuffer {
     await this.#previousClosed;
     this.#checkOpen();
     const { name } = this.#topic;
-    this.#watch ??= await this.#metadata.watchSegment(name, () => void this.#open.reconcile());
+    this.#watch ??= await this.#metadata.watchSegment(name, () => void this.#openTransactions.reconcile());
     const { watermark, aborted } = await this.#records.read();
     for (const { transaction } of await this.#metadata.writesTo(name)) {
-      this.#open.add(transaction);
-      this.#joined.add(transaction);
+      this.#openTransactions.add(transaction);
+      this.#joinedTransactions.add(transaction);
     }
     this.#classifyEntries(watermark, aborted);
-    for (const transaction of this.#entries.keys()) this.#open.add(transaction);
-    this.#open.recovered();
-    await this.#open.reconcile();
+    for (const transaction of this.#positionsByTransaction.keys()) this.#openTransactions.add(transaction);
+    this.#openTransactions.markRecovered();
+    await this.#openTransactions.reconcile();
     this.#checkOpen();
     this.#isReady = true;
-    this.#hide();
+    this.#updateMaxReadPosition();
   }
 
   async #recoverAfter(previous: TransactionBuffer | undefined): Promise<void> {
@@ -190,52 +194,52 @@ export class TransactionBuffer {
    * gone, and a transaction without an abort record is committed up to the watermark and unknown beyond it (T-45).
    */
   #classifyEntries(watermark: number, aborted: ReadonlySet<string>): void {
-    for (const [transaction, positions] of this.#entries) {
+    for (const [transaction, positions] of this.#positionsByTransaction) {
       if (aborted.has(transaction)) this.#topic.dropped(positions);
-      else if (this.#joined.has(transaction) || (positions.at(-1) ?? -1) > watermark) continue;
-      this.#entries.delete(transaction);
+      else if (this.#joinedTransactions.has(transaction) || (positions.at(-1) ?? -1) > watermark) continue;
+      this.#positionsByTransaction.delete(transaction);
     }
   }
 
   async #join(transaction: string): Promise<void> {
     await this.open();
     if (this.hasJoined(transaction)) return;
-    await this.#open.checkOpen(transaction);
+    await this.#openTransactions.checkOpen(transaction);
     // Track the transaction before recording the operation, or an end event in between would be lost.
-    this.#open.add(transaction);
-    await this.#records.appendOp(transaction, () => this.#open.checkOpen(transaction));
+    this.#openTransactions.add(transaction);
+    await this.#records.appendOp(transaction, () => this.#openTransactions.checkOpen(transaction));
     this.#checkOpen();
-    this.#joined.add(transaction);
+    this.#joinedTransactions.add(transaction);
   }
 
   /** Applies the outcome for readers, then updates the abort record, watermark and operations, in that order (T-45). */
-  #apply(transaction: string, state: FinalState): Promise<void> {
+  #applyOutcome(transaction: string, state: FinalState): Promise<void> {
     return this.#sequencer.end(transaction, async () => {
       this.#checkOpen();
-      const positions = this.#entries.get(transaction) ?? [];
-      this.#joined.delete(transaction);
-      this.#entries.delete(transaction);
+      const positions = this.#positionsByTransaction.get(transaction) ?? [];
+      this.#joinedTransactions.delete(transaction);
+      this.#positionsByTransaction.delete(transaction);
       if (state === 'ABORTED' && positions.length > 0) this.#topic.dropped(positions);
-      this.#records.ended(transaction, state, positions.at(-1));
-      if (this.#isReady) this.#hide();
-      await this.#records.write(() => this.#firstHidden);
+      this.#records.markEnded(transaction, state, positions.at(-1));
+      if (this.#isReady) this.#updateMaxReadPosition();
+      await this.#records.write(() => this.#firstUncommittedPosition);
     });
   }
 
-  get #firstHidden(): number {
-    const [first] = this.#entries.values();
+  get #firstUncommittedPosition(): number {
+    const [first] = this.#positionsByTransaction.values();
     return first?.[0] ?? Infinity;
   }
 
   /** Blocks dispatch from the first entry of any open transaction onwards (T-46). */
-  #hide(): void {
-    if (this.#open.isClosed) return;
-    this.#topic.log.hideFrom(this.#firstHidden);
+  #updateMaxReadPosition(): void {
+    if (this.#openTransactions.isClosed) return;
+    this.#topic.log.hideFrom(this.#firstUncommittedPosition);
     this.#topic.readable();
   }
 
   #checkOpen(): void {
-    if (this.#open.isClosed) throw bufferClosed();
+    if (this.#openTransactions.isClosed) throw bufferClosed();
   }
 }
 

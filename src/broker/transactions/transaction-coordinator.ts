@@ -20,13 +20,13 @@ import {
 } from './transaction-errors.js';
 import { transactionKey, type TransactionId } from '../../core/message/transaction-id.js';
 import { parseTransactionKey, type FinalState } from './txn-paths.js';
-import { TransactionNumbers } from './transaction-numbers.js';
-import { abortOpen, abortOverdue, collectEnded, type SweepParts } from './transaction-sweeps.js';
+import { TransactionIdAllocator } from './transaction-numbers.js';
+import { abortOpen, abortOverdue, cleanUpEndedTransactions, type SweepDependencies } from './transaction-sweeps.js';
 import type { TxnMetadataStore } from './txn-metadata-store.js';
 
 export type TransactionAction = 'commit' | 'abort';
 
-export interface CoordinatorParts {
+export interface CoordinatorDependencies {
   readonly store: TxnMetadataStore;
   readonly clock: Clock;
   /** The coordinator id, which is part of each transaction id. @default 0 */
@@ -43,7 +43,7 @@ export interface NewTransaction {
   readonly owner?: string | undefined;
 }
 
-const OUTCOMES = new Map<unknown, FinalState>([
+const FINAL_STATE_BY_ACTION = new Map<unknown, FinalState>([
   ['commit', 'COMMITTED'],
   ['abort', 'ABORTED'],
 ]);
@@ -52,27 +52,33 @@ const OUTCOMES = new Map<unknown, FinalState>([
 export class TransactionCoordinator {
   readonly #store: TxnMetadataStore;
   readonly #clock: Clock;
-  readonly #coordinator: number;
+  readonly #coordinatorId: number;
   readonly #options: ResolvedCoordinatorOptions;
-  readonly #numbers: TransactionNumbers;
-  readonly #active: ActiveTransactions;
+  readonly #idAllocator: TransactionIdAllocator;
+  readonly #activeTransactions: ActiveTransactions;
   readonly #timer: SweepTimer;
   readonly #inFlight = new Set<Promise<unknown>>();
   #isClosed = false;
 
   /** @throws ConfigurationError */
-  constructor({ store, clock, coordinator = 0, options = {}, onSweepFailed = () => undefined }: CoordinatorParts) {
+  constructor({
+    store,
+    clock,
+    coordinator = 0,
+    options = {},
+    onSweepFailed = () => undefined,
+  }: CoordinatorDependencies) {
     this.#store = store;
     this.#clock = clock;
-    this.#coordinator = coordinator;
+    this.#coordinatorId = coordinator;
     this.#options = resolveCoordinatorOptions(options);
-    this.#numbers = new TransactionNumbers(store, coordinator);
-    this.#active = new ActiveTransactions(store, coordinator, this.#options.maxActiveTransactions);
+    this.#idAllocator = new TransactionIdAllocator(store, coordinator);
+    this.#activeTransactions = new ActiveTransactions(store, coordinator, this.#options.maxActiveTransactions);
     this.#timer = new SweepTimer({
       clock,
       sweeps: [
         { intervalMs: this.#options.sweepIntervalMs, run: () => this.#abortOverdue() },
-        { intervalMs: this.#options.collectionIntervalMs, run: () => this.#collect() },
+        { intervalMs: this.#options.collectionIntervalMs, run: () => this.#collectGarbage() },
       ],
       isNeeded: async () => (await store.open(1)).length > 0 || (await store.nextWithOps()) !== undefined,
       onFailed: onSweepFailed,
@@ -82,7 +88,7 @@ export class TransactionCoordinator {
   /** Recovers the transactions of earlier coordinators. Otherwise they wait for the sweep after a new transaction. */
   start(): Promise<void> {
     return this.#runTracked(async () => {
-      await this.#active.load();
+      await this.#activeTransactions.load();
       await this.#timer.runAll();
     });
   }
@@ -100,10 +106,12 @@ export class TransactionCoordinator {
       check.durationMs('timeoutMs', timeoutMs, { minMs: 1 });
       check.throwIfAny();
       try {
-        return parseTransactionKey(await this.#active.begin(() => this.#create(Math.ceil(timeoutMs), owner)));
+        return parseTransactionKey(
+          await this.#activeTransactions.begin(() => this.#create(Math.ceil(timeoutMs), owner)),
+        );
       } finally {
         // Arm even after a failure. If only the response was lost, a sweep must abort the transaction.
-        this.#timer.arm();
+        this.#timer.scheduleSweeps();
       }
     });
   }
@@ -118,10 +126,10 @@ export class TransactionCoordinator {
    */
   end(id: TransactionId, action: TransactionAction, client: string | null = null): Promise<void> {
     return this.#runTracked(async () => {
-      const outcome = OUTCOMES.get(action);
+      const outcome = FINAL_STATE_BY_ACTION.get(action);
       if (outcome === undefined) throw unsupportedAction(id, action);
       try {
-        await endTransaction(this.#sweepParts, id, outcome, ({ owner }) => {
+        await endTransaction(this.#sweepDependencies, id, outcome, ({ owner }) => {
           if (owner !== null && owner !== client) throw notTheOwner(id, client);
         });
       } catch (error) {
@@ -134,7 +142,7 @@ export class TransactionCoordinator {
 
   /** Aborts all open transactions, regardless of owner. Call before `start`, and only if their clients are gone. */
   abortOpen(): Promise<void> {
-    return this.#runTracked(() => abortOpen(this.#sweepParts));
+    return this.#runTracked(() => abortOpen(this.#sweepDependencies));
   }
 
   /** Aborts timed-out transactions without waiting for the timer. */
@@ -143,8 +151,8 @@ export class TransactionCoordinator {
   }
 
   /** Resends unapplied outcomes and deletes obsolete records without waiting for the timer. */
-  collect(): Promise<void> {
-    return this.#runTracked(() => this.#collect());
+  collectGarbage(): Promise<void> {
+    return this.#runTracked(() => this.#collectGarbage());
   }
 
   /** Waits for calls in progress. Open transactions and the store stay open. Idempotent. */
@@ -156,7 +164,7 @@ export class TransactionCoordinator {
 
   async #create(timeoutMs: number, owner: string | null): Promise<string> {
     for (;;) {
-      const id = { mostBits: BigInt(this.#coordinator), leastBits: await this.#numbers.next() };
+      const id = { mostBits: BigInt(this.#coordinatorId), leastBits: await this.#idAllocator.next() };
       const transaction = transactionKey(id);
       const createdAtMs = this.#clock.now();
       try {
@@ -176,25 +184,25 @@ export class TransactionCoordinator {
   }
 
   async #abortOverdue(): Promise<void> {
-    await abortOverdue(this.#sweepParts);
-    await this.#active.forgetEnded();
+    await abortOverdue(this.#sweepDependencies);
+    await this.#activeTransactions.forgetEnded();
   }
 
-  #collect(): Promise<void> {
-    return collectEnded(this.#sweepParts, this.#options.retentionMs);
+  #collectGarbage(): Promise<void> {
+    return cleanUpEndedTransactions(this.#sweepDependencies, this.#options.retentionMs);
   }
 
   #forget(id: TransactionId): void {
-    this.#active.ended(transactionKey(id));
-    if (this.#active.isEmpty) this.#timer.checkSoon();
+    this.#activeTransactions.markEnded(transactionKey(id));
+    if (this.#activeTransactions.isEmpty) this.#timer.checkSoon();
   }
 
-  get #sweepParts(): SweepParts {
+  get #sweepDependencies(): SweepDependencies {
     return { store: this.#store, clock: this.#clock, isClosed: () => this.#isClosed };
   }
 
   async #runTracked<T>(work: () => Promise<T>): Promise<T> {
-    if (this.#isClosed) throw coordinatorClosed(this.#coordinator);
+    if (this.#isClosed) throw coordinatorClosed(this.#coordinatorId);
     const working = work();
     this.#inFlight.add(working);
     try {

@@ -7,7 +7,7 @@ import type { StoredHeader, TxnMetadataStore } from './txn-metadata-store.js';
 import type { FinalState } from './txn-paths.js';
 import type { TransactionState, TxnHeader, TxnOp } from './txn-records.js';
 
-export interface EndingParts {
+export interface EndingDependencies {
   readonly store: TxnMetadataStore;
   readonly clock: Clock;
 }
@@ -26,7 +26,7 @@ const ALLOWED_TRANSITIONS: Readonly<Record<TransactionState, readonly FinalState
  * @throws TransportError TRANSACTION_ENDED, or a store error, after which the call can be retried.
  */
 export async function endTransaction(
-  parts: EndingParts,
+  parts: EndingDependencies,
   id: TransactionId,
   to: FinalState,
   check: (header: TxnHeader) => void = () => undefined,
@@ -49,7 +49,7 @@ export async function endTransaction(
 }
 
 /** Returns false if a concurrent call decided first. The header must then be read again. */
-async function tryDecide({ store, clock }: EndingParts, open: StoredHeader, to: FinalState): Promise<boolean> {
+async function tryDecide({ store, clock }: EndingDependencies, open: StoredHeader, to: FinalState): Promise<boolean> {
   try {
     await store.finalizeHeader(open, to, clock.now());
     return true;
@@ -61,7 +61,7 @@ async function tryDecide({ store, clock }: EndingParts, open: StoredHeader, to: 
 
 /** Publishes one event for each segment and each subscription in the transaction (T-36). */
 export async function notifyParticipants(
-  { store, clock }: EndingParts,
+  { store, clock }: EndingDependencies,
   transaction: string,
   decision: FinalState,
 ): Promise<void> {
@@ -70,7 +70,7 @@ export async function notifyParticipants(
   for (const { op } of await store.opsOf(transaction)) {
     participants.set(JSON.stringify([op.segment, op.kind === 'ACK' ? op.subscription : null]), op);
   }
-  await allDone(
+  await settleAllOrThrow(
     [...participants.values()].map((op) =>
       op.kind === 'ACK'
         ? store.publishSubscriptionEvent(op.segment, op.subscription, event, clock.now())
@@ -87,11 +87,11 @@ export async function deleteAckOps(
 ): Promise<void> {
   const ops = await (transaction === undefined ? store.acksOf(topic, subscription) : store.opsOf(transaction));
   const own = ops.filter(({ op }) => op.kind === 'ACK' && op.segment === topic && op.subscription === subscription);
-  await allDone(own.map(({ path }) => store.deleteOp(path)));
+  await settleAllOrThrow(own.map(({ path }) => store.deleteOp(path)));
 }
 
 /** Waits for all promises to settle, then throws the first failure, if any. */
-export async function allDone(work: readonly Promise<unknown>[]): Promise<void> {
+export async function settleAllOrThrow(work: readonly Promise<unknown>[]): Promise<void> {
   const outcomes = await Promise.allSettled(work);
   for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason;
 }

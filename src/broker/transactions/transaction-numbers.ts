@@ -6,39 +6,39 @@ import type { TxnMetadataStore } from './txn-metadata-store.js';
 /** The number of transaction ids reserved per write. */
 const BLOCK_SIZE = 64n;
 
-export class TransactionNumbers {
+export class TransactionIdAllocator {
   readonly #store: TxnMetadataStore;
-  readonly #coordinator: number;
-  #next = 0n;
+  readonly #coordinatorId: number;
+  #nextId = 0n;
   /** The exclusive end of the reserved block. */
-  #end = 0n;
-  #reserving: Promise<void> | undefined;
+  #blockEnd = 0n;
+  #pendingReservation: Promise<void> | undefined;
 
-  constructor(store: TxnMetadataStore, coordinator: number) {
+  constructor(store: TxnMetadataStore, coordinatorId: number) {
     this.#store = store;
-    this.#coordinator = coordinator;
+    this.#coordinatorId = coordinatorId;
   }
 
   async next(): Promise<bigint> {
-    while (this.#next >= this.#end) {
-      this.#reserving ??= this.#reserveBlock().finally(() => (this.#reserving = undefined));
-      await this.#reserving;
+    while (this.#nextId >= this.#blockEnd) {
+      this.#pendingReservation ??= this.#reserveBlock().finally(() => (this.#pendingReservation = undefined));
+      await this.#pendingReservation;
     }
-    return this.#next++;
+    return this.#nextId++;
   }
 
   /** Rereads the counter on each attempt, so a lost write response wastes a block but never duplicates an id. */
   async #reserveBlock(): Promise<void> {
     for (;;) {
-      const { last, version } = await this.#store.readCounter(this.#coordinator);
+      const { last, version } = await this.#store.readCounter(this.#coordinatorId);
       try {
-        await this.#store.writeCounter(this.#coordinator, last + BLOCK_SIZE, version);
+        await this.#store.writeCounter(this.#coordinatorId, last + BLOCK_SIZE, version);
       } catch (error) {
         if (isVersionConflict(error)) continue;
         throw error;
       }
-      this.#next = last + 1n;
-      this.#end = last + 1n + BLOCK_SIZE;
+      this.#nextId = last + 1n;
+      this.#blockEnd = last + 1n + BLOCK_SIZE;
       return;
     }
   }

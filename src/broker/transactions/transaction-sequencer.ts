@@ -2,40 +2,40 @@
 // writes.
 
 export class TransactionSequencer {
-  readonly #recording = new Map<string, Set<Promise<void>>>();
-  readonly #ends = new Map<string, Promise<void>>();
+  readonly #pendingWrites = new Map<string, Set<Promise<void>>>();
+  readonly #pendingEnds = new Map<string, Promise<void>>();
 
   isEnding(transaction: string): boolean {
-    return this.#ends.has(transaction);
+    return this.#pendingEnds.has(transaction);
   }
 
   /** @param recorded A write in progress. The transaction must not be ending. */
   async record(transaction: string, recorded: Promise<void>): Promise<void> {
-    const all = this.#recording.get(transaction) ?? new Set<Promise<void>>();
-    this.#recording.set(transaction, all.add(recorded));
+    const all = this.#pendingWrites.get(transaction) ?? new Set<Promise<void>>();
+    this.#pendingWrites.set(transaction, all.add(recorded));
     try {
       await recorded;
     } finally {
       all.delete(recorded);
-      if (all.size === 0) this.#recording.delete(transaction);
+      if (all.size === 0) this.#pendingWrites.delete(transaction);
     }
   }
 
   end(transaction: string, apply: () => Promise<void>): Promise<void> {
-    const before = [...(this.#recording.get(transaction) ?? [])];
-    const other = this.#ends.get(transaction);
+    const before = [...(this.#pendingWrites.get(transaction) ?? [])];
+    const other = this.#pendingEnds.get(transaction);
     if (other !== undefined) before.push(other);
     const end = Promise.allSettled(before).then(apply);
-    this.#ends.set(transaction, end);
+    this.#pendingEnds.set(transaction, end);
     const ended = (): void => {
-      if (this.#ends.get(transaction) === end) this.#ends.delete(transaction);
+      if (this.#pendingEnds.get(transaction) === end) this.#pendingEnds.delete(transaction);
     };
     end.then(ended, ended);
     return end;
   }
 
   /** Resolves when all current writes have settled. */
-  async allRecorded(): Promise<void> {
-    await Promise.allSettled([...this.#recording.values()].flatMap((all) => [...all]));
+  async whenWritesSettled(): Promise<void> {
+    await Promise.allSettled([...this.#pendingWrites.values()].flatMap((all) => [...all]));
   }
 }

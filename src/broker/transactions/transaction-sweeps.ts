@@ -1,11 +1,11 @@
 // Aborts timed-out transactions, repeats missed notifications and deletes obsolete records (T-37). Concurrent sweeps
 // are safe, because only one wins each write and notifications are idempotent.
 import { isEnded } from './transaction-errors.js';
-import { allDone, endTransaction, notifyParticipants, type EndingParts } from './transaction-ending.js';
+import { settleAllOrThrow, endTransaction, notifyParticipants, type EndingDependencies } from './transaction-ending.js';
 import { parseTransactionKey, type FinalState } from './txn-paths.js';
 import type { StoredHeader } from './txn-metadata-store.js';
 
-export interface SweepParts extends EndingParts {
+export interface SweepDependencies extends EndingDependencies {
   /** When true, the sweep stops early and leaves the remaining work to a later sweep. */
   readonly isClosed: () => boolean;
 }
@@ -14,25 +14,25 @@ export interface SweepParts extends EndingParts {
 const PAGE_SIZE = 500;
 
 /** Aborts open transactions that are past their deadline. A concurrent commit may win. */
-export async function abortOverdue(parts: SweepParts): Promise<void> {
+export async function abortOverdue(parts: SweepDependencies): Promise<void> {
   const nowMs = parts.clock.now();
   for (;;) {
     const overdue = await parts.store.openPastDeadline(nowMs, PAGE_SIZE);
-    await allDone(overdue.map(({ transaction }) => abort(parts, transaction)));
+    await settleAllOrThrow(overdue.map(({ transaction }) => abort(parts, transaction)));
     if (overdue.length < PAGE_SIZE || parts.isClosed()) return;
   }
 }
 
 /** Aborts all open transactions. Use only when their clients are known to be gone. */
-export async function abortOpen(parts: SweepParts): Promise<void> {
+export async function abortOpen(parts: SweepDependencies): Promise<void> {
   for (;;) {
     const open = await parts.store.open(PAGE_SIZE);
-    await allDone(open.map(({ transaction }) => abort(parts, transaction)));
+    await settleAllOrThrow(open.map(({ transaction }) => abort(parts, transaction)));
     if (open.length < PAGE_SIZE || parts.isClosed()) return;
   }
 }
 
-async function abort(parts: SweepParts, transaction: string): Promise<void> {
+async function abort(parts: SweepDependencies, transaction: string): Promise<void> {
   try {
     await endTransaction(parts, parseTransactionKey(transaction), 'ABORTED');
   } catch (error) {
@@ -44,7 +44,7 @@ async function abort(parts: SweepParts, transaction: string): Promise<void> {
  * Notifies the participants of ended transactions again, then deletes expired headers that have no operations, then
  * deletes expired events. This order never deletes a record that is still needed.
  */
-export async function collectEnded(parts: SweepParts, retentionMs: number): Promise<void> {
+export async function cleanUpEndedTransactions(parts: SweepDependencies, retentionMs: number): Promise<void> {
   const untilMs = parts.clock.now() - retentionMs;
   await resendOutcomes(parts);
   // Nothing can have ended by then.
@@ -58,7 +58,7 @@ export async function collectEnded(parts: SweepParts, retentionMs: number): Prom
  * Notifies participants that still have operations of an ended transaction. This happens if the event was lost,
  * applying the outcome failed, or the operation was appended late. A missing header means ABORTED (T-38).
  */
-async function resendOutcomes(parts: SweepParts): Promise<void> {
+async function resendOutcomes(parts: SweepDependencies): Promise<void> {
   const { store } = parts;
   let transaction = await store.nextWithOps();
   while (transaction !== undefined && !parts.isClosed()) {
@@ -69,19 +69,25 @@ async function resendOutcomes(parts: SweepParts): Promise<void> {
 }
 
 /** Keeps a header as long as it has operations. Each collection notifies their participants again. */
-async function deleteHeaders({ store, isClosed }: SweepParts, state: FinalState, untilMs: number): Promise<void> {
+async function deleteHeaders(
+  { store, isClosed }: SweepDependencies,
+  state: FinalState,
+  untilMs: number,
+): Promise<void> {
   let after: StoredHeader | undefined;
   do {
     const ended = await store.ended({ state, untilMs, limit: PAGE_SIZE, after });
-    await allDone(ended.map(async (header) => (await store.hasOps(header.transaction)) || store.deleteHeader(header)));
+    await settleAllOrThrow(
+      ended.map(async (header) => (await store.hasOps(header.transaction)) || store.deleteHeader(header)),
+    );
     after = ended.length < PAGE_SIZE ? undefined : ended.at(-1);
   } while (after !== undefined && !isClosed());
 }
 
-async function deleteEvents({ store, isClosed }: SweepParts, untilMs: number): Promise<void> {
+async function deleteEvents({ store, isClosed }: SweepDependencies, untilMs: number): Promise<void> {
   for (;;) {
     const events = await store.eventsUntil(untilMs, PAGE_SIZE);
-    await allDone(events.map((path) => store.deleteEvent(path)));
+    await settleAllOrThrow(events.map((path) => store.deleteEvent(path)));
     if (events.length < PAGE_SIZE || isClosed()) return;
   }
 }

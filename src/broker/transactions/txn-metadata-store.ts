@@ -88,7 +88,7 @@ export class TxnMetadataStore {
 
   /** Lists open transactions whose deadline is `nowMs` or earlier, earliest first. */
   async openPastDeadline(nowMs: number, limit: number): Promise<readonly StoredHeader[]> {
-    const range = { index: TXN_INDEXES.openByDeadline, to: paths.numberKey(nowMs + 1), limit };
+    const range = { index: TXN_INDEXES.openByDeadline, to: paths.sortableNumberKey(nowMs + 1), limit };
     return (await this.#store.scanIndex(range)).map(headerOf);
   }
 
@@ -146,10 +146,10 @@ export class TxnMetadataStore {
 
   /** Lists the `segmentKey` of each segment that has write operations or recorded outcomes. */
   async writtenSegments(): Promise<readonly string[]> {
-    const aborted = await this.#store.children(paths.ABORTED);
+    const aborted = await this.#store.children(paths.ABORTED_PATH);
     return [
       ...(await this.#keysIn(TXN_INDEXES.writesBySegment)),
-      ...(await this.#store.children(paths.WATERMARKS)),
+      ...(await this.#store.children(paths.WATERMARKS_PATH)),
       ...new Set(aborted.map((name) => name.slice(0, name.indexOf(':')))),
     ];
   }
@@ -194,7 +194,7 @@ export class TxnMetadataStore {
 
   /** Lists the paths of obsolete events, published at or before `untilMs`, oldest first. */
   async eventsUntil(untilMs: number, limit: number): Promise<readonly string[]> {
-    const range = { index: TXN_INDEXES.eventsByTime, to: paths.numberKey(untilMs + 1), limit };
+    const range = { index: TXN_INDEXES.eventsByTime, to: paths.sortableNumberKey(untilMs + 1), limit };
     return (await this.#store.scanIndex(range)).map(({ path }) => path);
   }
 
@@ -269,14 +269,14 @@ export class TxnMetadataStore {
   }
 
   async #publish(prefix: string, event: TxnEvent, nowMs: number): Promise<void> {
-    const indexes = [{ index: TXN_INDEXES.eventsByTime, key: paths.numberKey(nowMs) }];
+    const indexes = [{ index: TXN_INDEXES.eventsByTime, key: paths.sortableNumberKey(nowMs) }];
     await this.#store.append(prefix, encodeRecord(event), { indexes });
   }
 }
 
 function headerIndex({ state, createdAtMs, timeoutMs, finalizedAtMs }: TxnHeader): IndexKey {
   return state === 'OPEN'
-    ? { index: TXN_INDEXES.openByDeadline, key: paths.numberKey(createdAtMs + timeoutMs) }
+    ? { index: TXN_INDEXES.openByDeadline, key: paths.sortableNumberKey(createdAtMs + timeoutMs) }
     : { index: TXN_INDEXES.ended, key: paths.finalStateKey(state, finalizedAtMs ?? 0) };
 }
 

@@ -23,24 +23,24 @@ export const TXN_INDEXES = {
   acksBySubscription: 'idx:acks-by-segment-subscription',
   /** Key: the transaction. All operations. */
   opsByTransaction: 'idx:ops-by-txn',
-  /** Key `numberKey` of created + timeout: OPEN headers. */
+  /** Key `sortableNumberKey` of created + timeout: OPEN headers. */
   openByDeadline: 'idx:txn-by-deadline',
   /** Key `finalStateKey`: headers that are not OPEN. */
   ended: 'idx:txn-by-final-state',
   /** Key `abortedKey`: for the transaction buffer. */
   abortedByPosition: 'idx:txn-aborted-by-position',
-  /** Key `numberKey` of the time of publishing. Not in the merged layout, which keeps events for ever. */
+  /** Key `sortableNumberKey` of the time of publishing. Not in the merged layout, which keeps events for ever. */
   eventsByTime: 'idx:txn-event-by-time',
 } as const;
 
 const NUMBER_DIGITS = 20;
-const MAX_BITS = 2n ** 64n - 1n;
+const MAX_UINT64 = 2n ** 64n - 1n;
 
 /** The inverse of `transactionKey`. @throws PulseworkError STORE_FORMAT_UNKNOWN for a malformed key. */
 export function parseTransactionKey(key: string): TransactionId {
   const match = /^(0|[1-9]\d*)_(0|[1-9]\d*)$/.exec(key);
   const [mostBits, leastBits] = [BigInt(match?.[1] ?? -1), BigInt(match?.[2] ?? -1)];
-  if (match === null || mostBits > MAX_BITS || leastBits > MAX_BITS) {
+  if (match === null || mostBits > MAX_UINT64 || leastBits > MAX_UINT64) {
     throw new PulseworkError(
       'STORE_FORMAT_UNKNOWN',
       `a transaction key must have the form <most>_<least>, got ${describeValue(key)}`,
@@ -69,17 +69,17 @@ export function subscriptionEventsPrefix(segment: string, subscription: string):
 }
 
 /** The children of this path are named by segment key. */
-export const WATERMARKS = '/txn/segment-state/watermark';
+export const WATERMARKS_PATH = '/txn/segment-state/watermark';
 
 export function watermarkPath(segment: string): string {
-  return `${WATERMARKS}/${segmentKey(segment)}`;
+  return `${WATERMARKS_PATH}/${segmentKey(segment)}`;
 }
 
 /** The names of this path's children start with a segment key and `:`. */
-export const ABORTED = '/txn/segment-state/aborted';
+export const ABORTED_PATH = '/txn/segment-state/aborted';
 
 export function abortedPath(segment: string, transaction: string): string {
-  return `${ABORTED}/${segmentKey(segment)}:${transaction}`;
+  return `${ABORTED_PATH}/${segmentKey(segment)}:${transaction}`;
 }
 
 export function counterPath(coordinator: number): string {
@@ -117,18 +117,18 @@ export function parseSubscriptionKey(
 }
 
 /** Pads a non-negative integer to 20 digits, so that string order matches numeric order. */
-export function numberKey(value: number): string {
+export function sortableNumberKey(value: number): string {
   return String(value).padStart(NUMBER_DIGITS, '0');
 }
 
 /** `<STATE>:<milliseconds>`. */
 export function finalStateKey(state: FinalState, finalizedAtMs: number): string {
-  return `${state}:${numberKey(finalizedAtMs)}`;
+  return `${state}:${sortableNumberKey(finalizedAtMs)}`;
 }
 
 /** Returns `<segment>:<ledger>:<entry>`, which sorts a segment's entries by position. */
 export function abortedKey(segment: string, ledgerId: number, entryId: number): string {
-  return `${segmentKey(segment)}:${numberKey(ledgerId)}:${numberKey(entryId)}`;
+  return `${segmentKey(segment)}:${sortableNumberKey(ledgerId)}:${sortableNumberKey(entryId)}`;
 }
 
 /** Returns the range of `abortedKey` values for one segment. */

@@ -45,7 +45,7 @@ async function serve(cli: Cli, modules: readonly string[], flags: Flags): Promis
   // Loaded here, so that `pulsework run` does not load the dashboard.
   const { DashboardPlugin } = await import('../../dashboard/dashboard-plugin.js');
   const { TOKEN_VARIABLE } = await import('../../dashboard/dashboard-options.js');
-  const application = await cli.application(modules);
+  const application = await cli.loadApplication(modules);
   // Reports an invalid config as a usage error, before anything starts.
   planApplication(application);
   const logger = application.logger ?? (cli.host.stdout.isTTY ? readableLogger(cli, 'info') : jsonLogger(cli));

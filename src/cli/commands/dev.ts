@@ -93,6 +93,6 @@ function startWorker(cli: Cli, url: string, args: readonly string[]): void {
   const worker = new WorkerSupervisor(() => host.fork(['run', '--pretty', ...args], { PULSAR_URL: url }), out);
   cli.defer(() => worker.close());
   const failed = ({ message }: Error): void => out.note(`warning: some changes will not be noticed: ${message}`);
-  cli.defer(watchSources(host.cwd, (file) => worker.changed(file), failed));
+  cli.defer(watchSources(host.cwd, (file) => worker.onFileChanged(file), failed));
   worker.start();
 }

@@ -14,10 +14,10 @@ export function addDoctorCommand(program: Command, cli: Cli): void {
     .option('--strict', 'also fail on warnings and skipped checks')
     .action(async (modules: string[], options: { readonly strict?: boolean }) => {
       const { out } = cli;
-      const config = await cli.application(modules);
+      const config = await cli.loadApplication(modules);
       const findings = await diagnose(config, await cli.transport(), (topic) => out.progress(`Checking ${topic}`));
       const failed = findings.filter(({ status }) => (options.strict === true ? status !== 'ok' : status === 'error'));
-      cli.report({ ok: failed.length === 0, findings }, () => {
+      cli.printResult({ ok: failed.length === 0, findings }, () => {
         for (const { status, check, message, fix } of findings) {
           out.line(`${status.padEnd(8)} ${check}: ${message}`);
           if (fix !== undefined) out.line(`         fix: ${fix}`);

@@ -20,15 +20,15 @@ export function addExplainCommand(program: Command, cli: Cli): void {
     .argument('[modules...]', 'files whose exported handlers replace those of the config')
     .option('--asyncapi', 'print an AsyncAPI 3 document')
     .action(async (modules: string[], options: { readonly asyncapi?: boolean }) => {
-      const config = await cli.application(modules);
+      const config = await cli.loadApplication(modules);
       if (options.asyncapi === true) {
         const { name: title = basename(cli.host.cwd), version = '0.0.0' } = readManifest(cli.host.cwd);
         const document = asyncApiDocument(config, { title, version });
-        return cli.report(document, () => cli.out.text(JSON.stringify(document, undefined, 2)));
+        return cli.printResult(document, () => cli.out.text(JSON.stringify(document, undefined, 2)));
       }
       const { workflows } = planApplication(config);
       const { namespace, topics, redelivery, attemptStore } = config;
-      const all = [...(config.handlers ?? []), ...new WorkflowHandlers(config.workflows).triggers];
+      const all = [...(config.handlers ?? []), ...new WorkflowHandlers(config.workflows).triggerHandlers];
       const { handlers, text } = explain(all, { namespace, topics, redelivery, attemptStore });
       const flows = workflows.map(
         ({ name, version, topic }) => `workflow ${name}, version ${version}: events on ${topic}`,
@@ -36,7 +36,7 @@ export function addExplainCommand(program: Command, cli: Cli): void {
       const [statusTopic, controlTopic] = [STATUS_TOPIC, CONTROL_TOPIC].map((name) => deployedTopic(config, name));
       const status = config.status ? { statusTopic, controlTopic } : undefined;
       const channel = status ? [`status: reports on ${statusTopic}, commands on ${controlTopic}`] : [];
-      cli.report({ handlers, workflows, status }, () =>
+      cli.printResult({ handlers, workflows, status }, () =>
         cli.out.text([text, '', ...flows, ...channel].join('\n').trim()),
       );
     });

@@ -1,6 +1,6 @@
 // `pulsework pause`, `resume`, `release` and `skip`: control a handler on all workers.
 import type { Command } from 'commander';
-import { countOf } from '../../operations/monitor/handler-status.js';
+import { pluralizeCount } from '../../operations/monitor/handler-status.js';
 import type { HandlerRow } from '../../operations/workers/status-summary.js';
 import { sendCommand } from '../../operations/workers/worker-commands.js';
 import type { CommandAction, KeySelection } from '../../runtime/status/report-types.js';
@@ -9,7 +9,7 @@ import type { Cli, CommandSpec } from '../cli.js';
 import { CliError, EXIT } from '../exit-codes.js';
 import { watchWorkers } from '../worker-watch.js';
 
-interface Flags {
+interface ControlFlags {
   readonly subscription?: string;
   readonly timeout?: number;
   readonly reason?: string;
@@ -19,32 +19,34 @@ interface Flags {
 const PAST_TENSE = { pause: 'Paused', resume: 'Resumed', release: 'Released', skip: 'Skipped' } as const;
 
 export function addPauseCommand(program: Command, cli: Cli): void {
-  addControl(program, cli, 'pause <handler>', {
+  addControlCommand(program, cli, 'pause <handler>', {
     description: 'Pause a handler on all workers, including those that start later.',
     examples: ['pulsework pause charge --reason "gateway incident"'],
   })
     .option('--reason <text>', 'shown with the pause')
-    .action((handler: string, flags: Flags) =>
-      control(cli, handler, flags, () => ({ action: 'pause', reason: flags.reason })),
+    .action((handler: string, flags: ControlFlags) =>
+      runControlCommand(cli, handler, flags, () => ({ action: 'pause', reason: flags.reason })),
     );
 }
 
 export function addResumeCommand(program: Command, cli: Cli): void {
-  addControl(program, cli, 'resume <handler>', {
+  addControlCommand(program, cli, 'resume <handler>', {
     description: 'Resume a paused handler on all workers.',
     examples: ['pulsework resume charge'],
-  }).action((handler: string, flags: Flags) => control(cli, handler, flags, () => ({ action: 'resume' })));
+  }).action((handler: string, flags: ControlFlags) =>
+    runControlCommand(cli, handler, flags, () => ({ action: 'resume' })),
+  );
 }
 
 export function addReleaseCommand(program: Command, cli: Cli): void {
-  addControl(program, cli, 'release <handler> [key]', {
+  addControlCommand(program, cli, 'release <handler> [key]', {
     description: 'Retry the message that blocks a key, with its attempts reset.',
     examples: ['pulsework release charge customer-7', 'pulsework release charge --all'],
   })
     .option('--all', 'release every blocked key of the handler')
-    .action((handler: string, key: string | undefined, flags: Flags) => {
+    .action((handler: string, key: string | undefined, flags: ControlFlags) => {
       if ((key === undefined) !== (flags.all === true)) throw new CliError('pass either a key or --all', EXIT.usage);
-      return control(cli, handler, flags, (row) => ({
+      return runControlCommand(cli, handler, flags, (row) => ({
         action: 'release',
         keys: key === undefined ? { all: true } : selectKey(row, key),
       }));
@@ -52,12 +54,12 @@ export function addReleaseCommand(program: Command, cli: Cli): void {
 }
 
 export function addSkipCommand(program: Command, cli: Cli): void {
-  addControl(program, cli, 'skip <handler> <key>', {
+  addControlCommand(program, cli, 'skip <handler> <key>', {
     description: 'Apply the "deadLetter" option to the message that blocks a key, so that the key continues.',
     examples: ['pulsework skip charge customer-7'],
     destructive: true,
-  }).action((handler: string, key: string, flags: Flags) =>
-    control(cli, handler, flags, async (row) => {
+  }).action((handler: string, key: string, flags: ControlFlags) =>
+    runControlCommand(cli, handler, flags, async (row) => {
       const keys = selectKey(row, key);
       const message = 'message' in keys ? `message ${keys.message.messageId}` : `the message that blocks ${key}`;
       await cli.confirm(`Skip ${message}? ${handler} dead-letters or drops it, as its "deadLetter" option says.`);
@@ -66,17 +68,17 @@ export function addSkipCommand(program: Command, cli: Cli): void {
   );
 }
 
-function addControl(program: Command, cli: Cli, usage: string, spec: CommandSpec): Command {
+function addControlCommand(program: Command, cli: Cli, usage: string, spec: CommandSpec): Command {
   return cli
     .command(program, usage, spec)
     .option('--subscription <name>', "the handler's subscription, if several handlers have its name")
     .option('--timeout <duration>', 'how long to wait for the workers to confirm (default: 10s)', durationMs);
 }
 
-async function control(
+async function runControlCommand(
   cli: Cli,
   name: string,
-  flags: Flags,
+  flags: ControlFlags,
   actionFor: (row: HandlerRow) => CommandAction | Promise<CommandAction>,
 ): Promise<void> {
   const { watch, summary } = await watchWorkers(cli);
@@ -87,9 +89,11 @@ async function control(
   const { confirmed, unconfirmed, unblocked } = result;
   const { action } = request;
   const isUnblock = 'keys' in request;
-  cli.report({ handler, subscription, action, ...result }, () => {
-    const subject = isUnblock ? `${countOf(unblocked, action === 'skip' ? 'message' : 'key')} of ${handler}` : handler;
-    const workers = countOf(confirmed.length + unconfirmed.length, 'worker');
+  cli.printResult({ handler, subscription, action, ...result }, () => {
+    const subject = isUnblock
+      ? `${pluralizeCount(unblocked, action === 'skip' ? 'message' : 'key')} of ${handler}`
+      : handler;
+    const workers = pluralizeCount(confirmed.length + unconfirmed.length, 'worker');
     cli.out.line(`${PAST_TENSE[action]} ${subject}. ${confirmed.length} of ${workers} confirmed.`);
     for (const worker of confirmed) cli.out.line(`  confirmed      ${worker}`);
     for (const { worker, reason } of unconfirmed) cli.out.line(`  not confirmed  ${worker}: ${reason}`);

@@ -34,10 +34,12 @@ export function addInitCommand(program: Command, cli: Cli): void {
 function init(cli: Cli, given: string, template: Template): void {
   const folder = resolve(cli.host.cwd, given);
   const exists = (file: string): boolean => existsSync(join(folder, file));
-  const conflicts = Object.keys(template.sources).filter(exists);
+  const conflicts = Object.keys(template.sourceFiles).filter(exists);
   if (conflicts.length > 0) throw new CliError(`init would overwrite ${conflicts.join(', ')}; choose another folder`);
   const manifest = manifestFor(folder, cli.host.program, template);
-  const contents = Object.entries({ ...template.sources, ...template.settings }).filter(([file]) => !exists(file));
+  const contents = Object.entries({ ...template.sourceFiles, ...template.settingsFiles }).filter(
+    ([file]) => !exists(file),
+  );
   for (const [file, text] of contents) {
     mkdirSync(dirname(join(folder, file)), { recursive: true });
     writeFileSync(join(folder, file), text);
@@ -48,7 +50,7 @@ function init(cli: Cli, given: string, template: Template): void {
   if (template === DEFAULT_TEMPLATE && !readTextFile(join(folder, 'tsconfig.json')).includes('experimentalDecorators'))
     cli.out.note('warning: Inversify needs "experimentalDecorators": true in tsconfig.json');
   const steps = [...(folder === cli.host.cwd ? [] : [`cd ${given}`]), 'npm install', 'npx pulsework dev'];
-  cli.report({ folder, files }, () =>
+  cli.printResult({ folder, files }, () =>
     cli.out.text(
       `Wrote ${files.join(', ')}\n\nNext:\n  ${steps.join('\n  ')}\n\nThen, in a second terminal:\n  npx pulsework publish orders orders.ndjson`,
     ),

@@ -17,7 +17,7 @@ export function addMigrateCommand(program: Command, cli: Cli): void {
     .option('--print', 'print the SQL without connecting')
     .action(async (modules: string[], { grant, print }: { readonly grant?: string; readonly print?: boolean }) => {
       if (grant === '') throw new CliError('--grant needs the name of a database role', EXIT.usage);
-      const config = await cli.application(modules);
+      const config = await cli.loadApplication(modules);
       const databases = distinctDatabases(databaseUses(config, planApplication(config).plans));
       if (databases.length === 0)
         cli.out.note('The application has no PostgreSQL store, so there is nothing to migrate.');
@@ -25,12 +25,12 @@ export function addMigrateCommand(program: Command, cli: Cli): void {
         const store = database.name;
         if (print === true) {
           const sql = database.migrationScript(grant);
-          cli.report({ store, sql }, () => cli.out.text(sql));
+          cli.printResult({ store, sql }, () => cli.out.text(sql));
           continue;
         }
         const migrated = await database.migrate(grant);
         const granted = grant === undefined ? '' : `; granted access to ${grant}`;
-        cli.report({ store, migrated }, () =>
+        cli.printResult({ store, migrated }, () =>
           cli.out.line(`${store}: ${migrated ? 'migrated' : 'up to date'}${granted}`),
         );
       }

@@ -18,8 +18,8 @@ export function addOutboxCommand(program: Command, cli: Cli): void {
     })
     .option('--limit <count>', 'the number of messages to list', positiveInteger, DEFAULT_LIMIT)
     .action(async ({ limit }: { readonly limit: number }) => {
-      const messages = await (await open(cli)).refused({ limit: limit + 1 });
-      print(cli, messages.slice(0, limit));
+      const messages = await (await openOutbox(cli)).refused({ limit: limit + 1 });
+      printRejectedRows(cli, messages.slice(0, limit));
       if (messages.length > limit) cli.out.note(`There are more than ${limit}; raise --limit to see them.`);
     });
   for (const [action, description] of [
@@ -35,20 +35,27 @@ export function addOutboxCommand(program: Command, cli: Cli): void {
       })
       .argument('[ids...]', 'ids from "outbox list"', (id, ids: number[]) => [...ids, positiveInteger(id)], [])
       .option('--all', `every message that is rejected now, up to ${MAX_SELECTED}`)
-      .action((ids: number[], { all = false }: { readonly all?: boolean }) => change(cli, action, ids, all));
+      .action((ids: number[], { all = false }: { readonly all?: boolean }) =>
+        changeRejectedRows(cli, action, ids, all),
+      );
 }
 
-async function open(cli: Cli): Promise<Outbox> {
-  const { outbox } = await cli.application();
+async function openOutbox(cli: Cli): Promise<Outbox> {
+  const { outbox } = await cli.loadApplication();
   if (outbox === undefined) throw new CliError('the config has no "outbox"', EXIT.usage);
   await cli.runHooks();
   await outbox.open();
   return outbox;
 }
 
-async function change(cli: Cli, action: 'retry' | 'drop', given: readonly number[], all: boolean): Promise<void> {
+async function changeRejectedRows(
+  cli: Cli,
+  action: 'retry' | 'drop',
+  given: readonly number[],
+  all: boolean,
+): Promise<void> {
   if (all === given.length > 0) throw new CliError('pass either ids or --all', EXIT.usage);
-  const outbox = await open(cli);
+  const outbox = await openOutbox(cli);
   const ids = all ? (await outbox.refused({ limit: MAX_SELECTED })).map(({ id }) => id) : [...new Set(given)];
   if (ids.length === 0) cli.out.note('The outbox has no rejected messages.');
   else if (action === 'drop')
@@ -56,12 +63,12 @@ async function change(cli: Cli, action: 'retry' | 'drop', given: readonly number
   for (const id of ids) {
     const changed = await (action === 'drop' ? outbox.skip(id) : outbox.release(id));
     const text = changed ? (action === 'drop' ? 'dropped' : 'queued again') : 'not a rejected message';
-    cli.report({ id, action, changed }, () => cli.out.line(`${id}: ${text}`));
+    cli.printResult({ id, action, changed }, () => cli.out.line(`${id}: ${text}`));
     if (!changed) cli.exitCode = EXIT.failed;
   }
 }
 
-function print(cli: Cli, messages: readonly RefusedMessage[]): void {
+function printRejectedRows(cli: Cli, messages: readonly RefusedMessage[]): void {
   const rows = messages.map(({ id, topic, key, payload, reason, refusedMs }) => ({
     ...{ id, topic, key, reason, payload },
     rejectedAt: new Date(refusedMs).toISOString(),

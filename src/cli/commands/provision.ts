@@ -27,17 +27,17 @@ export function addProvisionCommand(program: Command, cli: Cli): void {
     .option('--print', 'print the pulsar-admin commands and change nothing')
     .action(async (modules: string[], { role, partitions, print }: Flags) => {
       const { out } = cli;
-      const config = await cli.application(modules);
+      const config = await cli.loadApplication(modules);
       if (print === true) {
         const transport = cli.url === undefined ? undefined : await cli.transport();
         const commands = await provisionCommands(config, { role, partitions }, transport);
-        return cli.report({ commands }, () => commands.forEach((command) => out.line(command)));
+        return cli.printResult({ commands }, () => commands.forEach((command) => out.line(command)));
       }
       // A broker can take a while to load the first topic of a namespace.
       const transport = await cli.transport({ operationTimeoutMs: seconds(10), requestTimeoutMs: seconds(60) });
       await provision(config, transport, { role, partitions }, (step) => {
         const { status, kind, target, detail } = step;
-        cli.report(step, () =>
+        cli.printResult(step, () =>
           out.line(`${status.padEnd(8)} ${kind.padEnd(12)} ${target}${detail ? `: ${detail}` : ''}`),
         );
       });

@@ -4,7 +4,7 @@ import { resolve } from 'node:path';
 import { Readable, addAbortSignal } from 'node:stream';
 import { Option, type Command } from 'commander';
 import { TransportError } from '../../core/base/errors.js';
-import { nearest } from '../../core/base/options.js';
+import { closestOptionName } from '../../core/base/options.js';
 import { localName, withoutPartition } from '../../core/message/topic-name.js';
 import { subscribesTo } from '../../core/message/topic-pattern.js';
 import { declaredTopic, planApplication, type ApplicationPlan } from '../../operations/application-plan.js';
@@ -16,7 +16,7 @@ import {
 } from '../../operations/publish-json.js';
 import { InputError } from '../../operations/text-lines.js';
 import type { WireTransport } from '../../transports/wire/wire-transport.js';
-import { nameValue, positiveInteger } from '../arguments.js';
+import { collectNameValue, positiveInteger } from '../arguments.js';
 import type { Cli } from '../cli.js';
 import { CliError, EXIT, exitCodeOf } from '../exit-codes.js';
 
@@ -40,7 +40,7 @@ export function addPublishCommand(program: Command, cli: Cli): void {
     .option('-d, --data <json>', 'the input itself, instead of a file')
     .addOption(new Option('-k, --key <key>', 'the key of every message').conflicts('keyField'))
     .option('--key-field <path>', "the field that holds each message's key, such as customer.id")
-    .option('-p, --property <name=value>', 'a property of every message; can be repeated', nameValue)
+    .option('-p, --property <name=value>', 'a property of every message; can be repeated', collectNameValue)
     .option('--skip <count>', 'leave out the first records, to continue an earlier run', positiveInteger)
     .option('--no-split', 'publish a JSON array as one message')
     .option('--no-validate', "skip the topic's validator in the config")
@@ -50,7 +50,7 @@ export function addPublishCommand(program: Command, cli: Cli): void {
 
 async function publish(cli: Cli, name: string, file: string, options: Options): Promise<void> {
   const { key, keyField, split, skip, dryRun = false, validate, property: properties } = options;
-  const open = inputOpener(cli, file, options.data);
+  const open = createInputOpener(cli, file, options.data);
   const topic = await cli.topic(name);
   const application = planApplication(await cli.config());
   const declaration = declaredTopic(application, topic);
@@ -63,7 +63,7 @@ async function publish(cli: Cli, name: string, file: string, options: Options): 
   const report = await publishJson({ transport, topic, declaration, input, signal, onProgress, ...settings });
   const { failure } = report;
   const shown = { ...report, dryRun, failure: failure && { line: failure.line, message: failure.error.message } };
-  cli.report(shown, () => printReport(cli, report, dryRun));
+  cli.printResult(shown, () => printReport(cli, report, dryRun));
   if (failure === undefined) {
     if (report.count === 0) cli.out.note('warning: the input has no records to publish');
     return;
@@ -92,13 +92,13 @@ async function warnIfUnknown(
   // The role may be allowed to publish but not to list.
   const existing = await transport.listTopics(topic.split('/').slice(2, 4).join('/')).catch(() => []);
   const known = [...topics.keys(), ...plans.flatMap(({ spec }) => spec.topics), ...existing.map(withoutPartition)];
-  const closest = nearest(localName(topic), known.map(localName));
+  const closest = closestOptionName(localName(topic), known.map(localName));
   const suggestion = known.find((name) => localName(name) === closest);
   const hint = suggestion === undefined ? 'check its name and namespace' : `did you mean ${suggestion}?`;
   out.note(`warning: ${topic} does not exist and the config does not use it; ${hint}`);
 }
 
-function inputOpener({ host, out }: Cli, file: string, data: string | undefined): () => Readable {
+function createInputOpener({ host, out }: Cli, file: string, data: string | undefined): () => Readable {
   if (data !== undefined) {
     if (file !== '-') throw new CliError('pass a file or --data, not both', EXIT.usage);
     return () => Readable.from([Buffer.from(data)]);

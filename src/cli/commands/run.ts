@@ -46,7 +46,7 @@ export function addRunCommand(program: Command, cli: Cli): void {
 }
 
 async function run(cli: Cli, modules: readonly string[], options: RunOptions): Promise<void> {
-  const config = await cli.application(modules);
+  const config = await cli.loadApplication(modules);
   const { handlers = [], plugins: configured = [] } = config;
   if (handlers.length === 0 && config.workflows === undefined && config.outbox === undefined)
     throw new CliError('the config has nothing to run; add "handlers", "workflows" or "outbox"', EXIT.usage);

@@ -7,7 +7,7 @@ import {
   type ScheduleOptions,
 } from '../../workflow/schedules/schedule-options.js';
 import type { ScheduleDescription, Schedules } from '../../workflow/schedules/schedules.js';
-import { durationMs, nameValue } from '../arguments.js';
+import { durationMs, collectNameValue } from '../arguments.js';
 import type { Cli } from '../cli.js';
 import { CliError } from '../exit-codes.js';
 import { workflowReader } from '../workflow-client.js';
@@ -33,14 +33,14 @@ export function addSchedulesCommand(program: Command, cli: Cli): void {
       examples: ['pulsework schedules list'],
       connects: false,
     })
-    .action(async (workflow?: string) => print(cli, await (await open(cli)).list(workflow)));
+    .action(async (workflow?: string) => print(cli, await (await openSchedules(cli)).list(workflow)));
   command('show', 'show a schedule with its input').action((workflow: string, id: string) => show(cli, workflow, id));
   command('set', 'create a schedule or replace all its options', ` --cron '30 2 * * *' --input '"eu"'`)
     .option('--cron <expression>', 'a cron expression')
     .option('--time-zone <name>', 'the IANA time zone of --cron (default: UTC)')
     .option('--every <duration>', 'an interval such as 15m', durationMs)
-    .option('--input <json>', 'the input of each workflow', jsonInput)
-    .option('--attribute <name=value>', 'a search attribute of each workflow; repeatable', nameValue)
+    .option('--input <json>', 'the input of each workflow', parseJsonInput)
+    .option('--attribute <name=value>', 'a search attribute of each workflow; repeatable', collectNameValue)
     .addOption(
       new Option('--overlap <policy>', 'what a tick does while the previous workflow is unfinished').choices(
         OVERLAP_POLICIES,
@@ -48,7 +48,7 @@ export function addSchedulesCommand(program: Command, cli: Cli): void {
     )
     .addOption(new Option('--catch-up <policy>', 'which missed ticks to run').choices(CATCH_UP_POLICIES))
     .action((workflow: string, id: string, flags: SetFlags) =>
-      show(cli, workflow, id, (schedules) => schedules.set(workflow, id, optionsOf(flags))),
+      show(cli, workflow, id, (schedules) => schedules.set(workflow, id, scheduleOptionsOf(flags))),
     );
   command('pause', 'stop starting workflows').action((workflow: string, id: string) =>
     show(cli, workflow, id, (schedules) => schedules.pause(workflow, id)),
@@ -57,18 +57,18 @@ export function addSchedulesCommand(program: Command, cli: Cli): void {
     show(cli, workflow, id, (schedules) => schedules.resume(workflow, id)),
   );
   command('trigger', 'start an extra workflow now and print its id').action(async (workflow: string, id: string) => {
-    const workflowId = await (await open(cli)).trigger(workflow, id);
-    cli.report({ workflow, id, workflowId }, () => cli.out.line(workflowId));
+    const workflowId = await (await openSchedules(cli)).trigger(workflow, id);
+    cli.printResult({ workflow, id, workflowId }, () => cli.out.line(workflowId));
   });
   command('delete', 'delete a schedule; running workflows continue').action(async (workflow: string, id: string) => {
-    const schedules = await open(cli);
+    const schedules = await openSchedules(cli);
     await describe(schedules, workflow, id);
     await cli.confirm(`Delete schedule "${id}" of workflow "${workflow}"?`);
-    cli.report({ workflow, id, deleted: await schedules.delete(workflow, id) }, () => cli.out.line('Deleted.'));
+    cli.printResult({ workflow, id, deleted: await schedules.delete(workflow, id) }, () => cli.out.line('Deleted.'));
   });
 }
 
-async function open(cli: Cli): Promise<Schedules> {
+async function openSchedules(cli: Cli): Promise<Schedules> {
   return (await workflowReader(cli)).schedules;
 }
 
@@ -78,7 +78,7 @@ async function show(
   id: string,
   change?: (schedules: Schedules) => Promise<void>,
 ): Promise<void> {
-  const schedules = await open(cli);
+  const schedules = await openSchedules(cli);
   await change?.(schedules);
   const schedule = await describe(schedules, workflow, id);
   print(cli, [schedule]);
@@ -108,12 +108,12 @@ function print(cli: Cli, schedules: readonly ScheduleDescription[]): void {
   );
 }
 
-function optionsOf({ cron, timeZone, every, input, attribute, overlap, catchUp }: SetFlags): ScheduleOptions {
+function scheduleOptionsOf({ cron, timeZone, every, input, attribute, overlap, catchUp }: SetFlags): ScheduleOptions {
   return { cron, timeZone, everyMs: every, input: input?.value, attributes: attribute, overlap, catchUp };
 }
 
 /** Wraps the value, because the argument parser treats null as a missing value. */
-function jsonInput(text: string): { readonly value: unknown } {
+function parseJsonInput(text: string): { readonly value: unknown } {
   try {
     return { value: JSON.parse(text) };
   } catch {

@@ -8,7 +8,7 @@ import { EXIT } from '../exit-codes.js';
 import type { Output } from '../output.js';
 import { watchWorkers } from '../worker-watch.js';
 
-const NUMBER = new Intl.NumberFormat('en-US', { maximumFractionDigits: 1 });
+const NUMBER_FORMAT = new Intl.NumberFormat('en-US', { maximumFractionDigits: 1 });
 
 export function addStatusCommand(program: Command, cli: Cli): void {
   cli
@@ -20,7 +20,7 @@ export function addStatusCommand(program: Command, cli: Cli): void {
     .action(async ({ strict = false }: { readonly strict?: boolean }) => {
       const { summary } = await watchWorkers(cli);
       const { workers, handlers } = summary;
-      cli.report(summary, () => {
+      cli.printResult(summary, () => {
         printWorkers(cli.out, workers);
         printHandlers(cli.out, handlers);
       });
@@ -52,7 +52,7 @@ function printHandlers(out: Output, handlers: readonly HandlerRow[]): void {
       ...[handler, status.label.toLowerCase(), figures?.workers ?? 0],
       ...[figures && runRate(figures.perSecond), figures && figures.perSecond.retried + figures.perSecond.failed]
         .concat(figures?.latency?.p99Ms, figures?.waitingRetries, figures?.blockedKeys)
-        .map((value) => (value === undefined ? undefined : NUMBER.format(value))),
+        .map((value) => (value === undefined ? undefined : NUMBER_FORMAT.format(value))),
     ]),
   );
   for (const { handler, status, pause, blockedKeys } of handlers.filter((each) => each.status.level !== 'ok')) {
@@ -62,7 +62,7 @@ function printHandlers(out: Output, handlers: readonly HandlerRow[]): void {
     for (const { key, messageId, worker, reason } of blockedKeys.rows)
       out.line(`  key ${key} is blocked by message ${messageId} on ${worker ?? '-'}: ${reason}`);
     const others = blockedKeys.total - blockedKeys.rows.length;
-    if (others > 0) out.line(`  and ${NUMBER.format(others)} more`);
+    if (others > 0) out.line(`  and ${NUMBER_FORMAT.format(others)} more`);
   }
 }
 

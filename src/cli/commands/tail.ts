@@ -1,10 +1,10 @@
 // `pulsework tail`: prints the messages of a topic.
 import type { Command } from 'commander';
-import { shownKey } from '../../core/message/message-key.js';
+import { keyAsString } from '../../core/message/message-key.js';
 import { declaredTopic, planApplication } from '../../operations/application-plan.js';
 import { tailTopic, type TailOptions, type TailedMessage } from '../../operations/tail-topic.js';
 import { consoleLogger } from '../../system/console-logger.js';
-import { pointInTime, positiveInteger } from '../arguments.js';
+import { parsePointInTime, positiveInteger } from '../arguments.js';
 import type { Cli } from '../cli.js';
 import { toJson } from '../../operations/json-text.js';
 
@@ -23,7 +23,7 @@ export function addTailCommand(program: Command, cli: Cli): void {
     })
     .argument('<topic>', 'a short or full topic name')
     .option('--from <start>', 'earliest, latest, an age such as 2h, or an ISO time (default: latest)', (text) =>
-      text === 'earliest' || text === 'latest' ? text : pointInTime(text),
+      text === 'earliest' || text === 'latest' ? text : parsePointInTime(text),
     )
     .option('--no-follow', 'stop at the end of the topic; starts at earliest by default')
     .option('-n, --limit <count>', 'stop after this many messages', positiveInteger)
@@ -34,7 +34,7 @@ export function addTailCommand(program: Command, cli: Cli): void {
 async function tail(cli: Cli, name: string, options: Options): Promise<void> {
   const { follow, from = follow ? 'latest' : 'earliest', limit = Infinity, key } = options;
   const topic = await cli.topic(name);
-  const codec = await ownCodec(cli, topic);
+  const codec = await declaredCodecOf(cli, topic);
   const transport = await cli.transport();
   transport.observe({
     logger: consoleLogger({ level: 'warn', write: (line) => cli.out.note(line) }),
@@ -53,15 +53,15 @@ async function tail(cli: Cli, name: string, options: Options): Promise<void> {
     codec,
   })) {
     out.progress(`Read ${++read}`);
-    if (key !== undefined && shownKey(message.key) !== key) continue;
-    cli.report(message, () => out.line(messageLine(message)));
+    if (key !== undefined && keyAsString(message.key) !== key) continue;
+    cli.printResult(message, () => out.line(messageLine(message)));
     if (++printed >= limit) return;
-    await out.drained();
+    await out.waitForDrain();
   }
   if (!follow) signal.throwIfAborted();
 }
 
-async function ownCodec(cli: Cli, topic: string): Promise<TailOptions['codec']> {
+async function declaredCodecOf(cli: Cli, topic: string): Promise<TailOptions['codec']> {
   const declared = declaredTopic(planApplication(await cli.config()), topic)?.codec;
   // The writer's schema shows every field. Only custom codecs and PROTOBUF know more than the registry.
   const knowsMore = declared?.pulsar ? declared.pulsar.schema?.type === 'protobuf' : declared?.writesPlainJson !== true;
@@ -69,7 +69,7 @@ async function ownCodec(cli: Cli, topic: string): Promise<TailOptions['codec']> 
 }
 
 function messageLine({ publishTime, id, key, payload, decodeError }: TailedMessage): string {
-  const keyText = key === undefined ? '' : `  key=${shownKey(key)}`;
+  const keyText = key === undefined ? '' : `  key=${keyAsString(key)}`;
   const problem = decodeError === undefined ? '' : `  (cannot decode: ${decodeError})`;
   return `${publishTime.toJSON()}  ${id}${keyText}  ${toJson(payload)}${problem}`;
 }

@@ -16,7 +16,7 @@ import { referencedName } from '../../workflow/define/definition.js';
 import { describeKey, notRegistered } from '../../workflow/define/workflow-errors.js';
 import { workflowTimeline } from '../../workflow/timeline.js';
 import type { WorkflowClient } from '../../workflow/workflow-client.js';
-import { durationMs, nameValue, pointInTime, positiveInteger } from '../arguments.js';
+import { durationMs, collectNameValue, parsePointInTime, positiveInteger } from '../arguments.js';
 import type { Cli } from '../cli.js';
 import { CliError, EXIT } from '../exit-codes.js';
 import { toJson } from '../../operations/json-text.js';
@@ -56,9 +56,9 @@ function addReadCommands(group: Command, cli: Cli): void {
       connects: false,
     })
     .addOption(new Option('--status <status>', 'only this status').choices(WORKFLOW_STATUSES))
-    .option('--attribute <name=value>', 'only with this search attribute (repeatable)', nameValue)
-    .option('--since <time>', 'only started since this time or age', pointInTime)
-    .option('--until <time>', 'only started before this time or age', pointInTime)
+    .option('--attribute <name=value>', 'only with this search attribute (repeatable)', collectNameValue)
+    .option('--since <time>', 'only started since this time or age', parsePointInTime)
+    .option('--until <time>', 'only started before this time or age', parsePointInTime)
     .option('--limit <count>', 'the maximum number of workflows', positiveInteger, DEFAULT_LIMIT)
     .option('--oldest', 'list the oldest first')
     .action((name: string | undefined, flags: Flags) => list(cli, name, flags));
@@ -84,10 +84,10 @@ function addSendCommands(group: Command, cli: Cli): void {
       description: 'start a workflow; the input is JSON, or - for standard input',
       examples: [`pulsework workflows start checkout order-1 '{"cents":500}' --wait`],
     })
-    .option('--attribute <name=value>', 'a search attribute (repeatable)', nameValue);
-  withWait(startCommand).action(async (name: string, id: string, json: string | undefined, flags: Flags) => {
+    .option('--attribute <name=value>', 'a search attribute (repeatable)', collectNameValue);
+  addWaitOptions(startCommand).action(async (name: string, id: string, json: string | undefined, flags: Flags) => {
     const input = await readValue(cli, json);
-    await perform(cli, { name, id }, { kind: 'start', input, attributes: flags.attribute }, flags);
+    await performAndReport(cli, { name, id }, { kind: 'start', input, attributes: flags.attribute }, flags);
   });
   const signalCommand = cli
     .command(group, 'signal <name> <id> <signal> [payload]', {
@@ -97,7 +97,11 @@ function addSendCommands(group: Command, cli: Cli): void {
     .option('--event-id <id>', 'ignore the signal if one with this id was already sent');
   signalCommand.action(async (name: string, id: string, signal: string, json: string | undefined) => {
     const payload = await readValue(cli, json);
-    await perform(cli, { name, id }, { kind: 'signal', signal, payload, eventId: signalCommand.opts<Flags>().eventId });
+    await performAndReport(
+      cli,
+      { name, id },
+      { kind: 'signal', signal, payload, eventId: signalCommand.opts<Flags>().eventId },
+    );
   });
 }
 
@@ -113,7 +117,7 @@ function addRepairCommands(group: Command, cli: Cli): void {
       const confirm = (): Promise<void> =>
         cli.confirm(`${terminate ? 'Terminate' : 'Cancel'} workflow ${describeKey({ name, id })}?`);
       const action = { kind: terminate ? 'terminate' : 'cancel' } as const;
-      await finish(cli, await performAction(await workflowClient(cli), { name, id }, action, confirm));
+      await reportAction(cli, await performAction(await workflowClient(cli), { name, id }, action, confirm));
     });
   const retryCommand = cli
     .command(group, 'retry <name> <id>', {
@@ -125,7 +129,7 @@ function addRepairCommands(group: Command, cli: Cli): void {
     })
     .option('--from <step>', 'the name or number of the first step to run again')
     .option('--fork <id>', 'start a copy with this id and leave the original unchanged');
-  withWait(retryCommand).action((name: string, id: string, flags: Flags) => retry(cli, name, id, flags));
+  addWaitOptions(retryCommand).action((name: string, id: string, flags: Flags) => retry(cli, name, id, flags));
   cli
     .command(group, 'delete <name> <id>', {
       description: 'delete an ended workflow and its history',
@@ -136,11 +140,14 @@ function addRepairCommands(group: Command, cli: Cli): void {
     .action(async (name: string, id: string) => {
       const confirm = (record: WorkflowRecord): Promise<void> =>
         cli.confirm(`Delete the ${record.status} workflow ${describeKey(record)}?`);
-      await finish(cli, await performAction(await workflowReader(cli), { name, id }, { kind: 'delete' }, confirm));
+      await reportAction(
+        cli,
+        await performAction(await workflowReader(cli), { name, id }, { kind: 'delete' }, confirm),
+      );
     });
 }
 
-function withWait(command: Command): Command {
+function addWaitOptions(command: Command): Command {
   const timeout = new Option('--timeout <duration>', 'wait for at most this time').argParser(durationMs);
   return command.option('--wait', 'wait for the result and print it').addOption(timeout.implies({ wait: true }));
 }
@@ -175,7 +182,7 @@ function rowOf(record: WorkflowRecord): (string | undefined)[] {
 async function show(cli: Cli, name: string, id: string): Promise<void> {
   const history = await (await workflowReader(cli)).history(name, id);
   const { input, attributes, parent, result } = history.record;
-  cli.report(history.record, () => {
+  cli.printResult(history.record, () => {
     cli.out.text(`${workflowTimeline(history)}\n`);
     for (const [label, value] of Object.entries({ input, attributes, parent, result }))
       if (value !== undefined) cli.out.line(`${label}: ${toJson(value)}`);
@@ -186,14 +193,14 @@ function retry(cli: Cli, name: string, id: string, flags: Flags): Promise<void> 
   const from = /^\d+$/.test(flags.from ?? '') ? Number(flags.from) : flags.from;
   const action: WorkflowAction =
     flags.fork === undefined ? { kind: 'retry', from } : { kind: 'fork', id: flags.fork, from };
-  return perform(cli, { name, id }, action, flags);
+  return performAndReport(cli, { name, id }, action, flags);
 }
 
-async function perform(cli: Cli, key: WorkflowKey, action: WorkflowAction, flags?: Flags): Promise<void> {
-  await finish(cli, await performAction(await workflowClient(cli), key, action), flags);
+async function performAndReport(cli: Cli, key: WorkflowKey, action: WorkflowAction, flags?: Flags): Promise<void> {
+  await reportAction(cli, await performAction(await workflowClient(cli), key, action), flags);
 }
 
-async function finish(
+async function reportAction(
   cli: Cli,
   { handle, outcome: action }: ActionResult,
   { wait, timeout }: Flags = {},
@@ -201,12 +208,12 @@ async function finish(
   const about = { name: handle.name, id: handle.id, action };
   const message = `Workflow ${describeKey(handle)}: ${action}.`;
   if (!wait) {
-    cli.report(about, () => cli.out.line(message));
+    cli.printResult(about, () => cli.out.line(message));
     return;
   }
   cli.out.note(`${message} Waiting for its result.`);
   const result = await handle.result({ timeoutMs: timeout });
-  cli.report({ ...about, result }, () => cli.out.line(toJson(result)));
+  cli.printResult({ ...about, result }, () => cli.out.line(toJson(result)));
 }
 
 async function readValue(cli: Cli, json: string | undefined): Promise<unknown> {

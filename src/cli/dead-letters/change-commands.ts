@@ -12,7 +12,7 @@ import { systemClock } from '../../system/system-clock.js';
 import { positiveInteger } from '../arguments.js';
 import type { Cli } from '../cli.js';
 import { CliError, EXIT } from '../exit-codes.js';
-import { countText, filtersOf, openDeadLetters, queryOf, withFilters, type SelectionFlags } from './selection.js';
+import { countText, filtersOf, openDeadLetters, queryOf, addFilterOptions, type SelectionFlags } from './selection.js';
 
 interface ChangeFlags extends SelectionFlags {
   readonly dryRun?: boolean;
@@ -28,9 +28,9 @@ interface RedriveFlags extends ChangeFlags {
   readonly payloadFile?: string;
 }
 
-interface Change {
+interface DeadLetterOperation {
   readonly verb: string;
-  readonly past: string;
+  readonly pastTenseVerb: string;
   /** Shows the progress of the real run. */
   readonly showProgress: (text: string) => void;
   readonly run: (options: PurgeOptions) => Promise<DeadLetterResult>;
@@ -38,7 +38,7 @@ interface Change {
 
 const PROGRESS_LINE_INTERVAL_MS = 2_000;
 
-const ROUTE_TEXT: Readonly<Record<RedriveRoute, string>> = {
+const ROUTE_DESCRIPTIONS: Readonly<Record<RedriveRoute, string>> = {
   handler: 'by running the handler in this process',
   'retry-topic': 'through the retry topic',
   source: 'to EVERY subscription of the source topic',
@@ -48,7 +48,7 @@ export function addChangeCommands(group: Command, cli: Cli): void {
   const command = (name: string, description: string, uses: readonly string[]): Command => {
     const examples = uses.map((text) => `pulsework dead-letters ${name} ${text}`);
     const added = cli.command(group, `${name} [ids...]`, { description, examples, destructive: true });
-    return withFilters(added)
+    return addFilterOptions(added)
       .option('--all', 'select every letter')
       .option('--dry-run', 'count the letters and change nothing');
   };
@@ -67,27 +67,32 @@ export function addChangeCommands(group: Command, cli: Cli): void {
       const payload = await editedPayload(cli, flags);
       const own = { via: flags.via, ratePerSecond: flags.rate, maxDeliveries: flags.attempts, payload };
       const letters = await openDeadLetters(cli);
-      const run: Change['run'] = async (options) => {
+      const run: DeadLetterOperation['run'] = async (options) => {
         if (options.dryRun !== true) await cli.runHooks();
         return letters.redrive({ ...options, ...own });
       };
-      await change(cli, { verb: 'redrive', past: 'Redrove', run, showProgress: progressLines(cli) }, ids, flags);
+      await runOperation(
+        cli,
+        { verb: 'redrive', pastTenseVerb: 'Redrove', run, showProgress: progressLines(cli) },
+        ids,
+        flags,
+      );
     });
   command('purge', 'Delete letters permanently.', ['--until 30d', '12:7:-1 --yes', '--all']).action(
     async (ids: string[], flags: ChangeFlags) => {
       const letters = await openDeadLetters(cli);
-      const run: Change['run'] = (options) => letters.purge(options);
+      const run: DeadLetterOperation['run'] = (options) => letters.purge(options);
       const selectsNothing = Object.keys(filtersOf(flags, ids)).length === 0 && flags.topic === undefined;
       if (selectsNothing && flags.yes === true && flags.all !== true && flags.dryRun !== true)
         cli.out.note('warning: nothing is selected, so this purges the letters of all handlers; pass --all to say so');
       const showProgress = (text: string): void => cli.out.progress(text);
-      await change(cli, { verb: 'permanently delete', past: 'Purged', run, showProgress }, ids, flags);
+      await runOperation(cli, { verb: 'permanently delete', pastTenseVerb: 'Purged', run, showProgress }, ids, flags);
     },
   );
 }
 
-async function change(cli: Cli, steps: Change, ids: string[], flags: ChangeFlags): Promise<void> {
-  const { verb, past, run, showProgress } = steps;
+async function runOperation(cli: Cli, steps: DeadLetterOperation, ids: string[], flags: ChangeFlags): Promise<void> {
+  const { verb, pastTenseVerb, run, showProgress } = steps;
   if (flags.all === true && Object.keys(filtersOf(flags, ids)).length > 0)
     throw new CliError('--all selects every letter; remove it, or remove the ids and filters', EXIT.usage);
   // Letters that wait for the broker outlive the young generation, so only a full collection frees them.
@@ -111,17 +116,18 @@ async function change(cli: Cli, steps: Change, ids: string[], flags: ChangeFlags
     snapshot: preview?.snapshot,
     onProgress: ({ completed, selected, failed, scanned, total }) => {
       done = completed;
-      showProgress(`${past} ${completed} of ${selected}, ${failed} failed; scanned ${scanned} of ${total}`);
+      showProgress(`${pastTenseVerb} ${completed} of ${selected}, ${failed} failed; scanned ${scanned} of ${total}`);
     },
   }).catch((error: unknown) => {
-    if (done > 0) cli.out.note(`${past} ${countText(done)} before the error. Run the command again to continue.`);
+    if (done > 0)
+      cli.out.note(`${pastTenseVerb} ${countText(done)} before the error. Run the command again to continue.`);
     throw error;
   });
-  report(cli, result, `${past} ${countText(result.completed)}.`, expected);
+  report(cli, result, `${pastTenseVerb} ${countText(result.completed)}.`, expected);
 }
 
 /** Handlers write to the same terminal during a redrive, and would continue a status line that has no line break. */
-function progressLines({ host, out }: Cli): Change['showProgress'] {
+function progressLines({ host, out }: Cli): DeadLetterOperation['showProgress'] {
   let printedMs: number | undefined;
   return (text) => {
     const nowMs = systemClock.elapsedMs();
@@ -145,7 +151,7 @@ function printReasons({ out }: Cli, { reasons = [], selected }: DeadLetterResult
 function report(cli: Cli, result: DeadLetterResult, summary: string, expected: number): void {
   const { selected, failed, skipped, problems, interrupted } = result;
   const missing = expected - selected - skipped;
-  cli.report({ ...result, snapshot: undefined }, () => cli.out.line(summary));
+  cli.printResult({ ...result, snapshot: undefined }, () => cli.out.line(summary));
   if (failed > 0) cli.out.note(`${countText(failed)} failed again. "dead-letters list" shows the new failures.`);
   if (skipped > 0) cli.out.note(`Skipped ${countText(skipped)}:`);
   for (const { id, reason } of problems) cli.out.note(`  ${reason} (first: ${id})`);
@@ -156,7 +162,9 @@ function report(cli: Cli, result: DeadLetterResult, summary: string, expected: n
 
 function routesText({ routes }: DeadLetterResult): string {
   const used = REDRIVE_ROUTES.filter((route) => routes[route] !== undefined);
-  return used.map((route) => ` ${ROUTE_TEXT[route]}${used.length > 1 ? ` (${routes[route]})` : ''}`).join(' and');
+  return used
+    .map((route) => ` ${ROUTE_DESCRIPTIONS[route]}${used.length > 1 ? ` (${routes[route]})` : ''}`)
+    .join(' and');
 }
 
 async function editedPayload(cli: Cli, { payload, payloadFile }: RedriveFlags): Promise<unknown> {

@@ -9,7 +9,7 @@ import { rejectRepeatedOptions } from '../arguments.js';
 import type { Cli } from '../cli.js';
 import { CliError, EXIT } from '../exit-codes.js';
 import { escapeText } from '../output.js';
-import { countText, openDeadLetters, queryOf, withFilters, type SelectionFlags } from './selection.js';
+import { countText, openDeadLetters, queryOf, addFilterOptions, type SelectionFlags } from './selection.js';
 
 interface ImportFlags {
   readonly subscription?: string;
@@ -19,7 +19,7 @@ interface ImportFlags {
 export function addFileCommands(group: Command, cli: Cli): void {
   const command = (usage: string, description: string, example: string): Command =>
     cli.command(group, usage, { description, examples: [`pulsework dead-letters ${example}`] });
-  withFilters(command('export [ids...]', 'Write complete letters as NDJSON.', 'export --output letters.ndjson'))
+  addFilterOptions(command('export [ids...]', 'Write complete letters as NDJSON.', 'export --output letters.ndjson'))
     .option('-o, --output <file>', 'a new file to write (default: standard output)')
     .action((ids: string[], flags: SelectionFlags) => exportLetters(cli, ids, flags));
   const importCommand = command(
@@ -45,7 +45,7 @@ async function exportLetters(cli: Cli, ids: string[], flags: SelectionFlags & { 
     for await (const line of lines()) {
       cli.out.clearProgress();
       cli.host.stdout.write(line);
-      await cli.out.drained();
+      await cli.out.waitForDrain();
     }
     return;
   }
@@ -58,7 +58,7 @@ async function exportLetters(cli: Cli, ids: string[], flags: SelectionFlags & { 
     cli.out.note(`${path} is incomplete. Delete it and export again.`);
     throw error;
   });
-  cli.report({ exported, path }, () => cli.out.line(`Exported ${countText(exported)} to ${path}`));
+  cli.printResult({ exported, path }, () => cli.out.line(`Exported ${countText(exported)} to ${path}`));
 }
 
 async function importLetters(cli: Cli, file: string, { subscription, dryRun = false }: ImportFlags): Promise<void> {
@@ -66,7 +66,7 @@ async function importLetters(cli: Cli, file: string, { subscription, dryRun = fa
   const letters = await openDeadLetters(cli);
   const { imported, existing, failure } = await letters.import({ input, subscription, dryRun, signal: cli.signal });
   const skipped = existing === 0 ? '' : ` Skipped ${existing} that ${existing === 1 ? 'is' : 'are'} already there.`;
-  cli.report(
+  cli.printResult(
     { imported, existing, dryRun, failure: failure && { line: failure.line, message: failure.error.message } },
     () => cli.out.line(`${dryRun ? 'Would import' : 'Imported'} ${countText(imported)}.${skipped}`),
   );

@@ -7,29 +7,36 @@ import type { Cli } from '../cli.js';
 import { CliError } from '../exit-codes.js';
 import { toJson } from '../../operations/json-text.js';
 import type { Output } from '../output.js';
-import { countText, openDeadLetters, queryOf, withFilters, withLocation, type SelectionFlags } from './selection.js';
+import {
+  countText,
+  openDeadLetters,
+  queryOf,
+  addFilterOptions,
+  addTopicOptions,
+  type SelectionFlags,
+} from './selection.js';
 
 const LIST_LIMIT = 50;
 const ROWS_PER_TABLE = 1_000;
 const MAX_CELL_LENGTH = 60;
 const MAX_NAME_LENGTH = 300;
-const NONE = 'No dead letters match.';
+const NO_MATCHES_TEXT = 'No dead letters match.';
 
 export function addReadCommands(group: Command, cli: Cli): void {
   const command = (usage: string, description: string, examples: readonly string[]): Command =>
     cli.command(group, usage, { description, examples: examples.map((text) => `pulsework dead-letters ${text}`) });
-  withFilters(
+  addFilterOptions(
     command('list', 'List dead letters without removing them.', [
       'list --handler charge --since 2h',
       'list --topic orders-billing-DLQ --subscription billing',
     ]),
     LIST_LIMIT,
   ).action((flags: SelectionFlags) => list(cli, flags));
-  withLocation(command('show <id>', 'Show the payload and the stack trace of a letter.', ['show 12:7:-1'])).action(
+  addTopicOptions(command('show <id>', 'Show the payload and the stack trace of a letter.', ['show 12:7:-1'])).action(
     (id: string, flags: SelectionFlags) => show(cli, id, flags),
   );
-  withFilters(command('groups', 'Count letters by handler, cause and fingerprint.', ['groups --since 1d'])).action(
-    (flags: SelectionFlags) => groups(cli, flags),
+  addFilterOptions(command('groups', 'Count letters by handler, cause and fingerprint.', ['groups --since 1d'])).action(
+    (flags: SelectionFlags) => printGroups(cli, flags),
   );
 }
 
@@ -40,30 +47,30 @@ async function list(cli: Cli, flags: SelectionFlags): Promise<void> {
   for await (const letter of (await openDeadLetters(cli)).list(queryOf(cli, flags))) {
     const { id, failedAtMs, handler, cause, key, reason } = letter;
     count += 1;
-    cli.report(
+    cli.printResult(
       letter,
       () =>
         void rows.push([
           id,
           timeText(failedAtMs),
-          cell(handler, MAX_NAME_LENGTH),
-          cell(cause),
-          cell(key),
-          cell(reason),
+          truncateCell(handler, MAX_NAME_LENGTH),
+          truncateCell(cause),
+          truncateCell(key),
+          truncateCell(reason),
         ]),
     );
     if (rows.length === ROWS_PER_TABLE) flush();
-    await cli.out.drained();
+    await cli.out.waitForDrain();
   }
   if (rows.length > 0) flush();
-  if (count === 0) cli.out.note(NONE);
+  if (count === 0) cli.out.note(NO_MATCHES_TEXT);
   if (count === flags.limit) cli.out.note(`Stopped after ${countText(count)}. Raise --limit, or use "groups".`);
 }
 
 async function show(cli: Cli, id: string, flags: SelectionFlags): Promise<void> {
   const letter = await (await openDeadLetters(cli)).get(id, queryOf(cli, flags));
   if (letter === undefined) throw new CliError(`found no dead letter ${id}; it may have been redriven or purged`);
-  cli.report(letter, () => printLetter(cli.out, letter));
+  cli.printResult(letter, () => printLetter(cli.out, letter));
 }
 
 function printLetter(out: Output, letter: DeadLetter): void {
@@ -94,21 +101,21 @@ function printLetter(out: Output, letter: DeadLetter): void {
   if (letter.stack !== undefined) out.text(`\n${userFramesFirst(letter.stack)}`);
 }
 
-async function groups(cli: Cli, flags: SelectionFlags): Promise<void> {
+async function printGroups(cli: Cli, flags: SelectionFlags): Promise<void> {
   const { groups: found, ungrouped } = await (await openDeadLetters(cli)).groups(queryOf(cli, flags));
-  if (found.length === 0) cli.out.note(NONE);
+  if (found.length === 0) cli.out.note(NO_MATCHES_TEXT);
   else if (cli.json) for (const group of found) cli.out.json(group);
   else
     cli.out.table(
       ['COUNT', 'HANDLER', 'CAUSE', 'LAST FAILED', 'EXAMPLE', 'FINGERPRINT', 'REASON'],
       found.map(({ count, handler, cause, lastFailedAtMs, exampleId, fingerprint, reason }) => [
         count,
-        cell(handler, MAX_NAME_LENGTH),
-        cell(cause),
+        truncateCell(handler, MAX_NAME_LENGTH),
+        truncateCell(cause),
         timeText(lastFailedAtMs),
         exampleId,
         fingerprint,
-        cell(reason),
+        truncateCell(reason),
       ]),
     );
   if (ungrouped > 0) cli.out.note(`Too many groups: ${countText(ungrouped)} not shown. Add a filter.`);
@@ -124,6 +131,6 @@ function timeText(epochMs: number): string {
   return new Date(epochMs).toISOString().replace(/\.\d+Z$/, 'Z');
 }
 
-function cell(text: string | undefined, maxLength = MAX_CELL_LENGTH): string | undefined {
+function truncateCell(text: string | undefined, maxLength = MAX_CELL_LENGTH): string | undefined {
   return text !== undefined && text.length > maxLength ? `${text.slice(0, maxLength - 3)}...` : text;
 }

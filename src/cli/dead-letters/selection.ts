@@ -1,30 +1,30 @@
 // The options that select dead letters, and the API object that the commands share.
 import type { Command } from 'commander';
 import { isError } from '../../core/base/errors.js';
-import { withoutAbsent } from '../../core/base/options.js';
+import { withoutUndefined } from '../../core/base/options.js';
 import { DeadLetters } from '../../operations/dead-letters/dead-letters.js';
 import type { DeadLetterQuery } from '../../operations/dead-letters/types.js';
 import type { LogFields, Logger } from '../../ports/logger.js';
-import { pointInTime, positiveInteger, rejectRepeatedOptions } from '../arguments.js';
+import { parsePointInTime, positiveInteger, rejectRepeatedOptions } from '../arguments.js';
 import type { Cli } from '../cli.js';
 
 export type SelectionFlags = Omit<DeadLetterQuery, 'ids' | 'snapshot' | 'signal' | 'onProgress'>;
 
-export function withLocation(command: Command): Command {
+export function addTopicOptions(command: Command): Command {
   return command
     .option('--handler <name>', 'only letters of this handler')
     .option('--topic <topic>', 'the dead letter topic (default: those of all handlers)')
     .option('--subscription <name>', 'the subscription on --topic; required without a config');
 }
 
-export function withFilters(command: Command, defaultLimit?: number): Command {
-  withLocation(command)
+export function addFilterOptions(command: Command, defaultLimit?: number): Command {
+  addTopicOptions(command)
     .option('--cause <cause>', 'only this cause, such as poison or redeliveries-exhausted')
     .option('--fingerprint <text>', 'only this fingerprint, as "groups" prints it')
     .option('--key <key>', 'only this message key')
     .option('--search <text>', 'only with this text in the id, key or reason')
-    .option('--since <time>', 'only failures from this time on: 2h, or 2025-03-01T14:00Z', pointInTime)
-    .option('--until <time>', 'only failures before this time', pointInTime)
+    .option('--since <time>', 'only failures from this time on: 2h, or 2025-03-01T14:00Z', parsePointInTime)
+    .option('--until <time>', 'only failures before this time', parsePointInTime)
     .option('--limit <count>', 'stop after this many letters', positiveInteger, defaultLimit);
   return rejectRepeatedOptions(command);
 }
@@ -32,7 +32,7 @@ export function withFilters(command: Command, defaultLimit?: number): Command {
 /** The flags that have a value. A purge rejects filters without one. */
 export function filtersOf(flags: SelectionFlags, ids: readonly string[]): DeadLetterQuery {
   const { handler, cause, fingerprint, key, search, since, until } = flags;
-  return withoutAbsent({
+  return withoutUndefined({
     handler,
     cause,
     fingerprint,
@@ -48,7 +48,7 @@ export function queryOf(cli: Cli, flags: SelectionFlags, ids: readonly string[] 
   const { topic, subscription, limit } = flags;
   return {
     ...filtersOf(flags, ids),
-    ...withoutAbsent({ topic, subscription, limit }),
+    ...withoutUndefined({ topic, subscription, limit }),
     signal: cli.signal,
     onProgress: ({ scanned, total, selected }) => cli.out.progress(`Scanned ${scanned} of ${total}; ${selected} match`),
   };

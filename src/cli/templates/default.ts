@@ -150,6 +150,10 @@ export const DEFAULT_TEMPLATE: Template = {
     zod: '4.6.7',
   },
   devDependencies: { '@types/node': '20.19.43', '@types/pg': '8.23.1', tsx: '4.23.15', typescript: '7.0.2' },
-  sources: SOURCES,
-  settings: { '.gitignore': 'node_modules\ndist\n.env\n.pulsework\n', 'tsconfig.json': TSCONFIG, ...DEPLOYMENT_FILES },
+  sourceFiles: SOURCES,
+  settingsFiles: {
+    '.gitignore': 'node_modules\ndist\n.env\n.pulsework\n',
+    'tsconfig.json': TSCONFIG,
+    ...DEPLOYMENT_FILES,
+  },
 };

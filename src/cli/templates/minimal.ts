@@ -53,6 +53,6 @@ export const MINIMAL_TEMPLATE: Template = {
   scripts: { dev: 'pulsework dev', start: 'pulsework run', test: 'tsx --test src/*.test.ts', check: 'tsc' },
   dependencies: { tsx: '4.23.15', zod: '4.6.7' },
   devDependencies: { '@types/node': '20.19.43', libsql: '0.5.29', typescript: '7.0.2' },
-  sources: SOURCES,
-  settings: { '.gitignore': 'node_modules\n.env\n.pulsework\n', 'tsconfig.json': TSCONFIG },
+  sourceFiles: SOURCES,
+  settingsFiles: { '.gitignore': 'node_modules\n.env\n.pulsework\n', 'tsconfig.json': TSCONFIG },
 };

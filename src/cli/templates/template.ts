@@ -8,9 +8,9 @@ export interface Template {
   readonly dependencies: Strings;
   readonly devDependencies: Strings;
   /** By path. `init` fails if one exists. */
-  readonly sources: Strings;
+  readonly sourceFiles: Strings;
   /** By path. Created only if the project lacks them. */
-  readonly settings: Strings;
+  readonly settingsFiles: Strings;
 }
 
 export const TSCONFIG = `{

@@ -1,6 +1,6 @@
 // Formats durations exactly, in the largest units that fit.
 
-const UNITS = [
+const DURATION_UNITS = [
   ['d', 86_400_000],
   ['h', 3_600_000],
   ['min', 60_000],
@@ -11,7 +11,7 @@ export function durationText(durationMs: number): string {
   if (durationMs < 1_000) return `${durationMs} ms`;
   const parts: string[] = [];
   let restMs = durationMs;
-  for (const [unit, sizeMs] of UNITS) {
+  for (const [unit, sizeMs] of DURATION_UNITS) {
     const count = Math.floor(restMs / sizeMs);
     if (count > 0) parts.push(`${count} ${unit}`);
     restMs -= count * sizeMs;

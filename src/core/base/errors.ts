@@ -113,7 +113,7 @@ export class TransportError extends PulseworkError {
 }
 
 /** Copies a TransportError with `sent: false`. Other errors are returned unchanged. */
-export function notSent(error: unknown): unknown {
+export function markNotSent(error: unknown): unknown {
   if (!(error instanceof TransportError)) return error;
   const { code, message, retriable, cause } = error;
   return new TransportError(code, message, { retriable, sent: false, cause });
@@ -132,7 +132,7 @@ export function isPermanentError(error: unknown): boolean {
 }
 
 /** Whether the call failed because its target was closed. */
-export function isClosed(error: unknown): boolean {
+export function isClosedError(error: unknown): boolean {
   return error instanceof PulseworkError && error.code === 'ALREADY_CLOSED';
 }
 
@@ -143,7 +143,7 @@ export function toError(thrown: unknown): Error {
 }
 
 /** Prevents an unhandled rejection if `value` is a promise. */
-export function containRejection(value: unknown, report: (error: Error) => void = () => undefined): void {
+export function catchIfPromise(value: unknown, report: (error: Error) => void = () => undefined): void {
   if (!isPromise(value)) return;
   value.catch((error: unknown) => report(toError(error)));
 }

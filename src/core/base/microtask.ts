@@ -1,7 +1,7 @@
 // A replacement for `queueMicrotask`, which Jest's fake timers intercept.
 
-const RESOLVED = Promise.resolve();
+const RESOLVED_PROMISE = Promise.resolve();
 
 export function inMicrotask(run: () => void): void {
-  void RESOLVED.then(run);
+  void RESOLVED_PROMISE.then(run);
 }

@@ -3,16 +3,16 @@ import { describeValue } from './errors.js';
 import type { OptionChecker } from './options.js';
 
 /** Reports the problems of a value that is set. `name` is the option's full path. */
-type Check = (check: OptionChecker, name: string, value: unknown) => void;
+type OptionValidator = (check: OptionChecker, name: string, value: unknown) => void;
 
-interface Settings<D> {
+interface OptionSettings<D> {
   readonly default?: D;
   /** Makes the option required, and describes it, e.g. `a function`. */
   readonly required?: string;
 }
 
 export interface OptionRow<D> {
-  readonly check: Check;
+  readonly check: OptionValidator;
   readonly default: D;
   readonly required: string | undefined;
 }
@@ -28,31 +28,31 @@ export type WithDefaults<T, Table extends OptionTable<T>> = {
 
 /** Creates the rows of option tables. */
 export const option = {
-  custom: <const D = undefined>(check: Check, settings: Settings<D> = {}): OptionRow<NoInfer<D>> => ({
+  custom: <const D = undefined>(check: OptionValidator, settings: OptionSettings<D> = {}): OptionRow<NoInfer<D>> => ({
     check,
     default: settings.default as D,
     required: settings.required,
   }),
   /** An option whose check needs more than its value, so the table's user checks it. */
-  checkedSeparately: <const D = undefined>(settings?: Settings<D>) => option.custom(() => {}, settings),
+  checkedSeparately: <const D = undefined>(settings?: OptionSettings<D>) => option.custom(() => {}, settings),
   /** @param rule completes "must be". */
-  satisfying: <const D = undefined>(rule: string, isValid: (value: unknown) => boolean, settings?: Settings<D>) =>
+  satisfying: <const D = undefined>(rule: string, isValid: (value: unknown) => boolean, settings?: OptionSettings<D>) =>
     option.custom((check, name, value) => {
       if (!isValid(value)) check.problem(`"${name}" must be ${rule}, got ${describeValue(value)}`);
     }, settings),
-  boolean: <const D = undefined>(settings?: Settings<D>) =>
+  boolean: <const D = undefined>(settings?: OptionSettings<D>) =>
     option.custom((check, name, value) => check.boolean(name, value), settings),
-  positiveInteger: <const D = undefined>(settings?: Settings<D>) =>
+  positiveInteger: <const D = undefined>(settings?: OptionSettings<D>) =>
     option.custom((check, name, value) => check.positiveInteger(name, value), settings),
-  durationMs: <const D = undefined>(settings?: Settings<D> & Parameters<OptionChecker['durationMs']>[2]) =>
+  durationMs: <const D = undefined>(settings?: OptionSettings<D> & Parameters<OptionChecker['durationMs']>[2]) =>
     option.custom<D>((check, name, value) => check.durationMs(name, value, settings), settings),
-  nonEmptyString: <const D = undefined>(settings?: Settings<D>) =>
+  nonEmptyString: <const D = undefined>(settings?: OptionSettings<D>) =>
     option.custom((check, name, value) => check.nonEmptyString(name, value), settings),
-  oneOf: <const D = undefined>(allowed: readonly string[], settings?: Settings<D>) =>
+  oneOf: <const D = undefined>(allowed: readonly string[], settings?: OptionSettings<D>) =>
     option.custom((check, name, value) => check.oneOf(name, value, allowed), settings),
-  function: <const D = undefined>(settings?: Settings<D> & { readonly hint?: string }) =>
+  function: <const D = undefined>(settings?: OptionSettings<D> & { readonly hint?: string }) =>
     option.custom<D>((check, name, value) => check.function(name, value, settings?.hint), settings),
-  methods: <const D = undefined>(methods: readonly string[], hint: string, settings?: Settings<D>) =>
+  methods: <const D = undefined>(methods: readonly string[], hint: string, settings?: OptionSettings<D>) =>
     option.custom((check, name, value) => check.methods(name, value, methods, hint), settings),
   /** An object of further options. @param checkTogether checks the rules that involve several of them. */
   nested: (table: AnyTable, hint: string, checkTogether?: (check: OptionChecker, options: object) => void) =>

@@ -18,14 +18,14 @@ export function isDurationMs(value: unknown): value is number {
 /** Collects the problems of one options object. `subject` opens each sentence, e.g. `handler "Billing.charge"`. */
 export class OptionChecker {
   readonly problems: string[] = [];
-  readonly #subject: string;
+  readonly #messagePrefix: string;
 
-  constructor(subject = '') {
-    this.#subject = subject;
+  constructor(messagePrefix = '') {
+    this.#messagePrefix = messagePrefix;
   }
 
   problem(sentence: string): void {
-    this.problems.push(this.#subject === '' ? sentence : `${this.#subject}: ${sentence}`);
+    this.problems.push(this.#messagePrefix === '' ? sentence : `${this.#messagePrefix}: ${sentence}`);
   }
 
   /** Throws one ConfigurationError when any problem was found. */
@@ -36,7 +36,7 @@ export class OptionChecker {
   /** Reports a problem and returns false unless `value` is an object. @param hint an example value. */
   object(name: string, value: unknown, hint?: string): value is Record<string, unknown> {
     if (typeof value === 'object' && value !== null && !Array.isArray(value)) return true;
-    this.problem(`${JSON.stringify(name)} must be an object${suffix(hint)}, got ${describeOption(name, value)}`);
+    this.problem(`${JSON.stringify(name)} must be an object${hintSuffix(hint)}, got ${describeOption(name, value)}`);
     return false;
   }
 
@@ -64,7 +64,7 @@ export class OptionChecker {
   unknownOptions(options: object, known: readonly string[], prefix = '', named: readonly string[] = known): void {
     for (const key of Object.keys(options)) {
       if (known.includes(key)) continue;
-      const near = nearest(key, named);
+      const near = closestOptionName(key, named);
       const hint =
         near === undefined ? `known options are ${named.join(', ')}` : `did you mean ${JSON.stringify(near)}?`;
       this.problem(`unknown option ${JSON.stringify(prefix + key)}, ${hint}`);
@@ -104,7 +104,7 @@ export class OptionChecker {
   /** @param hint where to get one, e.g. `fixedBackoff(500)`. */
   function(name: string, value: unknown, hint?: string): void {
     if (value === undefined || typeof value === 'function') return;
-    this.problem(`${JSON.stringify(name)} must be a function${suffix(hint)}, got ${describeOption(name, value)}`);
+    this.problem(`${JSON.stringify(name)} must be a function${hintSuffix(hint)}, got ${describeOption(name, value)}`);
   }
 
   /** An object with these methods; `hint` says where to get one. */
@@ -138,12 +138,12 @@ function hasMethod(value: unknown, name: string): boolean {
   }
 }
 
-function suffix(hint: string | undefined): string {
+function hintSuffix(hint: string | undefined): string {
   return hint === undefined ? '' : ` such as ${hint}`;
 }
 
 /** The known word that `key` most likely meant; undefined when none is near (more than a third of it differs). */
-export function nearest(key: string, known: readonly string[]): string | undefined {
+export function closestOptionName(key: string, known: readonly string[]): string | undefined {
   let best: string | undefined;
   let bestDistance = Math.max(2, Math.floor(key.length / 3)) + 1;
   for (const word of known) {
@@ -167,17 +167,19 @@ function editDistance(a: string, b: string): number {
   return row[b.length] ?? 0;
 }
 
-type Present<T> = { readonly [K in keyof T]: Exclude<T[K], undefined> };
+type DefinedValues<T> = { readonly [K in keyof T]: Exclude<T[K], undefined> };
 
 /** Drops `undefined` values so that they do not override defaults. */
-export function withoutAbsent<T extends object>(options: T): Partial<Present<T>> {
-  return Object.fromEntries(Object.entries(options).filter(([, value]) => value !== undefined)) as Partial<Present<T>>;
+export function withoutUndefined<T extends object>(options: T): Partial<DefinedValues<T>> {
+  return Object.fromEntries(Object.entries(options).filter(([, value]) => value !== undefined)) as Partial<
+    DefinedValues<T>
+  >;
 }
 
 /** Options where a string of the wrong kind is probably a credential. */
-const SECRET_OPTION = /^(authentication(\.data)?|tls|pool)$|(token|secret|password|passphrase)$/i;
+const SECRET_OPTION_PATTERN = /^(authentication(\.data)?|tls|pool)$|(token|secret|password|passphrase)$/i;
 
 function describeOption(name: string, value: unknown): string {
-  const isSecret = typeof value === 'string' && value.trim() !== '' && SECRET_OPTION.test(name);
+  const isSecret = typeof value === 'string' && value.trim() !== '' && SECRET_OPTION_PATTERN.test(name);
   return isSecret ? 'a string' : describeValue(value);
 }

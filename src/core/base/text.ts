@@ -7,7 +7,7 @@ export function utf8Length(text: string): number {
 }
 
 /** Truncates to `maxBytes`, including a marker, without splitting a character. */
-export function cutToBytes(text: string, maxBytes: number): string {
+export function truncateToBytes(text: string, maxBytes: number): string {
   if (text.length * 3 <= maxBytes || utf8Length(text) <= maxBytes) return text;
   const mark = ' [cut]';
   const target = new Uint8Array(Math.max(0, maxBytes - mark.length));

@@ -1,7 +1,7 @@
 // A token bucket. The caller supplies the time and does the waiting.
 
 /** Tolerance for floating-point error in fractional tokens. */
-const ROUNDING = 1e-9;
+const TOKEN_EPSILON = 1e-9;
 
 export interface TokenRate {
   readonly perSecond: number;
@@ -12,41 +12,41 @@ export interface TokenRate {
 export class TokenBucket {
   readonly #rate: TokenRate;
   #tokens: number;
-  #filledMs: number;
+  #lastRefillMs: number;
 
   /** It begins full. */
   constructor(rate: TokenRate, nowMs: number) {
     this.#rate = rate;
     this.#tokens = rate.burst;
-    this.#filledMs = nowMs;
+    this.#lastRefillMs = nowMs;
   }
 
   /** Returns the number of whole tokens. */
   available(nowMs: number): number {
-    this.#fill(nowMs);
-    return Math.floor(this.#tokens + ROUNDING);
+    this.#refill(nowMs);
+    return Math.floor(this.#tokens + TOKEN_EPSILON);
   }
 
   isFull(nowMs: number): boolean {
-    this.#fill(nowMs);
-    return this.#tokens >= this.#rate.burst - ROUNDING;
+    this.#refill(nowMs);
+    return this.#tokens >= this.#rate.burst - TOKEN_EPSILON;
   }
 
   /** Removes a token. The balance never goes below 0. */
   take(nowMs: number): void {
-    this.#fill(nowMs);
+    this.#refill(nowMs);
     this.#tokens = Math.max(0, this.#tokens - 1);
   }
 
   /** Milliseconds until the next token, at least 1. */
-  untilNextMs(nowMs: number): number {
-    this.#fill(nowMs);
-    return Math.max(1, Math.ceil(((1 - this.#tokens) / this.#rate.perSecond) * 1_000 - ROUNDING));
+  msUntilNextToken(nowMs: number): number {
+    this.#refill(nowMs);
+    return Math.max(1, Math.ceil(((1 - this.#tokens) / this.#rate.perSecond) * 1_000 - TOKEN_EPSILON));
   }
 
-  #fill(nowMs: number): void {
-    const came = ((nowMs - this.#filledMs) / 1_000) * this.#rate.perSecond;
+  #refill(nowMs: number): void {
+    const came = ((nowMs - this.#lastRefillMs) / 1_000) * this.#rate.perSecond;
     this.#tokens = Math.min(this.#rate.burst, this.#tokens + came);
-    this.#filledMs = nowMs;
+    this.#lastRefillMs = nowMs;
   }
 }

@@ -1,6 +1,6 @@
 // A bit set over a producer batch. As in the protocol, a set bit marks an unacknowledged message.
 
-const ONES = 0xffffffff;
+const ALL_BITS_SET = 0xffffffff;
 
 /** More than an entry can hold: it has 5 MiB, and each message needs at least five bytes. */
 export const MAX_BATCH_SIZE = 2 ** 21;
@@ -8,23 +8,23 @@ export const MAX_BATCH_SIZE = 2 ** 21;
 export class AckSet {
   readonly size: number;
   readonly #words: Uint32Array;
-  #count: number;
+  #setBitCount: number;
 
   /** Starts with all `size` messages, or with the broker's ack set `left`. Missing trailing words count as zero. */
   constructor(size: number, left?: readonly bigint[]) {
     this.size = size;
-    this.#count = size;
-    this.#words = new Uint32Array(Math.ceil(size / 32)).fill(ONES);
-    if (size % 32 !== 0) this.#words[this.#words.length - 1] = ONES >>> (32 - (size % 32));
+    this.#setBitCount = size;
+    this.#words = new Uint32Array(Math.ceil(size / 32)).fill(ALL_BITS_SET);
+    if (size % 32 !== 0) this.#words[this.#words.length - 1] = ALL_BITS_SET >>> (32 - (size % 32));
     if (left !== undefined && left.length > 0) this.intersect(left);
   }
 
   get isEmpty(): boolean {
-    return this.#count === 0;
+    return this.#setBitCount === 0;
   }
 
   get count(): number {
-    return this.#count;
+    return this.#setBitCount;
   }
 
   has(index: number): boolean {
@@ -36,7 +36,7 @@ export class AckSet {
     if (!this.has(index)) return false;
     const at = index >>> 5;
     this.#words[at] = (this.#words[at] ?? 0) & ~(1 << (index & 31));
-    this.#count -= 1;
+    this.#setBitCount -= 1;
     return true;
   }
 
@@ -70,12 +70,12 @@ export class AckSet {
   }
 
   #recount(): void {
-    this.#count = this.#words.reduce((count, word) => count + bitsOf(word), 0);
+    this.#setBitCount = this.#words.reduce((count, word) => count + countSetBits(word), 0);
   }
 }
 
 /** Counts the set bits of a 32-bit word. */
-function bitsOf(word: number): number {
+function countSetBits(word: number): number {
   const pairs = word - ((word >>> 1) & 0x55555555);
   const fours = (pairs & 0x33333333) + ((pairs >>> 2) & 0x33333333);
   const bytes = (fours + (fours >>> 4)) & 0x0f0f0f0f;

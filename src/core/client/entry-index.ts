@@ -5,24 +5,24 @@ import type { EntryPosition } from '../message/message-id.js';
 /** Returned by `find` for an unknown entry. */
 export const NO_SLOT = -1;
 
-const FIRST_CAPACITY = 16;
+const INITIAL_CAPACITY = 16;
 /** Wastes less memory than doubling, and still grows rarely. */
-const GROWTH = 1.5;
+const GROWTH_FACTOR = 1.5;
 /** Ledger, entry and partition, side by side. */
-const KEY_WIDTH = 3;
+const NUMBERS_PER_KEY = 3;
 
 /** A chained hash table. An entry keeps its slot until it is removed; the slot may then be reused. */
 export class EntryIndex {
-  #capacity = FIRST_CAPACITY;
+  #capacity = INITIAL_CAPACITY;
   /** The three numbers of each slot; NaN as the first marks a free one. */
-  #keys = new Float64Array(FIRST_CAPACITY * KEY_WIDTH).fill(NaN);
+  #keys = new Float64Array(INITIAL_CAPACITY * NUMBERS_PER_KEY).fill(NaN);
   /** Used slots: the next one in the same bucket. Free slots: the next free one. */
-  #next = new Int32Array(FIRST_CAPACITY);
+  #nextSlot = new Int32Array(INITIAL_CAPACITY);
   /** First slot of each bucket. The length is a power of two, so masking the hash selects a bucket. */
-  #buckets = new Int32Array(FIRST_CAPACITY).fill(NO_SLOT);
-  #firstFree = NO_SLOT;
+  #buckets = new Int32Array(INITIAL_CAPACITY).fill(NO_SLOT);
+  #firstFreeSlot = NO_SLOT;
   /** Slots from here on have never been used. */
-  #untouched = 0;
+  #firstUnusedSlot = 0;
   #size = 0;
 
   get size(): number {
@@ -37,17 +37,17 @@ export class EntryIndex {
   find(entry: EntryPosition): number {
     if (this.#size === 0) return NO_SLOT;
     let slot = this.#buckets[this.#bucketOf(entry.ledgerId, entry.entryId, entry.partition)] as number;
-    while (slot !== NO_SLOT && !this.#isAt(slot, entry)) slot = this.#next[slot] as number;
+    while (slot !== NO_SLOT && !this.#slotHoldsEntry(slot, entry)) slot = this.#nextSlot[slot] as number;
     return slot;
   }
 
   /** Allocates a slot. The entry must not be in the index yet. */
   add(entry: EntryPosition): number {
-    const slot = this.#takeSlot();
+    const slot = this.#allocateSlot();
     const { ledgerId, entryId, partition } = entry;
-    this.#keys[slot * KEY_WIDTH] = ledgerId;
-    this.#keys[slot * KEY_WIDTH + 1] = entryId;
-    this.#keys[slot * KEY_WIDTH + 2] = partition;
+    this.#keys[slot * NUMBERS_PER_KEY] = ledgerId;
+    this.#keys[slot * NUMBERS_PER_KEY + 1] = entryId;
+    this.#keys[slot * NUMBERS_PER_KEY + 2] = partition;
     this.#link(slot);
     this.#size++;
     return slot;
@@ -56,15 +56,15 @@ export class EntryIndex {
   /** Frees a slot that is in use. */
   remove(slot: number): void {
     this.#unlink(slot);
-    this.#keys[slot * KEY_WIDTH] = NaN;
-    this.#next[slot] = this.#firstFree;
-    this.#firstFree = slot;
+    this.#keys[slot * NUMBERS_PER_KEY] = NaN;
+    this.#nextSlot[slot] = this.#firstFreeSlot;
+    this.#firstFreeSlot = slot;
     this.#size--;
   }
 
   /** The entry in a slot that is in use. */
   position(slot: number): EntryPosition {
-    const at = slot * KEY_WIDTH;
+    const at = slot * NUMBERS_PER_KEY;
     return {
       ledgerId: this.#keys[at] as number,
       entryId: this.#keys[at + 1] as number,
@@ -75,14 +75,14 @@ export class EntryIndex {
   /** The slots in use at the time of the call, in no particular order. */
   slots(): number[] {
     const slots: number[] = [];
-    for (let slot = 0; slot < this.#untouched; slot++) {
-      if (!Number.isNaN(this.#keys[slot * KEY_WIDTH])) slots.push(slot);
+    for (let slot = 0; slot < this.#firstUnusedSlot; slot++) {
+      if (!Number.isNaN(this.#keys[slot * NUMBERS_PER_KEY])) slots.push(slot);
     }
     return slots;
   }
 
-  #isAt(slot: number, entry: EntryPosition): boolean {
-    const at = slot * KEY_WIDTH;
+  #slotHoldsEntry(slot: number, entry: EntryPosition): boolean {
+    const at = slot * NUMBERS_PER_KEY;
     return (
       this.#keys[at + 1] === entry.entryId &&
       this.#keys[at] === entry.ledgerId &&
@@ -90,14 +90,14 @@ export class EntryIndex {
     );
   }
 
-  #takeSlot(): number {
-    const free = this.#firstFree;
+  #allocateSlot(): number {
+    const free = this.#firstFreeSlot;
     if (free !== NO_SLOT) {
-      this.#firstFree = this.#next[free] as number;
+      this.#firstFreeSlot = this.#nextSlot[free] as number;
       return free;
     }
-    if (this.#untouched === this.#capacity) this.#grow();
-    return this.#untouched++;
+    if (this.#firstUnusedSlot === this.#capacity) this.#grow();
+    return this.#firstUnusedSlot++;
   }
 
   #bucketOf(ledgerId: number, entryId: number, partition: number): number {
@@ -105,34 +105,34 @@ export class EntryIndex {
   }
 
   #bucketOfSlot(slot: number): number {
-    const at = slot * KEY_WIDTH;
+    const at = slot * NUMBERS_PER_KEY;
     return this.#bucketOf(this.#keys[at] as number, this.#keys[at + 1] as number, this.#keys[at + 2] as number);
   }
 
   #link(slot: number): void {
     const bucket = this.#bucketOfSlot(slot);
-    this.#next[slot] = this.#buckets[bucket] as number;
+    this.#nextSlot[slot] = this.#buckets[bucket] as number;
     this.#buckets[bucket] = slot;
   }
 
   #unlink(slot: number): void {
     const bucket = this.#bucketOfSlot(slot);
-    const after = this.#next[slot] as number;
+    const after = this.#nextSlot[slot] as number;
     let previous = this.#buckets[bucket] as number;
     if (previous === slot) {
       this.#buckets[bucket] = after;
       return;
     }
-    while (this.#next[previous] !== slot) previous = this.#next[previous] as number;
-    this.#next[previous] = after;
+    while (this.#nextSlot[previous] !== slot) previous = this.#nextSlot[previous] as number;
+    this.#nextSlot[previous] = after;
   }
 
   /** Called when every slot is in use. */
   #grow(): void {
     const used = this.#capacity;
-    this.#capacity = Math.ceil(used * GROWTH);
-    this.#keys = grown(this.#keys, new Float64Array(this.#capacity * KEY_WIDTH).fill(NaN));
-    this.#next = grown(this.#next, new Int32Array(this.#capacity));
+    this.#capacity = Math.ceil(used * GROWTH_FACTOR);
+    this.#keys = copyInto(this.#keys, new Float64Array(this.#capacity * NUMBERS_PER_KEY).fill(NaN));
+    this.#nextSlot = copyInto(this.#nextSlot, new Int32Array(this.#capacity));
     if (this.#capacity <= this.#buckets.length) return;
     this.#buckets = new Int32Array(this.#buckets.length * 2).fill(NO_SLOT);
     for (let slot = 0; slot < used; slot++) this.#link(slot);
@@ -140,7 +140,7 @@ export class EntryIndex {
 }
 
 /** Copies `from` to the start of the longer `to`. */
-export function grown<Column extends Float64Array | Int32Array>(from: Column, to: Column): Column {
+export function copyInto<Column extends Float64Array | Int32Array>(from: Column, to: Column): Column {
   to.set(from);
   return to;
 }

@@ -26,7 +26,7 @@ export interface CopyTransport extends SchemaRegistry {
 }
 
 /** A retry or dead letter topic, which must store a copy even if it rejects the schema. */
-interface LetterTopic {
+interface RetryOrDeadLetterTopic {
   /** Created with the topic, so that the broker retains its messages. */
   readonly subscription: string | undefined;
   /** Must return a unique name each time. @default the broker names the producer */
@@ -89,7 +89,11 @@ export class CopyPublisher {
    * Opens the producer, and returns a function that publishes the copy and waits for its receipt.
    * @param letterTopic undefined for a source topic, whose consumers rely on the schema.
    */
-  async prepare(topic: string, copy: EncodedMessage, letterTopic?: LetterTopic): Promise<() => Promise<unknown>> {
+  async prepare(
+    topic: string,
+    copy: EncodedMessage,
+    letterTopic?: RetryOrDeadLetterTopic,
+  ): Promise<() => Promise<unknown>> {
     const initialSubscription = letterTopic?.subscription;
     const named = (): ProducerOptions =>
       letterTopic?.newProducerName ? { producerName: letterTopic.newProducerName() } : {};

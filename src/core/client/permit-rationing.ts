@@ -19,13 +19,13 @@ export interface PermitRationingOptions<Topic> {
 }
 
 /** How long the topics whose turn it is have to deliver. They may be empty, so all others then get a permit too. */
-const TURN_MS = 50;
+const TOPIC_TURN_MS = 50;
 
 export class PermitRationing<Topic> {
   worker: PrefetchWorker | undefined;
   readonly #options: PermitRationingOptions<Topic>;
   /** Topics that wait for permits, longest waiting first. */
-  readonly #waiting = new Set<Topic>();
+  readonly #topicsAwaitingPermits = new Set<Topic>();
   #turnTimer: { cancel(): void } | undefined;
 
   constructor(options: PermitRationingOptions<Topic>) {
@@ -33,35 +33,35 @@ export class PermitRationing<Topic> {
   }
 
   /** Call before granting permits. @returns true if the topic must wait for its turn instead. */
-  withholds(topic: Topic): boolean {
+  shouldWithholdPermits(topic: Topic): boolean {
     if (this.worker?.freeSlots() !== undefined) {
-      this.#waiting.add(topic);
+      this.#topicsAwaitingPermits.add(topic);
       return true;
     }
-    if (this.#waiting.size > 0) this.#grant(Infinity, Infinity);
+    if (this.#topicsAwaitingPermits.size > 0) this.#grant(Infinity, Infinity);
     return false;
   }
 
-  /** Call when a `receive` starts to wait, and after `withholds` if one may be waiting already. */
+  /** Call when a `receive` starts to wait, and after `shouldWithholdPermits` if one may be waiting already. */
   grantIfStarved(): void {
     const { clock, isStarved, topicCount } = this.#options;
-    if (this.#waiting.size === 0 || !isStarved()) return;
+    if (this.#topicsAwaitingPermits.size === 0 || !isStarved()) return;
     const slots = this.worker?.freeSlots() ?? Infinity;
     if (slots === 0) return;
     this.#grant(slots, Math.max(1, Math.floor(slots / topicCount())));
     this.#turnTimer?.cancel();
-    if (this.#waiting.size > 0)
-      this.#turnTimer = clock.setTimer(TURN_MS, () => isStarved() && this.#grant(Infinity, 1));
+    if (this.#topicsAwaitingPermits.size > 0)
+      this.#turnTimer = clock.setTimer(TOPIC_TURN_MS, () => isStarved() && this.#grant(Infinity, 1));
   }
 
   close(): void {
     this.#turnTimer?.cancel();
-    this.#waiting.clear();
+    this.#topicsAwaitingPermits.clear();
   }
 
   #grant(topics: number, limit: number): void {
-    for (const topic of [...this.#waiting].slice(0, topics)) {
-      this.#waiting.delete(topic);
+    for (const topic of [...this.#topicsAwaitingPermits].slice(0, topics)) {
+      this.#topicsAwaitingPermits.delete(topic);
       this.#options.grant(topic, limit);
     }
   }

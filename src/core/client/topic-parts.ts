@@ -3,7 +3,7 @@ import { PulseworkError, describeValue } from '../base/errors.js';
 import { checkMessageId, checkMessageIdList, type MessageId } from '../message/message-id.js';
 
 /** Parts by full topic name. A Map satisfies this interface. */
-export interface TopicParts<P> {
+export interface PerTopicMap<P> {
   readonly size: number;
   get(topic: string): P | undefined;
   values(): Iterable<P>;
@@ -15,7 +15,7 @@ export type SeekTarget = MessageId | Date | 'earliest' | 'latest';
  * Finds the part that delivered a message. An id without a topic matches if there is only one part.
  * @throws PulseworkError MESSAGE_ID_INVALID
  */
-export function partOf<P>(parts: TopicParts<P>, id: MessageId): P | undefined {
+export function findByMessageTopic<P>(parts: PerTopicMap<P>, id: MessageId): P | undefined {
   checkMessageId(id);
   const part = parts.get(id.topic);
   if (part !== undefined || id.topic !== '' || parts.size !== 1) return part;
@@ -30,7 +30,7 @@ export function foreignMessageIdError(subscription: string, id: MessageId): Puls
 }
 
 /** Groups ids by part, preserving order. @throws PulseworkError MESSAGE_ID_INVALID if `ids` is not an array. */
-export function groupedByPart<P>(ids: readonly MessageId[], partFor: (id: MessageId) => P): Map<P, MessageId[]> {
+export function groupIdsByTopic<P>(ids: readonly MessageId[], partFor: (id: MessageId) => P): Map<P, MessageId[]> {
   checkMessageIdList(ids);
   const byPart = new Map<P, MessageId[]>();
   for (const id of ids) {
@@ -46,7 +46,7 @@ export function groupedByPart<P>(ids: readonly MessageId[], partFor: (id: Messag
  * Whether the target is a message id, which moves only its own part. Other targets move all parts.
  * @throws PulseworkError MESSAGE_ID_INVALID for an invalid target.
  */
-export function seeksMessage(to: SeekTarget): to is MessageId {
+export function isMessageIdTarget(to: SeekTarget): to is MessageId {
   if (to === 'earliest' || to === 'latest') return false;
   if (to instanceof Date && !Number.isNaN(to.getTime())) return false;
   if (typeof to === 'object' && (to as unknown) !== null && !(to instanceof Date)) return true;

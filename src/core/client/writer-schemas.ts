@@ -6,13 +6,13 @@ import { withoutPartition } from '../message/topic-name.js';
 /** Undefined if the message has no schema, and `deleted` if the registry no longer has its version. */
 export type WriterSchema = SchemaInfo | undefined | 'deleted';
 
-interface TopicVersions {
-  readonly connection: number;
+interface TopicSchemaCache {
+  readonly connectionGeneration: number;
   readonly versions: Map<string, WriterSchema | Promise<WriterSchema>>;
 }
 
 /** Bounds the cache of a pattern subscription whose topics come and go. */
-const MAX_TOPICS = 10_000;
+const MAX_CACHED_TOPICS = 10_000;
 
 /** The part of a transport that fetches schemas. */
 export interface SchemaRegistry {
@@ -22,7 +22,7 @@ export interface SchemaRegistry {
 /** Serves one subscription. */
 export class WriterSchemas {
   readonly #registry: SchemaRegistry;
-  readonly #topics: Map<string, TopicVersions> = new Map();
+  readonly #cacheByTopic: Map<string, TopicSchemaCache> = new Map();
 
   constructor(registry: SchemaRegistry) {
     this.#registry = registry;
@@ -48,11 +48,11 @@ export class WriterSchemas {
   }
 
   /** A reconnect empties the cache, because a topic that is deleted and created again reuses version numbers. */
-  #versionsOf({ id: { topic }, connection }: ReceivedMessage): TopicVersions['versions'] {
-    let known = this.#topics.get(topic);
-    if (known?.connection !== connection) {
-      if (this.#topics.size >= MAX_TOPICS) this.#topics.clear();
-      this.#topics.set(topic, (known = { connection, versions: new Map() }));
+  #versionsOf({ id: { topic }, connection }: ReceivedMessage): TopicSchemaCache['versions'] {
+    let known = this.#cacheByTopic.get(topic);
+    if (known?.connectionGeneration !== connection) {
+      if (this.#cacheByTopic.size >= MAX_CACHED_TOPICS) this.#cacheByTopic.clear();
+      this.#cacheByTopic.set(topic, (known = { connectionGeneration: connection, versions: new Map() }));
     }
     return known.versions;
   }

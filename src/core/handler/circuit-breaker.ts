@@ -11,10 +11,10 @@ export class CircuitBreaker {
   /** Ring buffer of recent results; true is a failure. */
   #results: boolean[] = [];
   /** Index of the oldest result once the buffer is full. */
-  #oldest = 0;
-  #failures = 0;
+  #oldestResultIndex = 0;
+  #failureCount = 0;
   #delayMs = 0;
-  #opened = 0;
+  #openCount = 0;
 
   constructor(policy: DeliveryPausePolicy) {
     this.#policy = policy;
@@ -30,17 +30,17 @@ export class CircuitBreaker {
   }
 
   /** How often it has opened. */
-  get opened(): number {
-    return this.#opened;
+  get openCount(): number {
+    return this.#openCount;
   }
 
   /** Results recorded in the current state, up to the window size. */
-  get results(): number {
+  get resultCount(): number {
     return this.#results.length;
   }
 
   /** Results that are missing before the window is full. */
-  get missing(): number {
+  get missingResultCount(): number {
     return this.#policy.windowSize - this.#results.length;
   }
 
@@ -48,7 +48,7 @@ export class CircuitBreaker {
   add(failed: boolean): void {
     if (this.#state === 'open') return;
     this.#record(failed);
-    if (this.missing > 0) return;
+    if (this.missingResultCount > 0) return;
     if (this.#state === 'half-open') this.evaluateTrial();
     else if (this.#exceedsFailureRatio()) this.#open(this.#policy.initialDelayMs);
   }
@@ -61,7 +61,7 @@ export class CircuitBreaker {
 
   /** Closes or reopens a half-open breaker using the results so far. Does nothing without results. */
   evaluateTrial(): void {
-    if (this.#state !== 'half-open' || this.results === 0) return;
+    if (this.#state !== 'half-open' || this.resultCount === 0) return;
     const { multiplier, maxDelayMs } = this.#policy;
     if (this.#exceedsFailureRatio()) return this.#open(Math.min(this.#delayMs * multiplier, maxDelayMs));
     this.#state = 'closed';
@@ -71,30 +71,30 @@ export class CircuitBreaker {
 
   #open(delayMs: number): void {
     this.#state = 'open';
-    this.#opened++;
+    this.#openCount++;
     this.#delayMs = delayMs;
     this.#clear();
   }
 
   #exceedsFailureRatio(): boolean {
-    return this.#failures / this.#results.length >= this.#policy.failureRatio;
+    return this.#failureCount / this.#results.length >= this.#policy.failureRatio;
   }
 
   #record(failed: boolean): void {
-    if (failed) this.#failures++;
-    if (this.missing > 0) {
+    if (failed) this.#failureCount++;
+    if (this.missingResultCount > 0) {
       this.#results.push(failed);
       return;
     }
-    if (this.#results[this.#oldest] === true) this.#failures--;
-    this.#results[this.#oldest] = failed;
-    this.#oldest = (this.#oldest + 1) % this.#policy.windowSize;
+    if (this.#results[this.#oldestResultIndex] === true) this.#failureCount--;
+    this.#results[this.#oldestResultIndex] = failed;
+    this.#oldestResultIndex = (this.#oldestResultIndex + 1) % this.#policy.windowSize;
   }
 
   #clear(): void {
     this.#results = [];
-    this.#oldest = 0;
-    this.#failures = 0;
+    this.#oldestResultIndex = 0;
+    this.#failureCount = 0;
   }
 }
 

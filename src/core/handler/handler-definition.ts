@@ -8,7 +8,7 @@ import type { DeadLetterCause } from '../outcome/failure-report.js';
 import type { Delivery } from './delivery.js';
 import type { DeliveryPauseOptions } from './delivery-pause.js';
 import type { FairnessOptions } from './fairness.js';
-import type { NoOutcome, Verdict } from './method-checks.js';
+import type { NoOutcome, TypeCheckResult } from './method-checks.js';
 import type { EncodedMessage } from '../message/message.js';
 import type { ErrorRule, Outcome } from '../outcome/outcome.js';
 import type { Redact } from '../outcome/redaction.js';
@@ -290,7 +290,7 @@ type CheckedHandle<Handle, Expected extends (...args: never[]) => unknown> = unk
   ? Expected
   : Handle extends Expected
     ? Handle
-    : Verdict<Handle, Expected, NoOutcome, never>['type'];
+    : TypeCheckResult<Handle, Expected, NoOutcome, never>['type'];
 
 interface AnyHandlerOptions<S extends Source, T, Schema, Batch, Handle> extends Omit<
   HandlerDefinitionOptions<S, never>,

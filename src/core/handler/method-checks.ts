@@ -10,7 +10,7 @@ export type MethodMustReturn<Result> = (number & { readonly type: Result }) | (b
 type AnyFunction = (...args: never[]) => unknown;
 
 /** Has `type: IfValid` if `Given` is an `Expected`. An index into it accepts generic code that cannot be checked yet. */
-export type Verdict<Given, Expected extends AnyFunction, WrongResult, IfValid> = Given extends Expected
+export type TypeCheckResult<Given, Expected extends AnyFunction, WrongResult, IfValid> = Given extends Expected
   ? { readonly type: IfValid }
   : Given extends AcceptsArguments<Expected>
     ? { readonly type: WrongResult }
@@ -30,7 +30,7 @@ type PublicMethod = string | symbol | { readonly kind: 'method'; readonly static
 /** Decorates a public instance method, in both decorator modes. It is one signature, because overloads hide the cause. */
 export type CheckedDecorator<Expected extends AnyFunction, WrongResult = NoOutcome> = <Target, Method = Target>(
   target: Target,
-  name: Verdict<Method, Expected, WrongResult, InstanceOnly<Target>['type']>['type'],
+  name: TypeCheckResult<Method, Expected, WrongResult, InstanceOnly<Target>['type']>['type'],
   descriptor?: { readonly value?: Method },
 ) => void;
 

@@ -2,7 +2,7 @@
 
 const PRIMITIVES = ['null', 'boolean', 'int', 'long', 'float', 'double', 'bytes', 'string'] as const;
 
-interface Annotated {
+interface AvroAnnotations {
   /** The full name of a named type, otherwise the type. Unique within a union. */
   readonly name: string;
   /** Former names of a named type. */
@@ -28,18 +28,22 @@ export interface AvroField {
   readonly omitNull: boolean;
 }
 
-export type AvroRecord = Annotated & { readonly type: 'record'; readonly fields: AvroField[] };
+export type AvroRecord = AvroAnnotations & { readonly type: 'record'; readonly fields: AvroField[] };
 
 /** Names are resolved, so a recursive type is a cyclic object. */
 export type AvroType =
   | AvroRecord
-  | (Annotated & { readonly type: (typeof PRIMITIVES)[number] })
-  | (Annotated & { readonly type: 'enum'; readonly symbols: readonly string[]; readonly default: string | undefined })
-  | (Annotated & { readonly type: 'fixed'; readonly size: number })
-  | (Annotated & { readonly type: 'array' | 'map'; readonly items: AvroType })
-  | (Annotated & { readonly type: 'union'; readonly branches: readonly AvroType[] });
+  | (AvroAnnotations & { readonly type: (typeof PRIMITIVES)[number] })
+  | (AvroAnnotations & {
+      readonly type: 'enum';
+      readonly symbols: readonly string[];
+      readonly default: string | undefined;
+    })
+  | (AvroAnnotations & { readonly type: 'fixed'; readonly size: number })
+  | (AvroAnnotations & { readonly type: 'array' | 'map'; readonly items: AvroType })
+  | (AvroAnnotations & { readonly type: 'union'; readonly branches: readonly AvroType[] });
 
-interface Declaration extends Partial<Omit<Annotated, 'scale' | 'precision'>> {
+interface RawAvroDeclaration extends Partial<Omit<AvroAnnotations, 'scale' | 'precision'>> {
   readonly scale?: unknown;
   readonly precision?: unknown;
   readonly type?: unknown;
@@ -57,21 +61,21 @@ interface Declaration extends Partial<Omit<Annotated, 'scale' | 'precision'>> {
 export function parseAvro(definition: unknown, namespace = '', named = new Map<string, AvroType>()): AvroType {
   const parse = (inner: unknown): AvroType => parseAvro(inner, namespace, named);
   if (Array.isArray(definition)) return { type: 'union', name: 'union', branches: definition.map(parse) };
-  const declared = (typeof definition === 'string' ? { type: definition } : (definition ?? {})) as Declaration;
+  const declared = (typeof definition === 'string' ? { type: definition } : (definition ?? {})) as RawAvroDeclaration;
   const { type } = declared;
   const primitive = PRIMITIVES.find((name) => name === type);
-  if (primitive !== undefined) return { type: primitive, name: primitive, ...annotations(declared) };
+  if (primitive !== undefined) return { type: primitive, name: primitive, ...parseAnnotations(declared) };
   if (type === 'array') return { type, name: type, items: parse(declared.items) };
   if (type === 'map') return { type, name: type, items: parse(declared.values) };
   if (type === 'record' || type === 'error' || type === 'enum' || type === 'fixed')
-    return parseNamed(declared, namespace, named);
+    return parseNamedType(declared, namespace, named);
   const known = named.get(`${namespace}.${String(type)}`) ?? named.get(String(type));
   if (known === undefined) throw new TypeError(`unknown Avro type ${JSON.stringify(type)}`);
   return known;
 }
 
 /** Some tools write a decimal's numbers as strings. As in Avro, an invalid logical type is ignored. */
-function annotations(declared: Declaration): Omit<Annotated, 'name'> {
+function parseAnnotations(declared: RawAvroDeclaration): Omit<AvroAnnotations, 'name'> {
   const [scale, precision] = [Number(declared.scale ?? 0), Number(declared.precision ?? Infinity)];
   const isValid = declared.logicalType !== 'decimal' || (Number.isInteger(scale) && scale >= 0);
   return {
@@ -82,7 +86,7 @@ function annotations(declared: Declaration): Omit<Annotated, 'name'> {
   };
 }
 
-function parseNamed(declared: Declaration, outer: string, named: Map<string, AvroType>): AvroType {
+function parseNamedType(declared: RawAvroDeclaration, outer: string, named: Map<string, AvroType>): AvroType {
   const { type, symbols, size, fields, aliases } = declared;
   const name = fullName(declared, outer);
   const keep = <T extends AvroType>(parsed: T): T => {
@@ -90,15 +94,15 @@ function parseNamed(declared: Declaration, outer: string, named: Map<string, Avr
     return parsed;
   };
   if (type === 'enum' && symbols !== undefined)
-    return keep({ type, name, aliases, symbols: symbols.map(checkedName), default: declared.default });
-  if (type === 'fixed' && size !== undefined) return keep({ type, name, aliases, size, ...annotations(declared) });
+    return keep({ type, name, aliases, symbols: symbols.map(validateName), default: declared.default });
+  if (type === 'fixed' && size !== undefined) return keep({ type, name, aliases, size, ...parseAnnotations(declared) });
   if ((type !== 'record' && type !== 'error') || fields === undefined)
     throw new TypeError(`the Avro type ${name} lacks its "fields", "symbols" or "size"`);
   const record = keep<AvroRecord>({ type: 'record', name, aliases, fields: [] });
   const namespace = name.split('.').slice(0, -1).join('.');
   for (const field of fields) {
     record.fields.push({
-      name: checkedName(field.name),
+      name: validateName(field.name),
       aliases: field.aliases ?? [],
       type: parseAvro(field.type, namespace, named),
       default: field.default,
@@ -108,8 +112,8 @@ function parseNamed(declared: Declaration, outer: string, named: Map<string, Avr
   return record;
 }
 
-function fullName({ name = '', namespace }: Declaration, outer: string): string {
-  checkedName(shortName(name));
+function fullName({ name = '', namespace }: RawAvroDeclaration, outer: string): string {
+  validateName(shortName(name));
   const prefix = namespace ?? outer;
   return name.includes('.') || prefix === '' ? name : `${prefix}.${name}`;
 }
@@ -119,7 +123,7 @@ export function isAvroName(name: unknown): name is string {
   return typeof name === 'string' && name !== '__proto__' && /^[\p{L}_][\p{L}\d_$]*$/u.test(name);
 }
 
-function checkedName(name: unknown): string {
+function validateName(name: unknown): string {
   if (!isAvroName(name)) throw new TypeError(`${JSON.stringify(name)} is not a valid Avro name`);
   return name;
 }
@@ -141,7 +145,7 @@ export function branchesOf(type: AvroType): readonly AvroType[] {
 }
 
 /** The type or union branch of `reader` that reads a value of `writer`, which is not a union. */
-export function readingType(writer: AvroType, reader: AvroType): AvroType | undefined {
+export function matchingReaderType(writer: AvroType, reader: AvroType): AvroType | undefined {
   const branches = branchesOf(reader);
   const alike = branches.filter(({ type }) => type === writer.type);
   // Outside a union, Java ignores type names too.
@@ -155,7 +159,7 @@ export function readingType(writer: AvroType, reader: AvroType): AvroType | unde
 }
 
 /** The index of the writer's field that fills a field of the reader, or -1. */
-export function writtenField({ fields }: AvroRecord, { name, aliases }: AvroField): number {
+export function writerFieldIndex({ fields }: AvroRecord, { name, aliases }: AvroField): number {
   const index = fields.findIndex((field) => field.name === name);
   return index >= 0 ? index : fields.findIndex((field) => aliases.includes(field.name));
 }
@@ -167,7 +171,7 @@ export function resolutionProblems(writer: AvroType, reader: AvroType): string[]
     if (visited.has(`${from.name} ${to.name}`)) return [];
     visited.add(`${from.name} ${to.name}`);
     return to.fields.flatMap((field) => {
-      const written = from.fields[writtenField(from, field)];
+      const written = from.fields[writerFieldIndex(from, field)];
       if (written !== undefined) return visit(written.type, field.type, `${path}.${field.name}`);
       if (field.default !== undefined) return [];
       return [`${path}.${field.name} is missing from the writer's schema and has no default`];
@@ -175,7 +179,7 @@ export function resolutionProblems(writer: AvroType, reader: AvroType): string[]
   };
   const visit = (from: AvroType, wanted: AvroType, path: string): string[] => {
     if (from.type === 'union') return from.branches.flatMap((branch) => visit(branch, wanted, path));
-    const to = readingType(from, wanted);
+    const to = matchingReaderType(from, wanted);
     if (to === undefined) return [`${path} may be written as ${from.name}, which cannot be read as ${wanted.name}`];
     if ('fields' in from && 'fields' in to) return ofRecord(from, to, path);
     if ('items' in from && 'items' in to) return visit(from.items, to.items, path);

@@ -47,7 +47,7 @@ const encoder = new TextEncoder();
 /** Strict: bytes that are not UTF-8 are undecodable, never silently replaced. */
 const decoder = new TextDecoder('utf-8', { fatal: true });
 /** Also strict, but preserves a byte order mark as an ordinary character. */
-const exactDecoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
+const bomPreservingDecoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
 /** UTF-8 JSON, the default codec. Cannot encode a top-level `undefined` or cyclic values. */
 export const jsonCodec: Codec = {
@@ -65,7 +65,7 @@ export const textCodec: Codec<string> = {
       throw new TypeError(`the text codec expects a string, got ${typeof value}`);
     return encoder.encode(value);
   },
-  decode: (bytes) => exactDecoder.decode(bytes),
+  decode: (bytes) => bomPreservingDecoder.decode(bytes),
 };
 
 /** Passes bytes through unchanged. */

@@ -8,7 +8,7 @@ export type KeyHash = keyof typeof KEY_HASHES;
 
 const encoder = new TextEncoder();
 /** Reused for short keys to avoid an allocation per message. Valid within one call only. */
-const scratch = new Uint8Array(1024);
+const scratchBuffer = new Uint8Array(1024);
 
 /** Binary keys are sent as base64, and producers hash that string to choose the partition. */
 export function keyText(key: MessageKey): string {
@@ -30,26 +30,26 @@ export function murmur3(key: string | Uint8Array): number {
 /** Like `murmur3`, with all 32 bits. */
 export function murmur3Unsigned(key: string | Uint8Array): number {
   if (typeof key !== 'string') return hashBytes(key, key.length);
-  if (key.length * 3 > scratch.length) return murmur3Unsigned(encoder.encode(key));
-  return hashBytes(scratch, encoder.encodeInto(key, scratch).written);
+  if (key.length * 3 > scratchBuffer.length) return murmur3Unsigned(encoder.encode(key));
+  return hashBytes(scratchBuffer, encoder.encodeInto(key, scratchBuffer).written);
 }
 
 function hashBytes(bytes: Uint8Array, length: number): number {
   let hash = 0;
   const blocksEnd = length - (length % 4);
   for (let i = 0; i < blocksEnd; i += 4) {
-    hash ^= mixBlock(littleEndian(bytes, i, 4));
+    hash ^= mixBlock(readLittleEndian(bytes, i, 4));
     hash = (hash << 13) | (hash >>> 19);
     hash = (Math.imul(hash, 5) + 0xe6546b64) | 0;
   }
-  if (blocksEnd < length) hash ^= mixBlock(littleEndian(bytes, blocksEnd, length - blocksEnd));
+  if (blocksEnd < length) hash ^= mixBlock(readLittleEndian(bytes, blocksEnd, length - blocksEnd));
   hash ^= length;
   hash = Math.imul(hash ^ (hash >>> 16), 0x85ebca6b);
   hash = Math.imul(hash ^ (hash >>> 13), 0xc2b2ae35);
   return (hash ^ (hash >>> 16)) >>> 0;
 }
 
-function littleEndian(bytes: Uint8Array, from: number, count: number): number {
+function readLittleEndian(bytes: Uint8Array, from: number, count: number): number {
   let word = 0;
   for (let i = count - 1; i >= 0; i--) word = (word << 8) | (bytes[from + i] ?? 0);
   return word;

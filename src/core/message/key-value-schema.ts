@@ -8,10 +8,10 @@ export interface KeyValueSchemas {
   readonly isSeparated: boolean;
 }
 
-type Part = Uint8Array | null;
+type NullableBytes = Uint8Array | null;
 
 /** Each part follows its length as a 32-bit integer. Null has the length -1. */
-export function joinPair(key: Part, value: Part): Buffer {
+export function encodeKeyValuePair(key: NullableBytes, value: NullableBytes): Buffer {
   return Buffer.concat(
     [key, value].flatMap((part) => {
       const length = Buffer.alloc(4);
@@ -22,15 +22,15 @@ export function joinPair(key: Part, value: Part): Buffer {
 }
 
 /** @throws RangeError if the bytes are not a pair. */
-export function splitPair(bytes: Uint8Array): [key: Part, value: Part] {
+export function decodeKeyValuePair(bytes: Uint8Array): [key: NullableBytes, value: NullableBytes] {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
   let offset = 0;
-  const next = (): Part => {
+  const next = (): NullableBytes => {
     const length = view.getInt32(offset);
     offset += 4;
     return length < 0 ? null : bytes.subarray(offset, (offset += length));
   };
-  const pair: [Part, Part] = [next(), next()];
+  const pair: [NullableBytes, NullableBytes] = [next(), next()];
   if (offset !== bytes.length) throw new RangeError(`the key and value need ${offset} bytes, got ${bytes.length}`);
   return pair;
 }
@@ -42,14 +42,14 @@ export function keyValueSchema({ key, value, isSeparated }: KeyValueSchemas): Sc
     properties[`${side}.schema.type`] = schema.type.toUpperCase().replaceAll('-', '_');
     properties[`${side}.schema.properties`] = JSON.stringify(schema.properties ?? {});
   }
-  const definition = definitionText('key-value', joinPair(definitionBytes(key), definitionBytes(value)));
+  const definition = definitionText('key-value', encodeKeyValuePair(definitionBytes(key), definitionBytes(value)));
   return { type: 'key-value', definition, properties };
 }
 
 /** The inverse of `keyValueSchema`. */
-export function keyValueParts(schema: SchemaInfo): KeyValueSchemas {
+export function splitKeyValueSchema(schema: SchemaInfo): KeyValueSchemas {
   const { properties = {} } = schema;
-  const part = (side: string, bytes: Part): SchemaInfo => {
+  const part = (side: string, bytes: NullableBytes): SchemaInfo => {
     const type = (properties[`${side}.schema.type`] ?? 'BYTES').toLowerCase().replaceAll('_', '-');
     const own = properties[`${side}.schema.properties`] ?? '';
     return {
@@ -58,7 +58,7 @@ export function keyValueParts(schema: SchemaInfo): KeyValueSchemas {
       properties: own.startsWith('{') ? (JSON.parse(own) as Record<string, string>) : {},
     };
   };
-  const [key, value] = splitPair(definitionBytes(schema));
+  const [key, value] = decodeKeyValuePair(definitionBytes(schema));
   const isSeparated = properties['kv.encoding.type'] === 'SEPARATED';
   return { key: part('key', key), value: part('value', value), isSeparated };
 }

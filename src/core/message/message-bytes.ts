@@ -7,14 +7,14 @@ const ENVELOPE_BYTES = 512;
 /** Protocol overhead per property. */
 const PROPERTY_BYTES = 8;
 
-type Sized = Pick<EncodedMessage, 'payload' | 'key' | 'orderingKey' | 'properties'>;
+type MeasurableMessage = Pick<EncodedMessage, 'payload' | 'key' | 'orderingKey' | 'properties'>;
 
-export function messageBytes(message: Sized): number {
+export function messageBytes(message: MeasurableMessage): number {
   const properties = Object.entries(message.properties);
   return bytesWithoutProperties(message) + properties.reduce((sum, [name, text]) => sum + propertyBytes(name, text), 0);
 }
 
-export function bytesWithoutProperties({ payload, key, orderingKey }: Omit<Sized, 'properties'>): number {
+export function bytesWithoutProperties({ payload, key, orderingKey }: Omit<MeasurableMessage, 'properties'>): number {
   return (payload?.length ?? 0) + keyBytes(key) + keyBytes(orderingKey) + ENVELOPE_BYTES;
 }
 

@@ -1,7 +1,7 @@
 // Validates outgoing messages before they are counted, copied or written. A mistake in untyped code must not stop the
 // client's other publishers.
 import { ConfigurationError, describeValue } from '../base/errors.js';
-import { areProperties, propertyProblems } from './properties.js';
+import { isValidProperties, propertyProblems } from './properties.js';
 import { sequenceIdProblem } from './sequence-id.js';
 
 /** Returns an error for an invalid message or sequence id. Runs on every publish, so the valid case is fast. */
@@ -27,31 +27,32 @@ function isMessage(message: unknown): boolean {
     (payload === null || isBytes(payload)) &&
     isKey(key) &&
     (orderingKey === undefined || isBytes(orderingKey)) &&
-    areProperties(properties) &&
-    isTime(eventTimeMs) &&
-    isTime(deliverAtMs)
+    isValidProperties(properties) &&
+    isValidTimestamp(eventTimeMs) &&
+    isValidTimestamp(deliverAtMs)
   );
 }
 
 function problemsOf(message: unknown): string[] {
   if (typeof message === 'object' && message !== null) return fieldProblems(message);
-  return [`a message must be an object with "payload" and "properties", got ${kindOf(message)}`];
+  return [`a message must be an object with "payload" and "properties", got ${describeValueType(message)}`];
 }
 
 function fieldProblems(message: object): string[] {
   const { payload, key, orderingKey, properties, eventTimeMs, deliverAtMs } = message as Fields;
   const problems: string[] = [];
   if (payload !== null && !isBytes(payload)) {
-    problems.push(`"payload" must be bytes (Uint8Array) or null, got ${kindOf(payload)}`);
+    problems.push(`"payload" must be bytes (Uint8Array) or null, got ${describeValueType(payload)}`);
   }
   if (!isKey(key)) problems.push(`"key" must be a string or a Uint8Array, got ${describeValue(key)}`);
   if (orderingKey !== undefined && !isBytes(orderingKey)) {
-    problems.push(`"orderingKey" must be bytes (Uint8Array), got ${kindOf(orderingKey)}`);
+    problems.push(`"orderingKey" must be bytes (Uint8Array), got ${describeValueType(orderingKey)}`);
   }
   if (properties === undefined) problems.push('"properties" must be an object with string values, got undefined');
   problems.push(...propertyProblems(properties));
   for (const [name, value] of Object.entries({ eventTimeMs, deliverAtMs })) {
-    if (!isTime(value)) problems.push(`"${name}" must be a number of milliseconds, got ${describeValue(value)}`);
+    if (!isValidTimestamp(value))
+      problems.push(`"${name}" must be a number of milliseconds, got ${describeValue(value)}`);
   }
   return problems;
 }
@@ -65,11 +66,11 @@ function isKey(key: unknown): boolean {
 }
 
 /** Brokers accept any time, including before 1970 and in the far future. */
-function isTime(time: unknown): boolean {
+function isValidTimestamp(time: unknown): boolean {
   return time === undefined || (typeof time === 'number' && !Number.isNaN(time));
 }
 
 /** Keeps payload contents out of errors and logs. */
-function kindOf(value: unknown): string {
+function describeValueType(value: unknown): string {
   return typeof value === 'string' ? 'a string' : describeValue(value);
 }

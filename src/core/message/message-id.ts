@@ -80,11 +80,11 @@ export function checkMessageIdList(ids: readonly MessageId[]): void {
 }
 
 /** Formats ledger, entry and batch index as a fixed-width string that sorts in order within a partition. */
-export function positionText({ ledgerId, entryId, batchIndex }: MessageId): string {
-  return `${digits(ledgerId, 16)}-${digits(entryId, 16)}-${digits(batchIndex + 1, 8)}`;
+export function sortablePosition({ ledgerId, entryId, batchIndex }: MessageId): string {
+  return `${padDigits(ledgerId, 16)}-${padDigits(entryId, 16)}-${padDigits(batchIndex + 1, 8)}`;
 }
 
-function digits(value: number, width: number): string {
+function padDigits(value: number, width: number): string {
   return String(value).padStart(width, '0');
 }
 

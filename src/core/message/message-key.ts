@@ -4,16 +4,16 @@ import type { EncodedMessage, MessageKey } from './message.js';
 /** Returns the ordering key, else the key, else undefined. An empty key counts as a key. */
 export function orderKeyOf({ orderingKey, key }: Pick<EncodedMessage, 'orderingKey' | 'key'>): string | undefined {
   const given = orderingKey ?? key;
-  return given === undefined ? undefined : bytesText(given);
+  return given === undefined ? undefined : toByteString(given);
 }
 
 /** The key as handlers see it. A binary key is base64-encoded, as in other clients. */
-export function shownKey(key: MessageKey | undefined): string | undefined {
+export function keyAsString(key: MessageKey | undefined): string | undefined {
   return key instanceof Uint8Array ? Buffer.from(key).toString('base64') : key;
 }
 
 /** One character per byte, so that a string equals its UTF-8 bytes, as in the broker's hashing. */
-function bytesText(key: MessageKey): string {
+function toByteString(key: MessageKey): string {
   if (typeof key !== 'string') return Buffer.from(key).toString('latin1');
   // oxlint-disable-next-line no-control-regex -- ASCII is what this asks for
   return /^[\x00-\x7f]*$/.test(key) ? key : Buffer.from(key).toString('latin1');

@@ -53,7 +53,7 @@ export const BATCHING_OPTIONS = {
   byKey: option.boolean({ default: true }),
 } satisfies OptionTable<ProducerBatching>;
 
-const names = option.satisfying(
+const nameListOption = option.satisfying(
   'an array of names',
   (value) => Array.isArray(value) && value.every((each) => typeof each === 'string' && each !== ''),
 );
@@ -67,10 +67,10 @@ export const PRODUCER_OPTIONS = {
   chunking: option.boolean(),
   sendTimeoutMs: option.durationMs({ minMs: 1 }),
   accessMode: option.oneOf(ACCESS_MODES),
-  replicationClusters: names,
+  replicationClusters: nameListOption,
   keyHash: option.oneOf(['java', 'murmur3', 'boost']),
   encryptWith: option.custom((check, name, value) => {
-    names.check(check, name, value);
+    nameListOption.check(check, name, value);
     if (Array.isArray(value) && value.length === 0) check.problem(`"${name}" must name at least one key`);
   }),
 } satisfies OptionTable<ProducerOptions>;

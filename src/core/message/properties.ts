@@ -29,7 +29,7 @@ export function propertyProblems(properties: unknown): string[] {
 }
 
 /** A faster check than `propertyProblems`, for use on every message. */
-export function areProperties(properties: unknown): properties is MessageProperties {
+export function isValidProperties(properties: unknown): properties is MessageProperties {
   if (typeof properties !== 'object' || properties === null || isCollection(properties)) return false;
   for (const value of Object.values(properties)) if (typeof value !== 'string') return false;
   return true;

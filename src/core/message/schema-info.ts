@@ -9,12 +9,12 @@ export interface SchemaInfo {
   readonly properties?: Readonly<Record<string, string>> | undefined;
 }
 
-const identities: WeakMap<SchemaInfo, string> = new WeakMap();
+const identityCache: WeakMap<SchemaInfo, string> = new WeakMap();
 
 /** Equal for schemas that a broker treats as the same version. */
 export function schemaIdentity(schema: SchemaInfo): string {
-  let identity = identities.get(schema);
-  if (identity === undefined) identities.set(schema, (identity = `${schema.type} ${schema.definition}`));
+  let identity = identityCache.get(schema);
+  if (identity === undefined) identityCache.set(schema, (identity = `${schema.type} ${schema.definition}`));
   return identity;
 }
 

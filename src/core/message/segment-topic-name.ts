@@ -13,33 +13,34 @@ export interface SegmentTopicName {
   readonly segmentId: number;
 }
 
-const DOMAIN = 'segment://';
+const SEGMENT_DOMAIN = 'segment://';
 
 /** Whether a full topic name has the segment domain. */
 export function isSegmentTopic(name: string): boolean {
   // JavaScript callers may pass a non-string. Topic name validation reports that error.
-  return typeof (name as unknown) === 'string' && name.startsWith(DOMAIN);
+  return typeof (name as unknown) === 'string' && name.startsWith(SEGMENT_DOMAIN);
 }
 
 /** Formats the hashes as four hexadecimal digits and the segment id without padding. */
 export function formatSegmentTopicName(name: SegmentTopicName): string {
-  return `${DOMAIN}${name.tenant}/${name.namespace}/${name.topic}/${segmentDescriptor(name)}`;
+  return `${SEGMENT_DOMAIN}${name.tenant}/${name.namespace}/${name.topic}/${segmentDescriptor(name)}`;
 }
 
 /** The last part of a segment's name, such as `0000-7fff-3`. */
 export function segmentDescriptor(segment: Pick<SegmentTopicName, 'hashStart' | 'hashEnd' | 'segmentId'>): string {
-  return `${hexadecimal(segment.hashStart)}-${hexadecimal(segment.hashEnd)}-${segment.segmentId}`;
+  return `${formatHashHex(segment.hashStart)}-${formatHashHex(segment.hashEnd)}-${segment.segmentId}`;
 }
 
 /** @throws PulseworkError TOPIC_NAME_INVALID */
 export function parseSegmentTopicName(name: string): SegmentTopicName {
-  if (!isSegmentTopic(name)) throw invalid(`Invalid segment topic name: it must start with ${DOMAIN}. Got: ${name}`);
-  const [tenant = '', namespace = '', ...local] = name.slice(DOMAIN.length).split('/');
+  if (!isSegmentTopic(name))
+    throw invalidSegmentNameError(`Invalid segment topic name: it must start with ${SEGMENT_DOMAIN}. Got: ${name}`);
+  const [tenant = '', namespace = '', ...local] = name.slice(SEGMENT_DOMAIN.length).split('/');
   const descriptor = local.pop() ?? '';
   const topic = local.join('/');
   if (tenant === '' || namespace === '' || topic === '' || descriptor === '') {
     const expected = "local name must contain '<parent-topic>/<hashStart>-<hashEnd>-<segmentId>'";
-    throw invalid(`Invalid segment topic name: ${expected}. Got: ${name}`);
+    throw invalidSegmentNameError(`Invalid segment topic name: ${expected}. Got: ${name}`);
   }
   return { tenant, namespace, topic, ...parseDescriptor(descriptor) };
 }
@@ -52,15 +53,17 @@ function parseDescriptor(descriptor: string): Pick<SegmentTopicName, 'hashStart'
     Number(match?.[3]),
   ];
   if (match === null || hashStart > hashEnd || !Number.isSafeInteger(segmentId)) {
-    throw invalid(`Invalid segment descriptor: expected '<hexStart>-<hexEnd>-<segmentId>', got: '${descriptor}'`);
+    throw invalidSegmentNameError(
+      `Invalid segment descriptor: expected '<hexStart>-<hexEnd>-<segmentId>', got: '${descriptor}'`,
+    );
   }
   return { hashStart, hashEnd, segmentId };
 }
 
-function hexadecimal(hash: number): string {
+function formatHashHex(hash: number): string {
   return hash.toString(16).padStart(4, '0');
 }
 
-function invalid(text: string): PulseworkError {
+function invalidSegmentNameError(text: string): PulseworkError {
   return new PulseworkError('TOPIC_NAME_INVALID', text);
 }

@@ -81,12 +81,12 @@ export const SUBSCRIPTION_FIELDS: readonly (keyof SubscriptionSpec)[] = [
 ];
 
 /** Describes the topics or pattern for logs and errors. */
-export function sourceText({ topics, pattern }: Pick<SubscriptionSpec, 'topics' | 'pattern'>): string {
+export function describeTopics({ topics, pattern }: Pick<SubscriptionSpec, 'topics' | 'pattern'>): string {
   return pattern === undefined ? topics.join(', ') : `pattern ${String(pattern)}`;
 }
 
 /** Whether the type supports individual redelivery. Other types resend all unacknowledged messages. */
-export function redeliversSingly(type: SubscriptionType): boolean {
+export function supportsIndividualRedelivery(type: SubscriptionType): boolean {
   return type === 'shared' || type === 'key-shared';
 }
 

@@ -82,16 +82,16 @@ export function localName(topic: string): string {
  * @param topic a name or a `topic()`. A short name produces a short result.
  */
 export function deadLetterTopicName(topic: string | Topic<never>, subscription: string): string {
-  return `${letterPrefix(topic)}-${subscription}-DLQ`;
+  return `${retryAndDlqTopicPrefix(topic)}-${subscription}-DLQ`;
 }
 
 /** Returns `<topic>-<subscription>-RETRY`, like the Java client. @param topic a name or a `topic()`. */
 export function retryTopicName(topic: string | Topic<never>, subscription: string): string {
-  return `${letterPrefix(topic)}-${subscription}-RETRY`;
+  return `${retryAndDlqTopicPrefix(topic)}-${subscription}-RETRY`;
 }
 
 /** Always a classic persistent topic: a non-persistent one would drop the letters. */
-function letterPrefix(topic: string | Topic<never>): string {
+function retryAndDlqTopicPrefix(topic: string | Topic<never>): string {
   const name = typeof topic === 'string' ? topic : topic.name;
   if (isSegmentTopic(name)) {
     const [tenant, namespace, ...local] = fullTopicOrSegmentName(name).split('/').slice(2);

@@ -14,11 +14,11 @@ export interface TopicPattern {
   readonly namespace: string;
   readonly domain: PatternDomain;
   /** Patterns to send to the broker, narrowest first. Each selects a superset of `matches`. */
-  readonly forBroker: readonly string[];
+  readonly brokerPatterns: readonly string[];
   /** @param topic full name, with or without its partition. */
   matches(topic: string): boolean;
   /** The same pattern, but also matching the retry and dead letter topics of other subscriptions. */
-  withLetterTopics(): TopicPattern;
+  includingDlqAndRetryTopics(): TopicPattern;
 }
 
 const PATTERN_FORMAT = /^(?:(persistent|non-persistent):\/\/)?(?:([-=:.\w]+)\/([-=:.\w]+)\/)?(.+)$/s;
@@ -29,8 +29,9 @@ const PATTERN_FORMAT = /^(?:(persistent|non-persistent):\/\/)?(?:([-=:.\w]+)\/([
 const PORTABLE_SYNTAX =
   /^(?:[-\w =~!@#%&,;'"<>]|\\[dDwW]|\\[-.*+?()[\]{}|$^\\]|\.|[*+?]|\{\d{1,3}(?:,\d{0,3})?\}|\((?:\?:|(?!\?))|\)|\||\[\^?(?:[-\w.=]|\\[-dDwW.])+\])+$/;
 /** Local names of the broker's system topics, and of the topics of the `status` option. */
-const INTERNAL = /^__|__transaction_pending_ack$|^transaction_coordinator_assign$|pulsework-(status|control)$/;
-const LETTER_SUFFIX = /-(DLQ|RETRY)$/;
+const SYSTEM_TOPIC_PATTERN =
+  /^__|__transaction_pending_ack$|^transaction_coordinator_assign$|pulsework-(status|control)$/;
+const DLQ_OR_RETRY_SUFFIX = /-(DLQ|RETRY)$/;
 
 /**
  * Returns the parsed pattern or a problem message. Excludes the retry and dead letter topics of `subscription`, and
@@ -41,7 +42,7 @@ export function topicPattern(
   subscription: string,
   asked: PatternDomain | undefined,
 ): TopicPattern | string {
-  const parts = partsOf(pattern, DEFAULT_NAMESPACE);
+  const parts = parsePattern(pattern, DEFAULT_NAMESPACE);
   if (typeof parts === 'string') return parts;
   const { namespace, regex, flags, domain } = parts;
   if (domain !== undefined && asked !== undefined && domain !== asked) {
@@ -53,14 +54,14 @@ export function topicPattern(
   const create = (allLetterTopics: boolean): TopicPattern => ({
     text: `${namespace}/${regex}`,
     ...means,
-    forBroker: brokerPatterns(namespace, flags === '' ? regex : undefined),
-    matches: matcher({ ...means, expression, subscription, allLetterTopics }),
-    withLetterTopics: () => create(true),
+    brokerPatterns: brokerPatterns(namespace, flags === '' ? regex : undefined),
+    matches: createTopicMatcher({ ...means, expression, subscription, includesDlqAndRetryTopics: allLetterTopics }),
+    includingDlqAndRetryTopics: () => create(true),
   });
   return create(false);
 }
 
-interface PatternParts {
+interface ParsedPattern {
   readonly domain: PatternDomain | undefined;
   readonly namespace: string;
   readonly regex: string;
@@ -68,27 +69,27 @@ interface PatternParts {
 }
 
 /** Caches each subscription's compiled pattern. */
-const PATTERNS = new WeakMap<SubscriptionSpec, TopicPattern | string>();
+const PATTERN_CACHE = new WeakMap<SubscriptionSpec, TopicPattern | string>();
 
 /** Whether a subscription has this topic, by its name or by its pattern. @param topic full name, without its partition. */
 export function subscribesTo(spec: SubscriptionSpec, topic: string): boolean {
   const { topics, pattern, subscription } = spec;
   if (pattern === undefined) return topics.includes(topic);
-  const parsed = PATTERNS.get(spec) ?? topicPattern(pattern, subscription, undefined);
-  PATTERNS.set(spec, parsed);
+  const parsed = PATTERN_CACHE.get(spec) ?? topicPattern(pattern, subscription, undefined);
+  PATTERN_CACHE.set(spec, parsed);
   return typeof parsed !== 'string' && parsed.matches(topic);
 }
 
 /** Adds the namespace to a pattern that lacks one. Invalid patterns are returned unchanged. */
 export function qualifiedPattern(pattern: RegExp, namespace: string): RegExp {
-  const parts = partsOf(pattern, namespace);
+  const parts = parsePattern(pattern, namespace);
   if (typeof parts === 'string') return pattern;
   const domain = parts.domain === undefined ? '' : `${parts.domain}://`;
   return new RegExp(`${domain}${parts.namespace}/${parts.regex}`, parts.flags);
 }
 
-function partsOf(pattern: string | RegExp, ownNamespace: string): PatternParts | string {
-  const [source, flags] = typeof pattern === 'string' ? [pattern, ''] : [plainSource(pattern), pattern.flags];
+function parsePattern(pattern: string | RegExp, ownNamespace: string): ParsedPattern | string {
+  const [source, flags] = typeof pattern === 'string' ? [pattern, ''] : [unescapedSource(pattern), pattern.flags];
   if (withoutAnchors(source).startsWith('topic://')) return 'cannot match scalable topics; name each of them instead';
   const [, domain, tenant, space, regex = ''] = PATTERN_FORMAT.exec(withoutAnchors(source)) ?? [];
   const namesSpace = tenant !== undefined && space !== undefined;
@@ -106,25 +107,25 @@ function partsOf(pattern: string | RegExp, ownNamespace: string): PatternParts |
 }
 
 /** Without the backslashes that a RegExp literal needs before a slash. */
-function plainSource({ source }: RegExp): string {
+function unescapedSource({ source }: RegExp): string {
   return source.replaceAll('\\/', '/');
 }
 
-interface PatternScope {
+interface MatcherOptions {
   readonly namespace: string;
   readonly domain: PatternDomain;
   readonly expression: RegExp;
   readonly subscription: string;
-  readonly allLetterTopics: boolean;
+  readonly includesDlqAndRetryTopics: boolean;
 }
 
-function matcher({
+function createTopicMatcher({
   namespace,
   domain,
   expression,
   subscription,
-  allLetterTopics,
-}: PatternScope): (topic: string) => boolean {
+  includesDlqAndRetryTopics,
+}: MatcherOptions): (topic: string) => boolean {
   const domains = domain === 'all' ? ['persistent', 'non-persistent'] : [domain];
   const prefixes = domains.map((one) => `${one}://${namespace}/`);
   const own = [`-${subscription}-RETRY`, `-${subscription}-DLQ`];
@@ -133,15 +134,15 @@ function matcher({
     const prefix = prefixes.find((one) => name.startsWith(one));
     if (prefix === undefined || own.some((end) => name.endsWith(end))) return false;
     const local = name.slice(prefix.length);
-    if (INTERNAL.test(local) || !expression.test(local)) return false;
-    if (allLetterTopics || !LETTER_SUFFIX.test(local)) return true;
+    if (SYSTEM_TOPIC_PATTERN.test(local) || !expression.test(local)) return false;
+    if (includesDlqAndRetryTopics || !DLQ_OR_RETRY_SUFFIX.test(local)) return true;
     // Two readers of dead letter topics must not pass a message back and forth either.
-    return namesLetterSuffix(expression, local) && !own.some((part) => local.includes(`${part}-`));
+    return spellsOutDlqOrRetrySuffix(expression, local) && !own.some((part) => local.includes(`${part}-`));
   };
 }
 
 /** Whether a matching pattern spells out the suffix of a retry or dead letter topic, or does not read its source topic. */
-function namesLetterSuffix(expression: RegExp, name: string): boolean {
+function spellsOutDlqOrRetrySuffix(expression: RegExp, name: string): boolean {
   const at = name.lastIndexOf('-');
   const source = expression.ignoreCase ? expression.source.toUpperCase() : expression.source;
   const stem = name.slice(0, at);

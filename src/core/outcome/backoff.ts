@@ -48,7 +48,8 @@ export function exponentialBackoff(options: ExponentialBackoffOptions = {}): Bac
   else if (multiplier <= 1) check.problem(`"multiplier" must be greater than 1, got ${multiplier}`);
   check.oneOf('jitter', jitter, ['none', 'full', 'equal']);
   check.throwIfAny();
-  return (redeliveries, random) => jittered(exponential(redeliveries, minMs, maxMs, multiplier), jitter, random);
+  return (redeliveries, random) =>
+    applyJitter(exponentialDelayMs(redeliveries, minMs, maxMs, multiplier), jitter, random);
 }
 
 /**
@@ -86,13 +87,13 @@ export function fixedBackoff(delayMs: number): Backoff {
   return () => wait;
 }
 
-function exponential(redeliveries: number, minMs: number, maxMs: number, multiplier: number): number {
+function exponentialDelayMs(redeliveries: number, minMs: number, maxMs: number, multiplier: number): number {
   if (redeliveries <= 0 || minMs === 0) return Math.trunc(minMs);
   // A large power overflows to Infinity, which maxMs caps.
   return Math.trunc(Math.min(minMs * multiplier ** redeliveries, maxMs));
 }
 
-function jittered(delayMs: number, jitter: 'none' | 'full' | 'equal', random: () => number): number {
+function applyJitter(delayMs: number, jitter: 'none' | 'full' | 'equal', random: () => number): number {
   if (jitter === 'none') return delayMs;
   if (jitter === 'full') return Math.trunc(random() * delayMs);
   return Math.trunc(delayMs / 2 + (random() * delayMs) / 2);

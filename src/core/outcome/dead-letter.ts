@@ -1,8 +1,8 @@
 // Builds a dead letter from the original message, its origin and the failure. DeadLetterPublisher sends it.
 import {
   causeChain,
-  cutStack,
-  cutText,
+  truncateStack,
+  truncateText,
   errorMessage,
   errorName,
   errorStack,
@@ -15,10 +15,10 @@ import { bytesWithoutProperties, propertyBytes } from '../message/message-bytes.
 import { republishedMessage, type EncodedMessage, type ReceivedMessage } from '../message/message.js';
 import { copyProperties } from '../message/properties.js';
 import type { Redact } from './redaction.js';
-import { cutToBytes } from '../base/text.js';
+import { truncateToBytes } from '../base/text.js';
 import { VERSION } from '../base/version.js';
 
-export interface DeadLetterFacts {
+export interface DeadLetterDetails {
   /** Full name of the original topic, without a partition. */
   readonly originTopic: string;
   /** The original message id, in the Java client's format. */
@@ -46,7 +46,7 @@ export const DEAD_LETTER_VERSION = '1';
 const MAX_CAUSE_CHAIN_BYTES = 4 * 1024;
 
 /** Properties to drop from an oversized letter, least important first. Original properties and CUT_LAST follow. */
-const DROP_ORDER = [
+const PROPERTY_DROP_ORDER = [
   'pulsework-stack',
   'pulsework-cause-chain',
   'pulsework-version',
@@ -64,41 +64,47 @@ const DROP_ORDER = [
 ] as const;
 
 /** Dropped only as a last resort, so that the broker still accepts a payload at its size limit. */
-const DROP_LAST = ['pulsework-dead-letter-version', 'ORIGIN_MESSAGE_ID', 'REAL_TOPIC', 'pulsework-cause'];
+const ESSENTIAL_PROPERTIES = ['pulsework-dead-letter-version', 'ORIGIN_MESSAGE_ID', 'REAL_TOPIC', 'pulsework-cause'];
 
 /** Every property that a dead letter adds to the original ones. */
-export const DEAD_LETTER_PROPERTIES: readonly string[] = [...DROP_ORDER, ...DROP_LAST];
+export const DEAD_LETTER_PROPERTIES: readonly string[] = [...PROPERTY_DROP_ORDER, ...ESSENTIAL_PROPERTIES];
 
 /** Set on a letter that an operation published again: its first id, and the only subscription that it is meant for. */
-export const MOVED_FROM = 'pulsework-moved-from';
-export const MOVED_FOR = 'pulsework-moved-for';
+export const MOVED_FROM_PROPERTY = 'pulsework-moved-from';
+export const MOVED_FOR_PROPERTY = 'pulsework-moved-for';
 /** Holds the exported id of a letter that was imported under a new id. */
-export const IMPORTED_FROM = 'pulsework-imported-from';
-export const MOVE_PROPERTIES: readonly string[] = [MOVED_FROM, MOVED_FOR, IMPORTED_FROM];
+export const IMPORTED_FROM_PROPERTY = 'pulsework-imported-from';
+export const MOVE_PROPERTIES: readonly string[] = [MOVED_FROM_PROPERTY, MOVED_FOR_PROPERTY, IMPORTED_FROM_PROPERTY];
 
 /** The properties that describe a raw entry which the client could not read. */
 const RAW_ENTRY_PROPERTIES = ['pulsework-entry', 'pulsework-chunks'];
 
 /** Properties are not encrypted, and a reason or an error may quote the payload. */
 export const WITHHELD_REASON = 'withheld because the message is encrypted; see the worker log';
-const WITHHELD: Failure = { reason: WITHHELD_REASON, error: undefined };
+const ENCRYPTED_MESSAGE_FAILURE: Failure = { reason: WITHHELD_REASON, error: undefined };
 
 /** The message to publish: original payload, key, ordering key, event time and properties, and the reasons. */
-export function deadLetterMessage(message: ReceivedMessage, facts: DeadLetterFacts): EncodedMessage {
+export function deadLetterMessage(message: ReceivedMessage, facts: DeadLetterDetails): EncodedMessage {
   const properties = copyProperties(message.properties);
   // Set by the first dead letter or retry letter of a message and kept by later ones, as Java does (D-11).
   properties['REAL_TOPIC'] ??= facts.originTopic;
   properties['ORIGIN_MESSAGE_ID'] ??= facts.originId;
   // Internal properties of an earlier dead letter, or from a producer, would be taken for facts about this letter.
-  const stale = [...DROP_ORDER, ...MOVE_PROPERTIES, ...(message.unreadable === undefined ? RAW_ENTRY_PROPERTIES : [])];
+  const stale = [
+    ...PROPERTY_DROP_ORDER,
+    ...MOVE_PROPERTIES,
+    ...(message.unreadable === undefined ? RAW_ENTRY_PROPERTIES : []),
+  ];
   // oxlint-disable-next-line typescript/no-dynamic-delete -- a set without prototype, used as a map
   for (const name of stale) delete properties[name];
   const originals = Object.keys(properties);
   Object.assign(
     properties,
-    reasonProperties(message.producer?.encryptWith === undefined ? facts : { ...facts, failure: WITHHELD }),
+    reasonProperties(
+      message.producer?.encryptWith === undefined ? facts : { ...facts, failure: ENCRYPTED_MESSAGE_FAILURE },
+    ),
   );
-  fitInto(properties, originals, roomForProperties(message, facts.maxMessageBytes));
+  dropPropertiesToFit(properties, originals, propertyByteBudget(message, facts.maxMessageBytes));
   return republishedMessage(message, properties);
 }
 
@@ -106,21 +112,21 @@ export function deadLetterMessage(message: ReceivedMessage, facts: DeadLetterFac
  * Cutting properties cannot make an oversized payload fit, and an unreadable entry cannot be recovered without them. Such
  * letters are published in chunks if necessary, and every chunk carries the properties.
  */
-function roomForProperties(message: ReceivedMessage, maxMessageBytes: number): number {
+function propertyByteBudget(message: ReceivedMessage, maxMessageBytes: number): number {
   const room = maxMessageBytes - bytesWithoutProperties(message);
   const mayBeChunked = message.unreadable !== undefined || (message.payload?.length ?? 0) > maxMessageBytes;
   return mayBeChunked ? Math.max(room, maxMessageBytes / 2) : room;
 }
 
-function reasonProperties(facts: DeadLetterFacts): Record<string, string> {
+function reasonProperties(facts: DeadLetterDetails): Record<string, string> {
   const { error, reason } = facts.failure;
   const redacted = redactorFor(error, facts.redact);
-  const truncated = (text: string): string => cutText(redacted(text));
+  const truncated = (text: string): string => truncateText(redacted(text));
   const common = {
     'pulsework-dead-letter-version': DEAD_LETTER_VERSION,
     'pulsework-cause': facts.cause,
     'pulsework-reason': truncated(reason),
-    'pulsework-fingerprint': cutText(failureFingerprint(facts.failure, facts.redact)),
+    'pulsework-fingerprint': truncateText(failureFingerprint(facts.failure, facts.redact)),
     'pulsework-handler': facts.handler,
     'pulsework-subscription': facts.subscription,
     'pulsework-attempt': String(facts.attempt),
@@ -136,17 +142,17 @@ function reasonProperties(facts: DeadLetterFacts): Record<string, string> {
     ...common,
     'pulsework-error-name': truncated(errorName(error)),
     'pulsework-error-message': truncated(errorMessage(error)),
-    'pulsework-stack': cutStack(redacted(errorStack(error))),
-    ...(chain === '' ? {} : { 'pulsework-cause-chain': cutToBytes(redacted(chain), MAX_CAUSE_CHAIN_BYTES) }),
+    'pulsework-stack': truncateStack(redacted(errorStack(error))),
+    ...(chain === '' ? {} : { 'pulsework-cause-chain': truncateToBytes(redacted(chain), MAX_CAUSE_CHAIN_BYTES) }),
   };
 }
 
 /** Drops properties until the rest fit: CUT_ORDER, then the originals in reverse, then CUT_LAST. */
-function fitInto(properties: Record<string, string>, originals: readonly string[], maxBytes: number): void {
+function dropPropertiesToFit(properties: Record<string, string>, originals: readonly string[], maxBytes: number): void {
   const sizeOf = (name: string): number => propertyBytes(name, properties[name] ?? '');
   let size = Object.keys(properties).reduce((sum, name) => sum + sizeOf(name), 0);
-  const others = originals.filter((name) => !DROP_LAST.includes(name)).toReversed();
-  for (const name of [...DROP_ORDER, ...others, ...DROP_LAST]) {
+  const others = originals.filter((name) => !ESSENTIAL_PROPERTIES.includes(name)).toReversed();
+  for (const name of [...PROPERTY_DROP_ORDER, ...others, ...ESSENTIAL_PROPERTIES]) {
     if (size <= maxBytes) return;
     if (properties[name] === undefined) continue;
     size -= sizeOf(name);

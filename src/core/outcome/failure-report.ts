@@ -1,6 +1,6 @@
 // Formats and fingerprints errors. Errors come from user code, so every property read tolerates a throwing getter.
 import { describeValue, isError } from '../base/errors.js';
-import { cutToBytes } from '../base/text.js';
+import { truncateToBytes } from '../base/text.js';
 import { redactText, type Redact } from './redaction.js';
 
 /** A one-line reason for a failure, and the underlying error if there is one. */
@@ -37,12 +37,12 @@ export function redactorFor(error: unknown, redact: Redact | undefined): (text: 
 }
 
 /** Truncates a reason or an error message. */
-export function cutText(text: string): string {
-  return cutToBytes(text, MAX_TEXT_BYTES);
+export function truncateText(text: string): string {
+  return truncateToBytes(text, MAX_TEXT_BYTES);
 }
 
-export function cutStack(stack: string): string {
-  return cutToBytes(stack, MAX_STACK_BYTES);
+export function truncateStack(stack: string): string {
+  return truncateToBytes(stack, MAX_STACK_BYTES);
 }
 
 export function errorName(error: Error): string {
@@ -101,7 +101,7 @@ export function causeChain(error: Error): string {
 export function failureFingerprint(failure: Failure, redact?: Redact): string {
   const { error, reason } = failure;
   const redacted = redactorFor(error, redact);
-  const normalized = (text: string): string => withoutNumbers(cutText(redacted(text)));
+  const normalized = (text: string): string => maskNumbersAndIds(truncateText(redacted(text)));
   if (error === undefined) return normalized(reason);
   const name = redacted(errorName(error));
   const frame = topUserFrame(redacted(errorStack(error)));
@@ -122,13 +122,13 @@ function topUserFrame(stack: string): string | undefined {
     const file = match?.[2];
     if (file === undefined || LIBRARY_FRAME.test(file)) continue;
     const base = file.slice(Math.max(file.lastIndexOf('/'), file.lastIndexOf('\\')) + 1).replace(/\?.*$/, '');
-    return withoutNumbers(match?.[1] === undefined ? base : `${match[1]} (${base})`);
+    return maskNumbersAndIds(match?.[1] === undefined ? base : `${match[1]} (${base})`);
   }
   return undefined;
 }
 
 /** UUIDs, long hexadecimal ids and numbers become `#`. */
-function withoutNumbers(text: string): string {
+function maskNumbersAndIds(text: string): string {
   return text
     .replace(/[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}/gi, '#')
     .replace(/\b(?=[0-9a-f]*\d)[0-9a-f]{8,}\b/gi, '#')
@@ -154,7 +154,7 @@ function readString(read: () => unknown, fallback: string): string {
 }
 
 /** An error as truncated log fields. */
-export interface ShownError {
+export interface ErrorLogFields {
   readonly name: string;
   readonly message: string;
   readonly code?: string;
@@ -164,15 +164,15 @@ export interface ShownError {
 }
 
 /** Redacts each string before it is truncated. */
-export function shownError(error: Error, redact?: Redact): ShownError {
+export function errorLogFields(error: Error, redact?: Redact): ErrorLogFields {
   const shown = redactorFor(error, redact);
   const code = readString(() => (error as { readonly code?: unknown }).code ?? '', '');
   const chain = causeChain(error);
   return {
-    name: cutText(shown(errorName(error))),
-    message: cutText(shown(errorMessage(error))),
-    ...(code === '' ? {} : { code: cutText(shown(code)) }),
-    stack: cutStack(shown(errorStack(error))),
-    ...(chain === '' ? {} : { causes: cutText(shown(chain)) }),
+    name: truncateText(shown(errorName(error))),
+    message: truncateText(shown(errorMessage(error))),
+    ...(code === '' ? {} : { code: truncateText(shown(code)) }),
+    stack: truncateStack(shown(errorStack(error))),
+    ...(chain === '' ? {} : { causes: truncateText(shown(chain)) }),
   };
 }

@@ -7,29 +7,29 @@ import { isTopic, type OutgoingMessage } from '../message/topic.js';
 import { OptionChecker, isDurationMs } from '../base/options.js';
 import { backoffHint } from './redelivery-policy.js';
 
-const BRAND: unique symbol = Symbol.for('pulsework.outcome') as never;
+const OUTCOME_BRAND: unique symbol = Symbol.for('pulsework.outcome') as never;
 /** Records invalid arguments. Outcome functions never throw, because they are often called in a `catch`. */
-const PROBLEM: unique symbol = Symbol.for('pulsework.outcome-problem') as never;
+const INVALID_ARGUMENTS_KEY: unique symbol = Symbol.for('pulsework.outcome-problem') as never;
 
-interface Branded {
-  readonly [BRAND]: true;
-  readonly [PROBLEM]?: string;
+interface BrandedOutcome {
+  readonly [OUTCOME_BRAND]: true;
+  readonly [INVALID_ARGUMENTS_KEY]?: string;
 }
 
 /** The message was handled. `messages` are published and confirmed before it is acknowledged. */
-export interface Success extends Branded {
+export interface Success extends BrandedOutcome {
   readonly kind: 'success';
   readonly messages: readonly OutgoingMessage[];
   /** The requested work is unfinished and may be requested again, so `idempotent` does not record the outcome. */
   readonly askedAgain?: boolean | undefined;
 }
 /** The message is irrelevant to this handler. It is acknowledged, but counted and logged separately. */
-export interface Skip extends Branded {
+export interface Skip extends BrandedOutcome {
   readonly kind: 'skip';
   readonly failure: Failure;
 }
 /** A transient failure, retried according to the redelivery policy. Counts as an attempt. */
-export interface Retry extends Branded {
+export interface Retry extends BrandedOutcome {
   readonly kind: 'retry';
   readonly failure: Failure;
   /** The dead letter cause if this is the last attempt, usually `redeliveries-exhausted`. */
@@ -38,26 +38,26 @@ export interface Retry extends Branded {
   readonly backoff: Backoff | undefined;
 }
 /** A transient failure, retried after at least `delayMs`. Counts as an attempt. */
-export interface RetryAfter extends Branded {
+export interface RetryAfter extends BrandedOutcome {
   readonly kind: 'retry-after';
   readonly delayMs: number;
   readonly failure: Failure;
 }
 /** The message is postponed. Does not count as an attempt. */
-export interface Defer extends Branded {
+export interface Defer extends BrandedOutcome {
   readonly kind: 'defer';
   /** Milliseconds from the end of the run, or a point in time. */
   readonly until: number | Date;
   readonly failure: Failure;
 }
 /** A permanent failure. The message is dead-lettered without retries. */
-export interface Poison extends Branded {
+export interface Poison extends BrandedOutcome {
   readonly kind: 'poison';
   readonly failure: Failure;
   readonly cause: DeadLetterCause;
 }
 /** A dependency is down. The subscription pauses and retries this message to detect recovery. */
-export interface DependencyDown extends Branded {
+export interface DependencyDown extends BrandedOutcome {
   readonly kind: 'dependency-down';
   readonly dependency: string;
   readonly retryAfterMs: number | undefined;
@@ -66,7 +66,7 @@ export interface DependencyDown extends Branded {
   readonly failure: Failure;
 }
 /** Stop the runtime: the delivery stays unsettled, the runtime drains and `closed` rejects. */
-export interface Fatal extends Branded {
+export interface Fatal extends BrandedOutcome {
   readonly kind: 'fatal';
   readonly failure: Failure;
 }
@@ -74,7 +74,7 @@ export interface Fatal extends Branded {
 export type Outcome = Success | Skip | Retry | RetryAfter | Defer | Poison | DependencyDown | Fatal;
 export type OutcomeKind = Outcome['kind'];
 
-const DONE: Success = { [BRAND]: true, kind: 'success', messages: [] };
+const EMPTY_SUCCESS: Success = { [OUTCOME_BRAND]: true, kind: 'success', messages: [] };
 
 /**
  * Publishes `messages`, waits for the broker to confirm them, then acknowledges the delivery.
@@ -82,7 +82,7 @@ const DONE: Success = { [BRAND]: true, kind: 'success', messages: [] };
  * return success(invoices.message({ orderId: payload.id }));
  */
 export function success(...messages: OutgoingMessage[]): Success {
-  return messages.length === 0 ? DONE : { [BRAND]: true, kind: 'success', messages };
+  return messages.length === 0 ? EMPTY_SUCCESS : { [OUTCOME_BRAND]: true, kind: 'success', messages };
 }
 
 /**
@@ -91,7 +91,7 @@ export function success(...messages: OutgoingMessage[]): Success {
  * if (payload.isTest) return skip('test order');
  */
 export function skip(reason: string): Skip {
-  return { [BRAND]: true, kind: 'skip', failure: failureOf(reason) };
+  return { [OUTCOME_BRAND]: true, kind: 'skip', failure: failureOf(reason) };
 }
 
 export interface RetryOptions {
@@ -110,11 +110,11 @@ export interface RetryOptions {
  */
 export function retry(reason?: string | Error, options?: RetryOptions): Retry {
   const outcome = retryWith(failureOf(reason ?? 'retry requested'), 'redeliveries-exhausted', options?.backoff);
-  return withProblem(outcome, optionsProblem('retry()', options, ['backoff']));
+  return markInvalid(outcome, optionsProblem('retry()', options, ['backoff']));
 }
 
 function retryWith(failure: Failure, cause: DeadLetterCause, backoff?: Backoff): Retry {
-  return { [BRAND]: true, kind: 'retry', failure, cause, backoff };
+  return { [OUTCOME_BRAND]: true, kind: 'retry', failure, cause, backoff };
 }
 
 /**
@@ -123,7 +123,7 @@ function retryWith(failure: Failure, cause: DeadLetterCause, backoff?: Backoff):
  * if (response.status === 429) return retryAfter(seconds(30), 'rate limited');
  */
 export function retryAfter(delayMs: number, reason?: string | Error): RetryAfter {
-  return { [BRAND]: true, kind: 'retry-after', delayMs, failure: failureOf(reason ?? 'retry requested') };
+  return { [OUTCOME_BRAND]: true, kind: 'retry-after', delayMs, failure: failureOf(reason ?? 'retry requested') };
 }
 
 /**
@@ -132,7 +132,7 @@ export function retryAfter(delayMs: number, reason?: string | Error): RetryAfter
  * if (!shop.isOpen) return defer(minutes(5), 'shop is closed');
  */
 export function defer(until: number | Date, reason?: string | Error): Defer {
-  return { [BRAND]: true, kind: 'defer', until, failure: failureOf(reason ?? 'deferred') };
+  return { [OUTCOME_BRAND]: true, kind: 'defer', until, failure: failureOf(reason ?? 'deferred') };
 }
 
 /**
@@ -141,7 +141,7 @@ export function defer(until: number | Date, reason?: string | Error): Defer {
  * if (payload.amount < 0) return poison('negative amount');
  */
 export function poison(reason: string | Error): Poison {
-  return { [BRAND]: true, kind: 'poison', failure: failureOf(reason), cause: 'poison' };
+  return { [OUTCOME_BRAND]: true, kind: 'poison', failure: failureOf(reason), cause: 'poison' };
 }
 
 export interface DependencyDownOptions {
@@ -164,8 +164,15 @@ export interface DependencyDownOptions {
 export function dependencyDown(dependency: string, options?: DependencyDownOptions): DependencyDown {
   const { retryAfterMs, scope = 'subscription', reason = `${dependency} is down` } = options ?? {};
   const failure = failureOf(reason);
-  const outcome: DependencyDown = { [BRAND]: true, kind: 'dependency-down', dependency, retryAfterMs, scope, failure };
-  return withProblem(outcome, optionsProblem('dependencyDown()', options, ['retryAfterMs', 'reason', 'scope']));
+  const outcome: DependencyDown = {
+    [OUTCOME_BRAND]: true,
+    kind: 'dependency-down',
+    dependency,
+    retryAfterMs,
+    scope,
+    failure,
+  };
+  return markInvalid(outcome, optionsProblem('dependencyDown()', options, ['retryAfterMs', 'reason', 'scope']));
 }
 
 function optionsProblem(call: string, options: unknown, known: readonly string[]): string | undefined {
@@ -175,26 +182,26 @@ function optionsProblem(call: string, options: unknown, known: readonly string[]
   return check.problems.length === 0 ? undefined : check.problems.join('; ');
 }
 
-function withProblem<O extends Branded>(outcome: O, problem: string | undefined): O {
-  return problem === undefined ? outcome : { ...outcome, [PROBLEM]: problem };
+function markInvalid<O extends BrandedOutcome>(outcome: O, problem: string | undefined): O {
+  return problem === undefined ? outcome : { ...outcome, [INVALID_ARGUMENTS_KEY]: problem };
 }
 
 /** Shuts down the runtime and rejects `runtime.closed` with this reason. The message stays unacknowledged. */
 export function fatal(reason: string | Error): Fatal {
-  return { [BRAND]: true, kind: 'fatal', failure: failureOf(reason) };
+  return { [OUTCOME_BRAND]: true, kind: 'fatal', failure: failureOf(reason) };
 }
 
-const NO_REASON: Failure = { reason: 'no reason given' };
+const UNSPECIFIED_FAILURE: Failure = { reason: 'no reason given' };
 
 /** Dead-letters a message whose payload cannot be decoded. @internal */
 export function undecodable(error: Error): Poison {
-  return { [BRAND]: true, kind: 'poison', failure: failureOf(error), cause: 'undecodable' };
+  return { [OUTCOME_BRAND]: true, kind: 'poison', failure: failureOf(error), cause: 'undecodable' };
 }
 
 /** Dead-letters a message that crashed the process when run in isolation. @internal */
-export function processDied(attempts: number, deaths: number): Poison {
+export function processCrashed(attempts: number, deaths: number): Poison {
   const reason = `the process crashed in ${deaths} of ${attempts} deliveries while handling only this message`;
-  return { [BRAND]: true, kind: 'poison', failure: failureOf(reason), cause: 'process-died' };
+  return { [OUTCOME_BRAND]: true, kind: 'poison', failure: failureOf(reason), cause: 'process-died' };
 }
 
 /** Fails a run whose outgoing message was permanently rejected. @internal */
@@ -204,7 +211,7 @@ export function publishRefused(error: Error): Retry {
 
 /** Whether a value was made by one of the functions above (also by another copy of this package). */
 export function isOutcome(value: unknown): value is Outcome {
-  return typeof value === 'object' && value !== null && (value as Partial<Branded>)[BRAND] === true;
+  return typeof value === 'object' && value !== null && (value as Partial<BrandedOutcome>)[OUTCOME_BRAND] === true;
 }
 
 /** Describes an invalid outcome, which untyped handlers can return. Undefined if it is valid. */
@@ -212,7 +219,7 @@ export function outcomeProblem(outcome: Outcome): string | undefined {
   const { messages, failure } = outcome as { messages?: unknown; failure?: unknown };
   const isWellFormed =
     outcome.kind === 'success' ? Array.isArray(messages) : typeof failure === 'object' && failure !== null;
-  return isWellFormed ? (outcome[PROBLEM] ?? valueProblem(outcome)) : malformedOutcome(outcome);
+  return isWellFormed ? (outcome[INVALID_ARGUMENTS_KEY] ?? valueProblem(outcome)) : describeMalformedOutcome(outcome);
 }
 
 function valueProblem(outcome: Outcome): string | undefined {
@@ -240,7 +247,7 @@ function valueProblem(outcome: Outcome): string | undefined {
     case 'fatal':
       return undefined;
     default:
-      return malformedOutcome(outcome);
+      return describeMalformedOutcome(outcome);
   }
 }
 
@@ -253,7 +260,7 @@ function dependencyDownProblem({ dependency, retryAfterMs = 0, scope }: Dependen
   return `dependencyDown() expects "scope" to be "subscription" or "key", got ${describeValue(scope)}`;
 }
 
-function malformedOutcome({ kind }: { readonly kind?: unknown }): string {
+function describeMalformedOutcome({ kind }: { readonly kind?: unknown }): string {
   return `an outcome must be created by a function such as success() or retry(), got an object of kind ${describeValue(kind)}`;
 }
 
@@ -267,7 +274,7 @@ function isValidDueTime(until: number | Date): boolean {
 
 /** Converts a string or an error to a Failure. A missing or empty reason becomes "no reason given". */
 export function failureOf(reason: string | Error): Failure {
-  if ((reason as unknown) === undefined || (reason as unknown) === null || reason === '') return NO_REASON;
+  if ((reason as unknown) === undefined || (reason as unknown) === null || reason === '') return UNSPECIFIED_FAILURE;
   if (typeof reason === 'string') return { reason };
   const error = toError(reason);
   return { reason: errorReason(error), error };

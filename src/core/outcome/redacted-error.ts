@@ -7,7 +7,7 @@ import {
   errorName,
   errorStack,
   redactorFor,
-  shownError,
+  errorLogFields,
   type Failure,
 } from './failure-report.js';
 import type { Redact } from './redaction.js';
@@ -18,7 +18,7 @@ export function redactedError(error: Error, redact: Redact | undefined): Error {
   const redacted = redactorFor(error, redact);
   const texts = [errorMessage(error), errorStack(error), causeChain(error), errorName(error)];
   if (texts.every((text) => redacted(text) === text)) return error;
-  const { message, causes, ...rest } = shownError(error, redact);
+  const { message, causes, ...rest } = errorLogFields(error, redact);
   const cause = causes === undefined ? {} : { cause: new Error(causes) };
   // Telemetry reports the code of a PulseworkError as the type of the failure.
   const copy = hasErrorClass(error, PulseworkError)

@@ -5,8 +5,8 @@ import type { OptionChecker } from '../base/options.js';
 /** Patterns whose matches are replaced, or a function that returns the redacted string. */
 export type Redact = readonly RegExp[] | ((text: string) => string);
 
-const REPLACEMENT = '[redacted]';
-const FAILED = '[redaction failed]';
+const REDACTED_TEXT = '[redacted]';
+const REDACTION_FAILED_TEXT = '[redaction failed]';
 
 /** If the function throws or returns a non-string, everything is redacted so that a bug cannot leak a secret. */
 export function redactText(text: string, redact: Redact | undefined): string {
@@ -14,12 +14,12 @@ export function redactText(text: string, redact: Redact | undefined): string {
   if (typeof redact === 'function') {
     try {
       const result: unknown = redact(text);
-      return typeof result === 'string' ? result : FAILED;
+      return typeof result === 'string' ? result : REDACTION_FAILED_TEXT;
     } catch {
-      return FAILED;
+      return REDACTION_FAILED_TEXT;
     }
   }
-  return redact.reduce((result, pattern) => result.replace(globalPattern(pattern), REPLACEMENT), text);
+  return redact.reduce((result, pattern) => result.replace(globalPattern(pattern), REDACTED_TEXT), text);
 }
 
 export function checkRedact(value: unknown, check: OptionChecker): void {

@@ -1,6 +1,6 @@
 // Retry limits and delays for failed deliveries.
 import { MAX_BACKOFF_MS, exponentialBackoff, type Backoff } from './backoff.js';
-import { PulseworkError, containRejection, describeValue } from '../base/errors.js';
+import { PulseworkError, catchIfPromise, describeValue } from '../base/errors.js';
 import type { OptionChecker } from '../base/options.js';
 
 export interface RedeliveryPolicyOptions {
@@ -51,7 +51,7 @@ export function redeliveryDelayMs(policy: RedeliveryPolicy, attempt: number, ran
     throw new PulseworkError('POLICY_FAILED', `the backoff threw on redelivery ${attempt - 1}`, { cause: error });
   }
   if (typeof delayMs === 'number' && delayMs >= 0) return Math.min(Math.trunc(delayMs), MAX_BACKOFF_MS);
-  containRejection(delayMs);
+  catchIfPromise(delayMs);
   const message = `a backoff must return a delay of 0 ms or more, got ${describeValue(delayMs)} on redelivery ${attempt - 1}`;
   throw new PulseworkError('POLICY_FAILED', message);
 }

@@ -21,7 +21,7 @@ export interface RetryLetter {
   readonly firstFailureMs: number | undefined;
 }
 
-export interface RetryFacts {
+export interface RetryDetails {
   /** Failed deliveries so far. */
   readonly attempts: number;
   readonly delayMs: number;
@@ -31,7 +31,7 @@ export interface RetryFacts {
 }
 
 /** Added to each letter and removed before the handler sees it. */
-const LETTER_PROPERTIES = [
+const RETRY_LETTER_PROPERTIES = [
   'REAL_TOPIC',
   'ORIGIN_MESSAGE_ID',
   'ORIGIN_MESSAGE_IDY_TIME',
@@ -46,18 +46,18 @@ const LETTER_PROPERTIES = [
 ] as const;
 
 /** Prefix that preserves original properties with conflicting names, as on a replayed dead letter. */
-const ORIGINAL_PREFIX = 'pulsework-original.';
+const ORIGINAL_PROPERTY_PREFIX = 'pulsework-original.';
 
 /** Builds the message for the retry topic. @param letter its metadata, if it arrived as a retry letter. */
 export function retryLetterMessage(
   message: ReceivedMessage,
   letter: RetryLetter | undefined,
-  facts: RetryFacts,
+  facts: RetryDetails,
 ): EncodedMessage {
   const properties = copyProperties(message.properties);
-  for (const name of LETTER_PROPERTIES) {
+  for (const name of RETRY_LETTER_PROPERTIES) {
     const original = properties[name];
-    if (original !== undefined) properties[ORIGINAL_PREFIX + name] = original;
+    if (original !== undefined) properties[ORIGINAL_PROPERTY_PREFIX + name] = original;
     // oxlint-disable-next-line typescript/no-dynamic-delete -- a set without prototype, used as a map
     delete properties[name];
   }
@@ -107,15 +107,15 @@ function validTopicName(name: string | undefined): string | undefined {
 
 function originalProperties(stored: MessageProperties): MessageProperties {
   const properties = copyProperties(stored);
-  for (const name of LETTER_PROPERTIES) {
+  for (const name of RETRY_LETTER_PROPERTIES) {
     // oxlint-disable-next-line typescript/no-dynamic-delete -- a set without prototype, used as a map
     delete properties[name];
   }
-  for (const name of LETTER_PROPERTIES) {
-    const original = properties[ORIGINAL_PREFIX + name];
+  for (const name of RETRY_LETTER_PROPERTIES) {
+    const original = properties[ORIGINAL_PROPERTY_PREFIX + name];
     if (original !== undefined) properties[name] = original;
     // oxlint-disable-next-line typescript/no-dynamic-delete -- a set without prototype, used as a map
-    delete properties[ORIGINAL_PREFIX + name];
+    delete properties[ORIGINAL_PROPERTY_PREFIX + name];
   }
   return properties;
 }

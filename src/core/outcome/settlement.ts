@@ -1,7 +1,7 @@
 // A pure mapping from a handler's outcome to the settlement that the Settler performs. A test compares it with the
 // table in docs/reference/settlement.md.
 import { MAX_DURATION_MS, minutes, seconds } from '../base/options.js';
-import { redeliversSingly, type Ordering, type SubscriptionType } from '../message/subscription-spec.js';
+import { supportsIndividualRedelivery, type Ordering, type SubscriptionType } from '../message/subscription-spec.js';
 import type { OutgoingMessage } from '../message/topic.js';
 import type { DeadLetterCause, Failure } from './failure-report.js';
 import type { Defer, DependencyDown, Outcome, Retry, RetryAfter, Success } from './outcome.js';
@@ -51,18 +51,18 @@ export interface PermanentFailure {
   readonly failure: Failure;
 }
 /** Leave unsettled: the broker delivers it again after the subscription closes. */
-export interface Leave {
+export interface LeaveUnacked {
   readonly kind: 'leave';
   readonly failure: Failure;
 }
 
-export type Settlement = Acknowledge | Redeliver | DeadLetterSettlement | PermanentFailure | Leave;
+export type Settlement = Acknowledge | Redeliver | DeadLetterSettlement | PermanentFailure | LeaveUnacked;
 
 /** The action for a message that failed permanently. */
 export type DeadLetterChoice = 'publish' | 'block' | 'skip';
 export const DEAD_LETTER_CHOICES: readonly DeadLetterChoice[] = ['publish', 'block', 'skip'];
 
-export interface SettlementFacts {
+export interface SettlementContext {
   /** 1 for the first delivery. */
   readonly attempt: number;
   readonly policy: RedeliveryPolicy;
@@ -74,7 +74,7 @@ export interface SettlementFacts {
   readonly brokerKeepsOrder: boolean;
   readonly deadLetter: DeadLetterChoice;
   /** Whether a permanent failure blocks the key (`onDeadLetter: 'block-key'`). */
-  readonly keyBlocks: boolean;
+  readonly blocksKeyOnFailure: boolean;
   /** Whether there is a retry letter topic to publish to. */
   readonly republishes: boolean;
   /** Whether the limit on waiting deliveries is reached. */
@@ -85,16 +85,16 @@ export interface SettlementFacts {
 }
 
 /** How long a probe waits after `dependencyDown` without `retryAfterMs`, doubling each time up to a minute. */
-const PROBE_MIN_MS = 1_000;
-const PROBE_MAX_MS = 60_000;
+const MIN_PROBE_DELAY_MS = 1_000;
+const MAX_PROBE_DELAY_MS = 60_000;
 
 /** Longer deferrals use the retry topic, if any, because an unacknowledged message pins the backlog. */
-const MAX_HOLD_MS = minutes(10);
+const MAX_NACK_DELAY_MS = minutes(10);
 /** On Key_Shared a held message keeps its hash with this consumer when others join. */
-const MAX_KEY_SHARED_HOLD_MS = seconds(60);
+const MAX_KEY_SHARED_NACK_DELAY_MS = seconds(60);
 
 /** @throws PulseworkError POLICY_FAILED when the policy's own code fails; the caller then uses the default policy. */
-export function settlementFor(outcome: Outcome, facts: SettlementFacts): Settlement {
+export function settlementFor(outcome: Outcome, facts: SettlementContext): Settlement {
   switch (outcome.kind) {
     case 'success':
       return settlementOfSuccess(outcome);
@@ -102,11 +102,14 @@ export function settlementFor(outcome: Outcome, facts: SettlementFacts): Settlem
       return ACKNOWLEDGE;
     case 'retry':
     case 'retry-after':
-      return failedRun(outcome, facts);
+      return settlementOfFailedRun(outcome, facts);
     case 'defer':
-      return deferred(outcome, facts);
+      return settlementOfDeferral(outcome, facts);
     case 'dependency-down':
-      return { ...inMemoryRetry(outcome.failure, outcome.retryAfterMs ?? PROBE_MIN_MS), outage: outageOf(outcome) };
+      return {
+        ...inMemoryRetry(outcome.failure, outcome.retryAfterMs ?? MIN_PROBE_DELAY_MS),
+        outage: outageOf(outcome),
+      };
     case 'poison':
       return permanentFailure(outcome.cause, outcome.failure, facts);
     case 'fatal':
@@ -124,11 +127,11 @@ export function settlementOfSuccess({ messages }: Success): Acknowledge {
 /** Delay before a recovery probe (`probes` is 0 for the first). At least 1 ms, to avoid a busy loop. */
 export function probeDelayMs(delayMs: number, probes: number): number {
   const first = Math.max(delayMs, 1);
-  return Math.max(first, Math.min(first * 2 ** Math.min(probes, 30), PROBE_MAX_MS));
+  return Math.max(first, Math.min(first * 2 ** Math.min(probes, 30), MAX_PROBE_DELAY_MS));
 }
 
 /** `maxDeliveries` counts deliveries to the handler, the first included: attempt 3 of 3 failed means dead letter. */
-function failedRun(outcome: Retry | RetryAfter, facts: SettlementFacts): Settlement {
+function settlementOfFailedRun(outcome: Retry | RetryAfter, facts: SettlementContext): Settlement {
   const { failure } = outcome;
   if (facts.attempt >= facts.policy.maxDeliveries) {
     return permanentFailure(outcome.kind === 'retry' ? outcome.cause : 'redeliveries-exhausted', failure, facts);
@@ -141,12 +144,12 @@ function failedRun(outcome: Retry | RetryAfter, facts: SettlementFacts): Settlem
   return { kind: 'redeliver', strategy, delayMs, spendsAttempt: true, failure, outage: undefined };
 }
 
-function policyOf({ backoff }: Retry, { policy }: SettlementFacts): RedeliveryPolicy {
+function policyOf({ backoff }: Retry, { policy }: SettlementContext): RedeliveryPolicy {
   return backoff === undefined ? policy : { ...policy, backoff };
 }
 
-function permanentFailure(cause: DeadLetterCause, failure: Failure, facts: SettlementFacts): Settlement {
-  return facts.keyBlocks
+function permanentFailure(cause: DeadLetterCause, failure: Failure, facts: SettlementContext): Settlement {
+  return facts.blocksKeyOnFailure
     ? { kind: 'block', cause, failure }
     : settlementOfPermanentFailure({ cause, failure }, facts.deadLetter);
 }
@@ -159,8 +162,8 @@ export function settlementOfPermanentFailure(
   return deadLetter === 'publish' ? { kind: 'dead-letter', cause, failure } : { kind: deadLetter, cause, failure };
 }
 
-export type StrategyFacts = Pick<
-  SettlementFacts,
+export type StrategyContext = Pick<
+  SettlementContext,
   'type' | 'ordering' | 'canRedeliver' | 'brokerKeepsOrder' | 'republishes'
 >;
 
@@ -169,23 +172,23 @@ export type StrategyFacts = Pick<
  * Broker redelivery raises the redelivery count and lets later messages overtake. Exclusive and Failover therefore
  * retry in memory, as do ordered handlers unless the broker preserves order.
  */
-export function redeliveryStrategy(facts: StrategyFacts): RedeliveryStrategy {
+export function redeliveryStrategy(facts: StrategyContext): RedeliveryStrategy {
   if (facts.republishes) return 'republish';
   const preservesOrder = facts.ordering === 'none' || facts.brokerKeepsOrder;
-  return facts.canRedeliver && redeliversSingly(facts.type) && preservesOrder ? 'hold' : 'local';
+  return facts.canRedeliver && supportsIndividualRedelivery(facts.type) && preservesOrder ? 'hold' : 'local';
 }
 
-function needsRetryTopic(delayMs: number, { type, republishes, isWaitLimitReached }: SettlementFacts): boolean {
-  return republishes && (isWaitLimitReached || delayMs > longestHoldMs(type));
+function needsRetryTopic(delayMs: number, { type, republishes, isWaitLimitReached }: SettlementContext): boolean {
+  return republishes && (isWaitLimitReached || delayMs > maxNackDelayMs(type));
 }
 
 /** Longer deferrals use the retry topic, if there is one. */
-export function longestHoldMs(type: SubscriptionType): number {
-  return type === 'key-shared' ? MAX_KEY_SHARED_HOLD_MS : MAX_HOLD_MS;
+export function maxNackDelayMs(type: SubscriptionType): number {
+  return type === 'key-shared' ? MAX_KEY_SHARED_NACK_DELAY_MS : MAX_NACK_DELAY_MS;
 }
 
 /** A deferral must not raise the broker's redelivery count, so it waits in memory or on the retry topic. */
-function deferred({ until, failure }: Defer, facts: SettlementFacts): Redeliver {
+function settlementOfDeferral({ until, failure }: Defer, facts: SettlementContext): Redeliver {
   const retry = inMemoryRetry(failure, deferMs(until, facts.now));
   return needsRetryTopic(retry.delayMs, facts) ? { ...retry, strategy: 'republish' } : retry;
 }

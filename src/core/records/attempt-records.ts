@@ -82,7 +82,7 @@ export function isRunning({ state }: StoredAttempt): boolean {
 export class AttemptRecords {
   readonly #byKey: Map<string, StoredAttempt>;
   readonly #maxRecords: number;
-  #evicted = 0;
+  #evictedCount = 0;
 
   constructor(maxRecords: number, stored: Iterable<readonly [string, StoredAttempt]> = []) {
     this.#maxRecords = maxRecords;
@@ -94,8 +94,8 @@ export class AttemptRecords {
   }
 
   /** Number of evicted records. */
-  get forgotten(): number {
-    return this.#evicted;
+  get evictedCount(): number {
+    return this.#evictedCount;
   }
 
   entries(): IterableIterator<[string, StoredAttempt]> {
@@ -123,7 +123,7 @@ export class AttemptRecords {
   }
 
   /** Marks running messages as suspects after a crash. Returns the total number of suspects. */
-  processDied(): number {
+  markRunningAsSuspects(): number {
     let suspects = 0;
     for (const [key, stored] of this.#byKey) {
       const after = afterCrash(stored);
@@ -147,7 +147,7 @@ export class AttemptRecords {
       if (this.#byKey.size <= this.#maxRecords) break;
       if (isRunning(stored)) continue;
       this.#byKey.delete(key);
-      this.#evicted += 1;
+      this.#evictedCount += 1;
       changes.push({ key, before: stored, after: undefined });
     }
     return changes;

@@ -20,20 +20,20 @@ const MAX_NAME_LENGTH = 4_096;
  * @throws ConfigurationError
  */
 export function checkMetadataPath(path: string): void {
-  if (!isName(path) || !/^(\/[^/]+)+$/.test(path))
+  if (!isValidName(path) || !/^(\/[^/]+)+$/.test(path))
     throw new ConfigurationError([`a metadata path must look like "/folder/name", got ${describeValue(path)}`]);
 }
 
 /** Validates a range bound, index name or index key. @throws ConfigurationError */
 export function checkMetadataName(what: string, name: string): void {
-  if (!isName(name))
+  if (!isValidName(name))
     throw new ConfigurationError([
       `${what} must be a string of at most ${MAX_NAME_LENGTH} characters without NUL, got ${describeValue(name)}`,
     ]);
 }
 
 /** Lone surrogates have no UTF-8 encoding, so distinct names could collide in storage. */
-function isName(name: unknown): name is string {
+function isValidName(name: unknown): name is string {
   return typeof name === 'string' && name.length <= MAX_NAME_LENGTH && !name.includes('\0') && !hasLoneSurrogate(name);
 }
 
@@ -42,13 +42,13 @@ function hasLoneSurrogate(text: string): boolean {
 }
 
 /** The range in which UTF-16 order differs from code point order. */
-const HIGH_UNIT = /[\ud800-\uffff]/;
+const HIGH_CODE_UNIT_PATTERN = /[\ud800-\uffff]/;
 
 /** Below 0 when `a` comes first: by code point, which is the order of UTF-8 bytes. */
 export function compareMetadataNames(a: string, b: string): number {
   if (a === b) return 0;
   // Native comparison is much faster, and correct unless both names contain high units.
-  if (!HIGH_UNIT.test(a) || !HIGH_UNIT.test(b)) return a < b ? -1 : 1;
+  if (!HIGH_CODE_UNIT_PATTERN.test(a) || !HIGH_CODE_UNIT_PATTERN.test(b)) return a < b ? -1 : 1;
   const length = Math.min(a.length, b.length);
   for (let at = 0; at < length; at++) {
     const [left, right] = [a.charCodeAt(at), b.charCodeAt(at)];
@@ -106,7 +106,7 @@ export function checkExpectedVersion(path: string, expected: number | undefined,
 }
 
 /** Returns the path component that follows the prefix `above`, which must end in a slash. */
-export function nameBelow(above: string, path: string): string {
+export function childNameOf(above: string, path: string): string {
   const end = path.indexOf('/', above.length);
   return path.slice(above.length, end === -1 ? undefined : end);
 }

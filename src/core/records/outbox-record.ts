@@ -27,7 +27,7 @@ export const OUTBOX_LANES = 16;
  * the broker one producer per partition. Never change these two numbers: a row that moved to another producer could be
  * dropped as a duplicate.
  */
-export const BACKLOG_SLOTS = 4;
+export const EXTRA_BACKLOG_PRODUCERS = 4;
 const BACKLOG_AFTER_MS = 1_000;
 
 /** Caps the cost of counting waiting rows, which happens once a second. */
@@ -40,9 +40,9 @@ type Headers = Omit<RecordedMessage, 'topic' | 'payload'> & {
 };
 
 /** Format version of `headers`. Increase it for incompatible changes. */
-const VERSION = 1;
+const HEADERS_VERSION = 1;
 /** A relay that knows only version 1 would publish these rows without their schema or encryption. */
-const VERSION_WITH_PRODUCER = 2;
+const HEADERS_VERSION_WITH_PRODUCER = 2;
 
 /** @param replyTo full name of the reply topic chosen by the requester. */
 export function outboxRecord(topic: string, message: EncodedMessage, replyTo?: string, addedMs?: number): OutboxRecord {
@@ -53,7 +53,8 @@ export function outboxRecord(topic: string, message: EncodedMessage, replyTo?: s
   } = recordedMessage(new PreparedMessage(topic, { ...message, payload: null }));
   const { key, orderingKey } = rest;
   const order = key ?? (orderingKey === undefined ? undefined : { ordering: orderingKey });
-  const version = message.schema === undefined && message.producer === undefined ? VERSION : VERSION_WITH_PRODUCER;
+  const version =
+    message.schema === undefined && message.producer === undefined ? HEADERS_VERSION : HEADERS_VERSION_WITH_PRODUCER;
   return {
     topic: replyTo ?? topic,
     // JSON distinguishes string keys from binary keys, and escapes characters that databases reject.
@@ -70,13 +71,13 @@ export interface OutboxMessage {
 }
 
 /** @throws PulseworkError STORE_FORMAT_UNKNOWN if the format version is unsupported. */
-export function messageOfOutbox({
+export function decodeOutboxRow({
   payload,
   headers,
 }: Pick<OutboxRecord, 'topic' | 'payload' | 'headers'>): OutboxMessage {
   const recorded = JSON.parse(headers) as Headers;
   const { version, hasFullName } = recorded;
-  if (version !== VERSION && version !== VERSION_WITH_PRODUCER)
+  if (version !== HEADERS_VERSION && version !== HEADERS_VERSION_WITH_PRODUCER)
     throw new PulseworkError(
       'STORE_FORMAT_UNKNOWN',
       `an outbox message has unsupported format version ${describeValue(version)}; upgrade Pulsework`,
@@ -93,10 +94,12 @@ export function outboxLane({ id, orderedBy }: { readonly id: number; readonly or
  * Chooses an extra producer of the lane for a row that was claimed late. The choice uses only stored values, so every leader
  * resends a row through the same producer. Rows from releases without slots have no `addedMs`.
  */
-export function backlogSlot(row: OutboxRecord & { readonly id: number; readonly number: number }): number | undefined {
+export function backlogProducerIndex(
+  row: OutboxRecord & { readonly id: number; readonly number: number },
+): number | undefined {
   const { id, number, orderedBy, headers } = row;
   if (number / 1_000 - addedMsOf(headers) <= BACKLOG_AFTER_MS) return undefined;
-  return Math.floor((orderedBy === undefined ? id : murmur3(orderedBy)) / OUTBOX_LANES) % BACKLOG_SLOTS;
+  return Math.floor((orderedBy === undefined ? id : murmur3(orderedBy)) / OUTBOX_LANES) % EXTRA_BACKLOG_PRODUCERS;
 }
 
 function addedMsOf(headers: string): number {

@@ -5,7 +5,7 @@ import type { Redact } from '../outcome/redaction.js';
 import { bytesCodec } from '../message/codec.js';
 import {
   causeOf,
-  cutStack,
+  truncateStack,
   errorMessage,
   errorName,
   errorStack,
@@ -78,7 +78,7 @@ export class PreparedMessage implements OutgoingMessage {
   }
 }
 
-export function isFinal(outcome: Outcome): outcome is FinalOutcome {
+export function isFinalOutcome(outcome: Outcome): outcome is FinalOutcome {
   if (outcome.kind === 'success') return outcome.askedAgain !== true;
   return outcome.kind === 'skip' || outcome.kind === 'poison';
 }
@@ -128,11 +128,11 @@ export function recordedMessage({ topic: { name }, message }: PreparedMessage): 
   const { payload, key, orderingKey, properties, eventTimeMs, deliverAtMs } = message;
   return {
     topic: name,
-    payload: payload === null ? null : base64(payload),
+    payload: payload === null ? null : toBase64(payload),
     ...(message.producer === undefined ? {} : { producer: message.producer }),
     ...(message.schema === undefined ? {} : { schema: message.schema }),
-    ...(key === undefined ? {} : { key: typeof key === 'string' ? key : { base64: base64(key) } }),
-    ...(orderingKey === undefined ? {} : { orderingKey: base64(orderingKey) }),
+    ...(key === undefined ? {} : { key: typeof key === 'string' ? key : { base64: toBase64(key) } }),
+    ...(orderingKey === undefined ? {} : { orderingKey: toBase64(orderingKey) }),
     // Copy key by key, because a property may be named `__proto__`.
     properties: copyProperties(properties),
     ...(eventTimeMs === undefined ? {} : { eventTimeMs }),
@@ -142,7 +142,7 @@ export function recordedMessage({ topic: { name }, message }: PreparedMessage): 
 
 /** The inverse of `recordedMessage`. */
 export function preparedMessage(recorded: RecordedMessage): PreparedMessage {
-  const payload = recorded.payload === null ? null : bytes(recorded.payload);
+  const payload = recorded.payload === null ? null : fromBase64(recorded.payload);
   return new PreparedMessage(recorded.topic, restoredMessage(recorded, payload));
 }
 
@@ -157,7 +157,7 @@ export function restoredMessage(
     producer: recorded.producer,
     schema: recorded.schema,
     key: keyOf(key),
-    orderingKey: orderingKey === undefined ? undefined : bytes(orderingKey),
+    orderingKey: orderingKey === undefined ? undefined : fromBase64(orderingKey),
     properties: copyProperties(properties),
     eventTimeMs,
     deliverAtMs,
@@ -165,12 +165,12 @@ export function restoredMessage(
 }
 
 function keyOf(key: RecordedMessage['key']): MessageKey | undefined {
-  return typeof key === 'object' ? bytes(key.base64) : key;
+  return typeof key === 'object' ? fromBase64(key.base64) : key;
 }
 
 function recordedFailure({ error }: Failure): { readonly error?: RecordedError } {
   if (error === undefined) return {};
-  return { error: { ...recordedError(error, MAX_CAUSES), stack: cutStack(errorStack(error)) } };
+  return { error: { ...recordedError(error, MAX_CAUSES), stack: truncateStack(errorStack(error)) } };
 }
 
 function recordedError(error: Error, causesLeft: number): RecordedError {
@@ -189,10 +189,10 @@ function restoredError({ name, message, stack, cause }: RecordedError): Error {
   return error;
 }
 
-function base64(value: Uint8Array): string {
+function toBase64(value: Uint8Array): string {
   return Buffer.from(value.buffer, value.byteOffset, value.byteLength).toString('base64');
 }
 
-function bytes(text: string): Uint8Array {
+function fromBase64(text: string): Uint8Array {
   return new Uint8Array(Buffer.from(text, 'base64'));
 }

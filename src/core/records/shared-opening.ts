@@ -1,23 +1,23 @@
 // Reference counting for a shared resource: the first user opens it and the last closes it. Calls are serialized.
 import { PulseworkError } from '../base/errors.js';
 
-export class SharedOpening {
-  readonly #subject: string;
+export class RefCountedResource {
+  readonly #resourceName: string;
   #state: 'new' | 'open' | 'closed' = 'new';
-  #users = 0;
+  #referenceCount = 0;
   /** The most recently queued open or close. */
   #lastOperation: Promise<unknown> = Promise.resolve();
 
   /** @param subject for errors, e.g. `attempt store "file attempts.log"` */
   constructor(subject: string) {
-    this.#subject = subject;
+    this.#resourceName = subject;
   }
 
   /** Runs `first` if the resource is not open yet, then returns `opened()`. @throws any error from `first`. */
   open<T>(first: () => Promise<void>, opened: () => T): Promise<T> {
     return this.#serialize(async () => {
-      if (this.#users === 0) await first();
-      this.#users += 1;
+      if (this.#referenceCount === 0) await first();
+      this.#referenceCount += 1;
       this.#state = 'open';
       return opened();
     });
@@ -26,23 +26,23 @@ export class SharedOpening {
   /** Runs `last` when the last user closes the resource. Extra calls are ignored. */
   close(last: () => Promise<void>): Promise<void> {
     return this.#serialize(async () => {
-      if (this.#users === 0) return;
-      this.#users -= 1;
-      if (this.#users > 0) return;
+      if (this.#referenceCount === 0) return;
+      this.#referenceCount -= 1;
+      if (this.#referenceCount > 0) return;
       this.#state = 'closed';
       await last();
     });
   }
 
   /** Undefined while it is open. */
-  problem(): PulseworkError | undefined {
+  notOpenError(): PulseworkError | undefined {
     switch (this.#state) {
       case 'open':
         return undefined;
       case 'closed':
-        return new PulseworkError('ALREADY_CLOSED', `${this.#subject} was closed before the call`);
+        return new PulseworkError('ALREADY_CLOSED', `${this.#resourceName} was closed before the call`);
       case 'new':
-        return new PulseworkError('ILLEGAL_STATE', `${this.#subject} is not open yet; call open() first`);
+        return new PulseworkError('ILLEGAL_STATE', `${this.#resourceName} is not open yet; call open() first`);
     }
   }
 

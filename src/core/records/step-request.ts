@@ -7,7 +7,7 @@ import { STEP_PROPERTY, stepAddress, type StepAddress, type StepDone } from './s
 import { eventPayload, type WorkflowCodec } from './workflow-codec.js';
 
 /** How long another subscription has to reply. It ends before the workflow repeats an unanswered request. */
-const GRACE_MS = minutes(30);
+const REPLY_GRACE_MS = minutes(30);
 
 interface FailureReplyOptions {
   /** Whether another subscription may be the one that executes the step. */
@@ -47,7 +47,7 @@ function failureReply(
     ? { eventId: `abandoned/${idempotencyKey}/${attempt}`, payload: { ...done, onlyFor: idempotencyKey } }
     : { eventId: `abandoned/${run}/${at}/${attempt}`, payload: done };
   // With the workflow's key, a delay in the worker would hold up the real reply.
-  const delivery = isDelayed ? { key: event.eventId, deliverAtMs: nowMs + GRACE_MS } : { key: id };
+  const delivery = isDelayed ? { key: event.eventId, deliverAtMs: nowMs + REPLY_GRACE_MS } : { key: id };
   return { payload: eventPayload({ v: 1, id, kind: 'step-done', ...event }, codec), properties: {}, ...delivery };
 }
 

@@ -4,6 +4,6 @@
 const UNSTORABLE_CHARACTERS = /\0|[\ud800-\udfff]/u;
 
 /** JSON-quotes unsafe strings and strings that start with a quote. Distinct inputs stay distinct. */
-export function storedText(text: string): string {
+export function toStorableText(text: string): string {
   return UNSTORABLE_CHARACTERS.test(text) || text.startsWith('"') ? JSON.stringify(text) : text;
 }

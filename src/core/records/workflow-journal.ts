@@ -1,5 +1,5 @@
 // The workflow journal: append-only, JSON-safe entries. Replaying the workflow method against it restores the state.
-import { cutText, shownError } from '../outcome/failure-report.js';
+import { truncateText, errorLogFields } from '../outcome/failure-report.js';
 import { redactText, type Redact } from '../outcome/redaction.js';
 import { isError } from '../base/errors.js';
 
@@ -280,7 +280,7 @@ export function originOf([first]: readonly JournalEntry[]): RunOrigin | undefine
 }
 
 /** Returns undefined unless the entry is a format marker. */
-export function markedFormat(entry: JournalEntry): number | undefined {
+export function formatOfMarker(entry: JournalEntry): number | undefined {
   return entry.kind === 'command' ? entry.format : undefined;
 }
 
@@ -288,7 +288,7 @@ export function markedFormat(entry: JournalEntry): number | undefined {
 export function journalError(error: unknown, redact?: Redact): JournalError {
   const shown = (text: string): string => redactText(text, redact);
   if (!isError(error))
-    return { name: 'Error', message: cutText(shown(`a value that is not an Error was thrown: ${String(error)}`)) };
-  const { name, message, code, stack } = shownError(error, redact);
+    return { name: 'Error', message: truncateText(shown(`a value that is not an Error was thrown: ${String(error)}`)) };
+  const { name, message, code, stack } = errorLogFields(error, redact);
   return { name, message, ...(code !== undefined && { code }), stack };
 }

@@ -5,12 +5,12 @@ import { isIP } from 'node:net';
 import type { DashboardOptions } from '../dashboard-options.js';
 import { HttpError } from '../route.js';
 
-const HOST = /^(?:\[([\da-f:.]+)\]|([\w.-]+))(?::\d+)?$/;
-const SET_PUBLIC_URL = 'set "publicUrl" (or --public-url) to the address that the browser uses';
-const PASS_HOST =
+const HOST_HEADER_PATTERN = /^(?:\[([\da-f:.]+)\]|([\w.-]+))(?::\d+)?$/;
+const PUBLIC_URL_ADVICE = 'set "publicUrl" (or --public-url) to the address that the browser uses';
+const HOST_HEADER_ADVICE =
   'open it at its "publicUrl", and make the proxy pass on the Host header of the browser (nginx: proxy_set_header Host $host)';
 
-export class Access {
+export class AccessControl {
   /** The path of `publicUrl` without its last slash. A proxy may forward or remove it. */
   readonly prefix: string;
   readonly #tokenHash: Buffer | undefined;
@@ -27,10 +27,12 @@ export class Access {
 
   /** Stops DNS rebinding, which needs a host name. Any port is accepted, so that port forwards work. */
   checkHost({ host = '' }: IncomingHttpHeaders): void {
-    const [, ipv6, name = ipv6 ?? ''] = HOST.exec(host.toLowerCase()) ?? [];
+    const [, ipv6, name = ipv6 ?? ''] = HOST_HEADER_PATTERN.exec(host.toLowerCase()) ?? [];
     if (isIP(name) !== 0 || this.#hostNames.includes(name)) return;
     const remedy =
-      this.#publicOrigin === undefined ? `${SET_PUBLIC_URL}, and make any proxy pass on the Host header` : PASS_HOST;
+      this.#publicOrigin === undefined
+        ? `${PUBLIC_URL_ADVICE}, and make any proxy pass on the Host header`
+        : HOST_HEADER_ADVICE;
     throw new HttpError(403, `the dashboard does not serve the host ${JSON.stringify(host)}; ${remedy}`);
   }
 
@@ -43,7 +45,7 @@ export class Access {
     const isOwnOrigin = origin === undefined || origin === this.#publicOrigin || origin === `http://${host}`;
     const remedy =
       this.#publicOrigin === undefined
-        ? `behind a proxy, ${SET_PUBLIC_URL}`
+        ? `behind a proxy, ${PUBLIC_URL_ADVICE}`
         : 'open the dashboard with the scheme, host and port of its "publicUrl"';
     if (!isOwnOrigin || site === 'cross-site' || site === 'same-site')
       throw new HttpError(403, `the request came from another origin; ${remedy}`);

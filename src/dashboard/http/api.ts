@@ -4,7 +4,7 @@ import { ConfigurationError, toError } from '../../core/base/errors.js';
 import { renderValueInTurns, type RenderedValue } from '../../operations/render-value.js';
 import type { LogFields } from '../../ports/logger.js';
 import type { DashboardContext } from '../context.js';
-import { presentText } from '../present.js';
+import { previewText } from '../present.js';
 import { HttpError, type Route } from '../route.js';
 import { parameters, readBody } from './parameters.js';
 import { Previews } from './previews.js';
@@ -31,10 +31,12 @@ export class Api {
     const name = `${request.method ?? ''} ${path}`;
     const route = this.#routes.get(name);
     if (route === undefined) throw new HttpError(404, `the dashboard has no route ${name}; reload the page`);
-    return route.action === undefined ? this.#read(route, query, signal) : this.#change(route, request, signal);
+    return route.action === undefined
+      ? this.#handleGet(route, query, signal)
+      : this.#handlePost(route, request, signal);
   }
 
-  async #read(route: Route, query: URLSearchParams, signal: AbortSignal): Promise<Reply> {
+  async #handleGet(route: Route, query: URLSearchParams, signal: AbortSignal): Promise<Reply> {
     const { download, ...params } = Object.fromEntries(query);
     let whole: RenderedValue | undefined;
     const result = await route.handle({
@@ -44,7 +46,7 @@ export class Api {
       present: async (name, value, redact, maxLength) => {
         if (name === download) whole = await renderValueInTurns(value, redact);
         const link = `${route.path}?${new URLSearchParams({ ...params, download: name }).toString()}`;
-        return this.#previews.of(link, value, redact, maxLength);
+        return this.#previews.previewOf(link, value, redact, maxLength);
       },
     });
     if (download === undefined) return json(200, result);
@@ -56,7 +58,7 @@ export class Api {
     };
   }
 
-  async #change(route: Route, request: IncomingMessage, signal: AbortSignal): Promise<Reply> {
+  async #handlePost(route: Route, request: IncomingMessage, signal: AbortSignal): Promise<Reply> {
     const { logger, readOnly } = this.#context;
     const line: Record<string, unknown> = { action: route.action, ...clientOf(request) };
     try {
@@ -66,15 +68,15 @@ export class Api {
         signal,
         log: (fields) => {
           for (const [name, value] of Object.entries(fields))
-            line[name] = typeof value === 'string' ? presentText(value) : value;
+            line[name] = typeof value === 'string' ? previewText(value) : value;
         },
-        present: (_, value, redact, maxLength) => this.#previews.of('', value, redact, maxLength),
+        present: (_, value, redact, maxLength) => this.#previews.previewOf('', value, redact, maxLength),
       });
       logger.info('dashboard change', line);
       return json(200, result);
     } catch (error) {
       // The message about invalid input may quote a payload.
-      const reason = statusOf(error) === 400 ? 'invalid input' : presentText(toError(error).message);
+      const reason = statusOf(error) === 400 ? 'invalid input' : previewText(toError(error).message);
       logger.warn('dashboard change failed', { ...line, error: reason });
       throw error;
     }
@@ -86,12 +88,12 @@ export function clientOf({ socket, headers }: IncomingMessage): LogFields {
   const forwarded = headers['x-forwarded-for'];
   return {
     client: socket.remoteAddress,
-    ...(forwarded && { forwardedFor: presentText(String(forwarded), undefined, 200) }),
+    ...(forwarded && { forwardedFor: previewText(String(forwarded), undefined, 200) }),
   };
 }
 
 export function errorReply(error: unknown): Reply {
-  return json(statusOf(error), { error: presentText(toError(error).message) });
+  return json(statusOf(error), { error: previewText(toError(error).message) });
 }
 
 function statusOf(error: unknown): number {

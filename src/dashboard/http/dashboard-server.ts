@@ -9,9 +9,9 @@ import type { Logger } from '../../ports/logger.js';
 import { LimitedLogger } from '../../system/limited-logger.js';
 import { systemClock } from '../../system/system-clock.js';
 import { DEFAULT_HOST, DEFAULT_PORT, type DashboardOptions } from '../dashboard-options.js';
-import { presentText } from '../present.js';
+import { previewText } from '../present.js';
 import { HttpError } from '../route.js';
-import type { Access } from './access.js';
+import type { AccessControl } from './access.js';
 import { clientOf, errorReply, type Api, type Reply } from './api.js';
 import { loadAssets } from './assets.js';
 
@@ -51,10 +51,10 @@ const TIMEOUTS = { headersTimeout: seconds(30), requestTimeout: seconds(60), kee
 export class DashboardServer {
   readonly #server: Server = createServer(TIMEOUTS, (request, response) => void this.#serve(request, response));
   readonly #api: Api;
-  readonly #access: Access;
+  readonly #access: AccessControl;
   readonly #logger: LimitedLogger;
 
-  constructor(api: Api, access: Access, logger: Logger) {
+  constructor(api: Api, access: AccessControl, logger: Logger) {
     this.#api = api;
     this.#access = access;
     this.#logger = new LimitedLogger({ logger, clock: systemClock, maxRepeats: MAX_LOGGED_REJECTIONS });
@@ -102,19 +102,19 @@ export class DashboardServer {
   }
 
   async #reply(request: IncomingMessage, signal: AbortSignal): Promise<Reply> {
-    this.#check(request, () => this.#access.checkHost(request.headers));
+    this.#checkRequest(request, () => this.#access.checkHost(request.headers));
     const { prefix } = this.#access;
     const [fullPath = '', query] = (request.url ?? '').split(/\?(.*)/);
     // The page uses relative URLs, so its own must end in a slash.
     if (fullPath === prefix) return { status: 307, headers: { location: `${prefix}/` }, body: '' };
     const path = fullPath.slice(fullPath.startsWith(`${prefix}/`) ? prefix.length + 1 : 1);
     if (!path.startsWith('api/')) return asset(request, path || 'index.html');
-    this.#check(request, () => this.#access.checkCaller(request.headers));
+    this.#checkRequest(request, () => this.#access.checkCaller(request.headers));
     return this.#api.reply(request, path.slice('api/'.length), new URLSearchParams(query), signal);
   }
 
   /** Logs a rejection, except of a read without a token, which every visit to the sign-in page makes. */
-  #check(request: IncomingMessage, check: () => void): void {
+  #checkRequest(request: IncomingMessage, check: () => void): void {
     try {
       check();
     } catch (error) {
@@ -122,8 +122,8 @@ export class DashboardServer {
       // The query may hold a search for a secret.
       const fields = {
         method,
-        path: presentText(url.split('?')[0] ?? ''),
-        reason: presentText(toError(error).message),
+        path: previewText(url.split('?')[0] ?? ''),
+        reason: previewText(toError(error).message),
       };
       if (method !== 'GET' || headers['x-pulsework-token'])
         this.#logger.warn(`dashboard ${method === 'GET' ? 'read' : 'change'} rejected`, {

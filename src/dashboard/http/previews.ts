@@ -4,26 +4,26 @@ import { serialize } from 'node:v8';
 import { evictOldest } from '../../core/base/bounded.js';
 import type { Redact } from '../../core/outcome/redaction.js';
 import { renderValueInTurns } from '../../operations/render-value.js';
-import { presentValue, type PresentedValue } from '../present.js';
+import { previewValue, type ValuePreview } from '../present.js';
 
 const MAX_PREVIEWS = 32;
 
 export class Previews {
-  readonly #recent = new Map<string, { readonly redact: Redact | undefined; readonly preview: PresentedValue }>();
+  readonly #cache = new Map<string, { readonly redact: Redact | undefined; readonly preview: ValuePreview }>();
 
-  async of(
+  async previewOf(
     download: string,
     value: unknown,
     redact: Redact | undefined,
     maxLength: number | undefined,
-  ): Promise<PresentedValue> {
+  ): Promise<ValuePreview> {
     const key = digest([download, maxLength, value]);
-    const known = key === undefined ? undefined : this.#recent.get(key);
+    const known = key === undefined ? undefined : this.#cache.get(key);
     if (known !== undefined && known.redact === redact) return known.preview;
-    const preview = presentValue(await renderValueInTurns(value, redact), download, maxLength);
+    const preview = previewValue(await renderValueInTurns(value, redact), download, maxLength);
     // Without the copy, the truncated text would keep the whole text in memory.
-    if (key !== undefined && preview.truncated) this.#recent.set(key, { redact, preview: structuredClone(preview) });
-    evictOldest(this.#recent, MAX_PREVIEWS);
+    if (key !== undefined && preview.truncated) this.#cache.set(key, { redact, preview: structuredClone(preview) });
+    evictOldest(this.#cache, MAX_PREVIEWS);
     return preview;
   }
 }

@@ -10,8 +10,8 @@ import type {
 } from '../../operations/dead-letters/browsing/types.js';
 import type { DashboardContext } from '../context.js';
 import { deadLettersOf, type DeadLetterService } from '../dead-letter-service.js';
-import type { PresentedValue } from '../present.js';
-import { HttpError, change, read, type Route, type RouteRequest } from '../route.js';
+import type { ValuePreview } from '../present.js';
+import { HttpError, postRoute, getRoute, type Route, type RouteRequest } from '../route.js';
 
 const MAX_PAGE_SIZE = 50;
 const MAX_SELECTED_IDS = 1_000;
@@ -22,8 +22,8 @@ export interface LettersResponse extends Page<LetterRow> {
 }
 
 export interface LetterResponse extends Omit<LetterDetail, 'stack'> {
-  readonly stack: PresentedValue | undefined;
-  readonly payload: PresentedValue;
+  readonly stack: ValuePreview | undefined;
+  readonly payload: ValuePreview;
   readonly traceUrl: string | undefined;
 }
 
@@ -33,18 +33,18 @@ export function deadLetterRoutes(context: DashboardContext): Route[] {
 
 function readRoutes(context: DashboardContext): Route[] {
   return [
-    read('dead-letters/groups', (request) =>
-      serviceOf(context).browser.groups(request.optionalText('handler'), ...rangeOf(request)),
+    getRoute('dead-letters/groups', (request) =>
+      serviceOf(context).browser.groups(request.optionalText('handler'), ...pageRangeOf(request)),
     ),
-    read('dead-letters/letters', async (request): Promise<LettersResponse> => {
+    getRoute('dead-letters/letters', async (request): Promise<LettersResponse> => {
       const { browser } = serviceOf(context);
       const [id, group, handler, search] = ['id', 'group', 'handler', 'search'].map((name) =>
         request.optionalText(name),
       );
-      const page = await browser.letters({ id, group, handler, search }, ...rangeOf(request));
+      const page = await browser.letters({ id, group, handler, search }, ...pageRangeOf(request));
       return { ...page, group: group === undefined ? undefined : browser.group(group)?.group };
     }),
-    read('dead-letters/letter', async (request): Promise<LetterResponse> => {
+    getRoute('dead-letters/letter', async (request): Promise<LetterResponse> => {
       const opened = await serviceOf(context).browser.open(request.text('id'));
       if (opened === undefined)
         throw new HttpError(404, 'the letter was not found; it may have been redriven or purged');
@@ -60,9 +60,9 @@ function readRoutes(context: DashboardContext): Route[] {
         traceUrl: detail.traceId && context.traceUrl?.replaceAll('{traceId}', detail.traceId),
       };
     }),
-    read('dead-letters/changes', () => deadLettersOf(context)?.changes.list() ?? []),
-    read('dead-letters/change', (request) =>
-      withConflicts(() => serviceOf(context).changes.get(request.text('change'))),
+    getRoute('dead-letters/changes', () => deadLettersOf(context)?.changes.list() ?? []),
+    getRoute('dead-letters/change', (request) =>
+      mapConflictErrors(() => serviceOf(context).changes.get(request.text('change'))),
     ),
   ];
 }
@@ -70,8 +70,8 @@ function readRoutes(context: DashboardContext): Route[] {
 function changeRoutes(context: DashboardContext): Route[] {
   type Step = (changes: DeadLetterService['changes'], request: RouteRequest) => LetterChange | Promise<LetterChange>;
   const step = (path: string, name: string, run: Step): Route =>
-    change(`dead-letters/${path}`, name, async (request) => {
-      const result = await withConflicts(() => run(serviceOf(context).changes, request));
+    postRoute(`dead-letters/${path}`, name, async (request) => {
+      const result = await mapConflictErrors(() => run(serviceOf(context).changes, request));
       request.log(changeLogFields(result));
       return result;
     });
@@ -112,14 +112,14 @@ function serviceOf(context: DashboardContext): DeadLetterService {
   );
 }
 
-function rangeOf(request: RouteRequest): [offset: number, limit: number] {
+function pageRangeOf(request: RouteRequest): [offset: number, limit: number] {
   const [offset = 0, limit = MAX_PAGE_SIZE] = [request.optionalNumber('offset'), request.optionalNumber('limit')];
   if ([offset, limit].every((value) => Number.isSafeInteger(value) && value >= 0))
     return [offset, Math.min(limit, MAX_PAGE_SIZE)];
   throw new HttpError(400, '"offset" and "limit" must be non-negative integers');
 }
 
-async function withConflicts<T>(call: () => T | Promise<T>): Promise<T> {
+async function mapConflictErrors<T>(call: () => T | Promise<T>): Promise<T> {
   try {
     return await call();
   } catch (error) {

@@ -6,7 +6,7 @@ import { unblock } from '../../runtime/status/handler-controls.js';
 import { identityOf } from '../../runtime/status/observed-runner.js';
 import type { CommandAction } from '../../runtime/status/report-types.js';
 import type { DashboardContext } from '../context.js';
-import { HttpError, change, type Route, type RouteRequest } from '../route.js';
+import { HttpError, postRoute, type Route, type RouteRequest } from '../route.js';
 
 export function handlerControlRoutes(context: DashboardContext, allWorkers: AllWorkers | undefined): Route[] {
   const control = async (request: RouteRequest, command: CommandAction): Promise<Partial<CommandResult>> => {
@@ -20,14 +20,14 @@ export function handlerControlRoutes(context: DashboardContext, allWorkers: AllW
     return result;
   };
   return [
-    change('handler/pause', 'pause a handler', (request) => {
+    postRoute('handler/pause', 'pause a handler', (request) => {
       const reason = request.optionalText('reason')?.trim() || undefined;
       if (reason !== undefined) request.log({ reason });
       return control(request, { action: 'pause', reason });
     }),
-    change('handler/resume', 'resume a handler', (request) => control(request, { action: 'resume' })),
+    postRoute('handler/resume', 'resume a handler', (request) => control(request, { action: 'resume' })),
     ...(['release', 'skip'] as const).map((action) =>
-      change(`handler/${action}`, `${action} a blocked message`, async (request) => {
+      postRoute(`handler/${action}`, `${action} a blocked message`, async (request) => {
         const message = { topic: request.text('topic'), messageId: request.text('messageId') };
         request.log(message);
         const result = await control(request, { action, keys: { message } });

@@ -3,9 +3,9 @@ import { Monitor } from '../../operations/monitor/monitor.js';
 import { AllWorkers } from '../../operations/monitor/worker-sources.js';
 import type { DashboardContext } from '../context.js';
 import { deadLettersOf } from '../dead-letter-service.js';
-import { HttpError, read, type Route } from '../route.js';
+import { HttpError, getRoute, type Route } from '../route.js';
 import { handlerControlRoutes } from './handler-controls.js';
-import { probeOf } from './session.js';
+import { brokerProbeFor } from './session.js';
 import { workflowOperations } from './workflows.js';
 
 export function overviewRoutes(context: DashboardContext): Route[] {
@@ -19,21 +19,21 @@ export function overviewRoutes(context: DashboardContext): Route[] {
     runners: context.runners,
     worker,
     allWorkers,
-    probe: context.service(probeOf),
+    probe: context.service(brokerProbeFor),
     countDeadLetters: async () => deadLettersOf(context)?.browser.counts() ?? [],
     workflowProblems: () => context.service(workflowOperations).attention(),
   });
   context.onClose(() => monitor.close());
   context.onClose(() => allWorkers?.close());
   return [
-    read('overview', () => monitor.overview()),
-    read('handler', async (request) => {
+    getRoute('overview', () => monitor.overview()),
+    getRoute('handler', async (request) => {
       const name = request.text('handler');
       const detail = await monitor.handler(name);
       if (detail === undefined) throw new HttpError(404, `There is no handler "${name}".`);
       return detail;
     }),
-    read('workers', () => monitor.workers()),
+    getRoute('workers', () => monitor.workers()),
     ...handlerControlRoutes(context, allWorkers),
   ];
 }

@@ -3,7 +3,7 @@ import { VERSION } from '../../core/base/version.js';
 import { brokerProbe } from '../../operations/monitor/broker-probe.js';
 import type { CachedRead } from '../../operations/monitor/cached-read.js';
 import type { DashboardContext } from '../context.js';
-import { read, type Route } from '../route.js';
+import { getRoute, type Route } from '../route.js';
 
 export interface Session {
   readonly readOnly: boolean;
@@ -17,7 +17,7 @@ export interface Session {
   readonly broker: 'connecting' | 'connected' | 'unreachable';
 }
 
-export function probeOf({ transport, clock, startPlan }: DashboardContext): CachedRead<true> {
+export function brokerProbeFor({ transport, clock, startPlan }: DashboardContext): CachedRead<true> {
   return brokerProbe(transport, clock, startPlan().options.namespace);
 }
 
@@ -26,11 +26,15 @@ export function sessionRoutes({ readOnly, config, clock, startPlan, runtime, ser
   const { host, processId } = environment;
   const session = { readOnly, standalone: config !== undefined, namespace, host, processId, version: VERSION };
   const brokerState = async (): Promise<Session['broker']> => {
-    const { value, error } = await service(probeOf).get();
+    const { value, error } = await service(brokerProbeFor).get();
     if (error !== undefined || runtime.stalls().some(({ kind }) => kind === 'connection')) return 'unreachable';
     return value === undefined ? 'connecting' : 'connected';
   };
   return [
-    read('session', async (): Promise<Session> => ({ ...session, broker: await brokerState(), nowMs: clock.now() })),
+    getRoute('session', async (): Promise<Session> => ({
+      ...session,
+      broker: await brokerState(),
+      nowMs: clock.now(),
+    })),
   ];
 }

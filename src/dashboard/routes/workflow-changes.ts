@@ -10,24 +10,28 @@ import { BULK_ACTIONS, performOnAll } from '../../operations/workflows/bulk-acti
 import type { WorkflowOperations } from '../../operations/workflows/workflow-operations.js';
 import { isStringMap } from '../../workflow/events/event-message.js';
 import { parameters } from '../http/parameters.js';
-import { HttpError, change, type Route, type RouteRequest } from '../route.js';
+import { HttpError, postRoute, type Route, type RouteRequest } from '../route.js';
 
 /** Keeps a request short and its log line readable. The browser sends a larger selection in parts. */
 const MAX_TARGETS = 100;
 
 /** The type requires a route for every action. */
 const ACTIONS: Readonly<Record<WorkflowAction['kind'], (request: RouteRequest) => WorkflowAction>> = {
-  start: (request) => ({ kind: 'start', input: valueOf(request, 'input'), attributes: attributesOf(request) }),
+  start: (request) => ({
+    kind: 'start',
+    input: parseJsonValue(request, 'input'),
+    attributes: parseAttributes(request),
+  }),
   signal: (request) => {
     const [signal, eventId] = [request.text('signal'), request.optionalText('eventId') || undefined];
     request.log({ signal });
-    return { kind: 'signal', signal, eventId, payload: valueOf(request, 'payload') };
+    return { kind: 'signal', signal, eventId, payload: parseJsonValue(request, 'payload') };
   },
-  retry: (request) => ({ kind: 'retry', from: fromOf(request) }),
+  retry: (request) => ({ kind: 'retry', from: parseResumePoint(request) }),
   fork: (request) => {
     const id = request.text('forkId');
     request.log({ forkId: id });
-    return { kind: 'fork', id, from: fromOf(request) };
+    return { kind: 'fork', id, from: parseResumePoint(request) };
   },
   cancel: () => ({ kind: 'cancel' }),
   terminate: () => ({ kind: 'terminate' }),
@@ -36,14 +40,14 @@ const ACTIONS: Readonly<Record<WorkflowAction['kind'], (request: RouteRequest) =
 
 export function workflowChangeRoutes(operations: WorkflowOperations): Route[] {
   const single = Object.entries(ACTIONS).map(([kind, actionOf]) =>
-    change(`workflows/${kind}`, `${kind} workflow`, async (request) => {
-      const target = targetOf(request);
+    postRoute(`workflows/${kind}`, `${kind} workflow`, async (request) => {
+      const target = parseTarget(request);
       return { action: (await performAction(operations.client(target.name), target, actionOf(request))).outcome };
     }),
   );
   const bulk = BULK_ACTIONS.map((action) =>
-    change(`workflows/${action}-all`, `${action} workflows`, async (request) => {
-      const targets = targetsOf(request);
+    postRoute(`workflows/${action}-all`, `${action} workflows`, async (request) => {
+      const targets = parseTargets(request);
       const keys = (list: readonly WorkflowTarget[]): string[] => list.map(({ name, id }) => `${name}/${id}`);
       request.log({ workflows: keys(targets) });
       const result = await performOnAll(operations, action, targets, (done) => request.log({ done }));
@@ -54,17 +58,17 @@ export function workflowChangeRoutes(operations: WorkflowOperations): Route[] {
   return [...single, ...bulk];
 }
 
-function targetOf({ text, optionalText, optionalNumber }: ReturnType<typeof parameters>): WorkflowTarget {
+function parseTarget({ text, optionalText, optionalNumber }: ReturnType<typeof parameters>): WorkflowTarget {
   return { name: text('name'), id: text('id'), status: optionalText('status'), createdMs: optionalNumber('createdMs') };
 }
 
-function targetsOf({ params: { workflows } }: RouteRequest): WorkflowTarget[] {
+function parseTargets({ params: { workflows } }: RouteRequest): WorkflowTarget[] {
   if (!Array.isArray(workflows) || workflows.length > MAX_TARGETS)
     throw new HttpError(400, `"workflows" must be an array of at most ${MAX_TARGETS} workflows`);
-  return workflows.map((each: RouteRequest['params'] | null) => targetOf(parameters(each ?? {})));
+  return workflows.map((each: RouteRequest['params'] | null) => parseTarget(parameters(each ?? {})));
 }
 
-function fromOf(request: RouteRequest): string | number | undefined {
+function parseResumePoint(request: RouteRequest): string | number | undefined {
   const given = request.params['from'];
   const isName = typeof given === 'string' && !/^\d*$/.test(given);
   const from = isName ? given : request.optionalNumber('from');
@@ -72,13 +76,13 @@ function fromOf(request: RouteRequest): string | number | undefined {
   return from;
 }
 
-function attributesOf(request: RouteRequest): Readonly<Record<string, string>> | undefined {
-  const attributes = valueOf(request, 'attributes');
+function parseAttributes(request: RouteRequest): Readonly<Record<string, string>> | undefined {
+  const attributes = parseJsonValue(request, 'attributes');
   if (attributes === undefined || isStringMap(attributes)) return attributes;
   throw new HttpError(400, 'the attributes must be an object with string values');
 }
 
-function valueOf(request: RouteRequest, name: string): unknown {
+function parseJsonValue(request: RouteRequest, name: string): unknown {
   const json = request.optionalText(name) ?? '';
   try {
     return json.trim() === '' ? undefined : parseValue(json);

@@ -6,9 +6,9 @@ import { stateText, timingText } from '../../operations/workflows/descriptions.j
 import type { Span, SpanAttempt } from '../../operations/workflows/spans.js';
 import { userFramesFirst } from '../../operations/stack-trace.js';
 import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
-import { revivedValue } from '../../workflow/define/plain-value.js';
+import { fromStoredValue } from '../../workflow/define/plain-value.js';
 import type { ScheduleDescription } from '../../workflow/schedules/schedules.js';
-import { presentText, renderValue, type PresentedValue } from '../present.js';
+import { previewText, renderValue, type ValuePreview } from '../present.js';
 import type { RouteRequest } from '../route.js';
 
 /** Only the latest attempts of a step are sent. */
@@ -26,13 +26,13 @@ export interface WorkflowList {
   readonly order: 'newest' | 'oldest';
 }
 
-interface Values {
-  readonly input: PresentedValue | undefined;
-  readonly result: PresentedValue | undefined;
-  readonly error: PresentedValue | undefined;
+interface ValuePreviews {
+  readonly input: ValuePreview | undefined;
+  readonly result: ValuePreview | undefined;
+  readonly error: ValuePreview | undefined;
 }
 
-export interface WorkflowView extends WorkflowRow, Values, Pick<WorkflowRecord, 'version' | 'run' | 'retries'> {
+export interface WorkflowView extends WorkflowRow, ValuePreviews, Pick<WorkflowRecord, 'version' | 'run' | 'retries'> {
   readonly parent: WorkflowKey | undefined;
   /** `isSearchable` is false if the attribute was redacted or truncated, so that a search for it would find nothing. */
   readonly attributes: readonly { readonly name: string; readonly value: string; readonly isSearchable: boolean }[];
@@ -50,10 +50,10 @@ export interface TimelineView extends Pick<WorkflowRecord, 'run' | 'runStartedMs
   readonly spans: readonly SpanRow[];
 }
 
-export interface SpanView extends Values {
+export interface SpanView extends ValuePreviews {
   readonly attempts: readonly (Omit<SpanAttempt, 'error'> & { number: number; error: string | undefined })[];
   readonly heartbeatMs: number | undefined;
-  readonly progress: PresentedValue | undefined;
+  readonly progress: ValuePreview | undefined;
 }
 
 export interface ScheduleRow extends Omit<ScheduleDescription, 'input' | 'attributes'> {
@@ -61,7 +61,7 @@ export interface ScheduleRow extends Omit<ScheduleDescription, 'input' | 'attrib
 }
 
 export interface ScheduleView extends ScheduleRow {
-  readonly input: PresentedValue | undefined;
+  readonly input: ValuePreview | undefined;
 }
 
 export function workflowRow(record: WorkflowRecord, redact: Redact | undefined): WorkflowRow {
@@ -74,7 +74,7 @@ export function workflowRow(record: WorkflowRecord, redact: Redact | undefined):
     createdMs,
     endedMs,
     canRetry: canRetry(status),
-    detail: detail && presentText(detail, redact),
+    detail: detail && previewText(detail, redact),
   };
 }
 
@@ -88,7 +88,7 @@ export async function workflowView(
   const awaited = waits
     .filter(({ command, limiter }) => command === 'signal' && limiter === undefined)
     .map(({ name }) => name)
-    .filter((name) => declaredSignals?.includes(name) ?? presentText(name, redact) === name);
+    .filter((name) => declaredSignals?.includes(name) ?? previewText(name, redact) === name);
   return {
     ...workflowRow(record, redact),
     ...(await valuesOf(record, request, redact)),
@@ -103,7 +103,7 @@ export async function workflowView(
 
 export function spanRow(span: Span, redact: Redact | undefined): SpanRow {
   const { kind, at, childId, state, startMs, endMs, dueMs } = span;
-  const name = kind === 'child' ? span.name : presentText(span.name, redact, MAX_LINE_LENGTH);
+  const name = kind === 'child' ? span.name : previewText(span.name, redact, MAX_LINE_LENGTH);
   const attempts = span.attempts.slice(-MAX_ATTEMPTS).map(({ error: _error, ...attempt }) => attempt);
   return { kind, name, at, childId, state, startMs, endMs, dueMs, attempts, attemptCount: span.attempts.length };
 }
@@ -115,23 +115,23 @@ export async function spanView(span: Span, request: RouteRequest, redact: Redact
     attempts: span.attempts.slice(skipped).map(({ error, ...attempt }, index) => ({
       ...attempt,
       number: skipped + index + 1,
-      error: error && presentText(error.message, redact),
+      error: error && previewText(error.message, redact),
     })),
     heartbeatMs: span.heartbeat?.atMs,
-    progress: await presentStored('progress', span.heartbeat?.progress, request, redact),
+    progress: await previewStoredValue('progress', span.heartbeat?.progress, request, redact),
   };
 }
 
 export function scheduleRow(schedule: ScheduleDescription, redact: Redact | undefined): ScheduleRow {
   const { input: _input, attributes: _attributes, error, ...rest } = schedule;
-  return { ...rest, timing: timingText(schedule), error: error && presentText(error, redact) };
+  return { ...rest, timing: timingText(schedule), error: error && previewText(error, redact) };
 }
 
 /** Redacts them as an object, so that a rule for a payload's field also hides the attribute of that name. */
 function attributesOf({ attributes }: WorkflowRecord, redact: Redact | undefined): WorkflowView['attributes'] {
   const shown = JSON.parse(renderValue(attributes, redact).text) as string | Record<string, string>;
   return Object.entries(typeof shown === 'string' ? { [shown]: shown } : shown).map((entry) => {
-    const [name = '', value = ''] = entry.map((text) => presentText(text));
+    const [name = '', value = ''] = entry.map((text) => previewText(text));
     return { name, value, isSearchable: attributes[name] === value };
   });
 }
@@ -140,21 +140,21 @@ async function valuesOf(
   { input, result, error }: Pick<WorkflowRecord, 'input' | 'result' | 'error'>,
   request: RouteRequest,
   redact: Redact | undefined,
-): Promise<Values> {
+): Promise<ValuePreviews> {
   return {
-    input: await presentStored('input', input, request, redact),
-    result: await presentStored('result', result, request, redact),
+    input: await previewStoredValue('input', input, request, redact),
+    result: await previewStoredValue('result', result, request, redact),
     error: error && (await request.present('error', errorText(error), redact)),
   };
 }
 
-async function presentStored(
+async function previewStoredValue(
   name: string,
   value: unknown,
   request: RouteRequest,
   redact?: Redact,
-): Promise<Values['input']> {
-  return value === undefined ? undefined : request.present(name, revivedValue(value), redact);
+): Promise<ValuePreviews['input']> {
+  return value === undefined ? undefined : request.present(name, fromStoredValue(value), redact);
 }
 
 function errorText({ name, message, stack = '', cause }: JournalError): string {

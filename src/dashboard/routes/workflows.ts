@@ -7,9 +7,9 @@ import { workflowSpans, type Span } from '../../operations/workflows/spans.js';
 import { WorkflowOperations, type WorkflowSearch } from '../../operations/workflows/workflow-operations.js';
 import type { WorkflowRecord } from '../../ports/workflow-store.js';
 import type { DashboardContext } from '../context.js';
-import { presentText } from '../present.js';
-import { HttpError, change, read, type Route, type RouteRequest } from '../route.js';
-import { SharedReads } from '../shared-reads.js';
+import { previewText } from '../present.js';
+import { HttpError, postRoute, getRoute, type Route, type RouteRequest } from '../route.js';
+import { ReadCache } from '../shared-reads.js';
 import { workflowChangeRoutes } from './workflow-changes.js';
 import {
   scheduleRow,
@@ -37,7 +37,7 @@ export function workflowOperations({ runtime, config }: DashboardContext): Workf
 
 export function workflowRoutes(context: DashboardContext): Route[] {
   const operations = context.service(workflowOperations);
-  const reads = new SharedReads(context.clock);
+  const reads = new ReadCache(context.clock);
   context.onClose(() => reads.clear());
   const serve = async ({ action, handle }: Route, request: RouteRequest): Promise<unknown> => {
     const name = request.optionalText('name') ?? '';
@@ -49,7 +49,7 @@ export function workflowRoutes(context: DashboardContext): Route[] {
       if (!(error instanceof PulseworkError)) throw error;
       const status = STATUS_BY_CODE[error.code];
       const redact = operations.names.includes(name) ? operations.redact(name) : undefined;
-      throw status === undefined ? error : new HttpError(status, presentText(error.message, redact));
+      throw status === undefined ? error : new HttpError(status, previewText(error.message, redact));
     } finally {
       if (action !== undefined || context.signal.aborted) reads.clear();
     }
@@ -72,7 +72,7 @@ function checkStoreIsOpen({ names }: WorkflowOperations, { config }: DashboardCo
   );
 }
 
-function readRoutes(operations: WorkflowOperations, reads: SharedReads, { clock }: DashboardContext): Route[] {
+function readRoutes(operations: WorkflowOperations, reads: ReadCache, { clock }: DashboardContext): Route[] {
   const spansOf = async (request: RouteRequest): Promise<WorkflowRecord & { readonly spans: readonly Span[] }> => {
     const handle = handleOf(operations, request);
     const { name, id, seed, status } = await recordOf(handle);
@@ -82,33 +82,33 @@ function readRoutes(operations: WorkflowOperations, reads: SharedReads, { clock 
     });
   };
   return [
-    read('workflows/names', () => operations.names),
-    read('workflows', (request) => {
+    getRoute('workflows/names', () => operations.names),
+    getRoute('workflows', (request) => {
       const search = searchOf(request);
       return reads.get(['search', search], async (): Promise<WorkflowList> => {
         const { records, ...page } = await operations.search(search);
         return { ...page, rows: records.map((record) => workflowRow(record, operations.redact(record.name))) };
       });
     }),
-    read('workflows/selection', (request) => {
+    getRoute('workflows/selection', (request) => {
       const action = request.text('action');
       if (action !== 'retry' && action !== 'cancel') throw new HttpError(400, '"action" must be "retry" or "cancel"');
       return selectWorkflows(operations, action, searchOf(request));
     }),
-    read('workflows/export', async (request) => {
+    getRoute('workflows/export', async (request) => {
       const history = await handleOf(operations, request).history();
       return request.present('history', history, operations.redact(history.record.name));
     }),
-    read('workflows/show', async (request) => {
+    getRoute('workflows/show', async (request) => {
       const record = await recordOf(handleOf(operations, request));
       return workflowView(record, operations.signals(record.name), request, operations.redact(record.name));
     }),
-    read('workflows/timeline', async (request): Promise<TimelineView> => {
+    getRoute('workflows/timeline', async (request): Promise<TimelineView> => {
       const { name, run, runStartedMs, endedMs, spans } = await spansOf(request);
       const redact = operations.redact(name);
       return { run, runStartedMs, endedMs, nowMs: clock.now(), spans: spans.map((span) => spanRow(span, redact)) };
     }),
-    read('workflows/span', async (request) => {
+    getRoute('workflows/span', async (request) => {
       const { name, run, spans } = await spansOf(request);
       const span = run === request.optionalNumber('run') ? spans[Number(request.text('index'))] : undefined;
       if (span === undefined) throw new HttpError(404, 'this step is not part of the current run');
@@ -117,14 +117,14 @@ function readRoutes(operations: WorkflowOperations, reads: SharedReads, { clock 
   ];
 }
 
-function scheduleRoutes(operations: WorkflowOperations, reads: SharedReads): Route[] {
+function scheduleRoutes(operations: WorkflowOperations, reads: ReadCache): Route[] {
   return [
-    read('schedules', () =>
+    getRoute('schedules', () =>
       reads.get(['schedules'], async () =>
         (await operations.schedules()).map((schedule) => scheduleRow(schedule, operations.redact(schedule.workflow))),
       ),
     ),
-    read('schedules/show', async (request): Promise<ScheduleView> => {
+    getRoute('schedules/show', async (request): Promise<ScheduleView> => {
       const [name, id] = [request.text('name'), request.text('id')];
       const schedule = await operations.client(name).schedules.describe(name, id);
       if (schedule === undefined) throw new HttpError(404, `workflow "${name}" has no schedule "${id}"`);
@@ -133,7 +133,7 @@ function scheduleRoutes(operations: WorkflowOperations, reads: SharedReads): Rou
       return { ...scheduleRow(schedule, redact), input };
     }),
     ...(['pause', 'resume', 'trigger', 'delete'] as const).map((verb) =>
-      change(`schedules/${verb}`, `${verb} schedule`, async (request) => {
+      postRoute(`schedules/${verb}`, `${verb} schedule`, async (request) => {
         const name = request.text('name');
         const result = await operations.client(name).schedules[verb](name, request.text('id'));
         return verb === 'trigger' ? { workflowId: result } : {};

@@ -5,24 +5,24 @@ import type { MessageId } from '../../core/message/message-id.js';
 const MAX_RANGES = 9_000;
 
 export class AckRanges {
-  #ranges = 0;
+  #rangeCount = 0;
   #hasRemoved = false;
   /** The previous entry, if it stays. */
   #lastRetained: MessageId | undefined;
 
   /** Whether further entries must be moved instead of staying in place. */
   get isFull(): boolean {
-    return this.#hasRemoved && this.#ranges >= MAX_RANGES;
+    return this.#hasRemoved && this.#rangeCount >= MAX_RANGES;
   }
 
-  retained(id: MessageId): void {
+  recordRetained(id: MessageId): void {
     // A gap is a range from an earlier sweep.
-    if (this.#lastRetained !== undefined && this.#lastRetained.entryId + 1 !== id.entryId) this.#ranges += 1;
+    if (this.#lastRetained !== undefined && this.#lastRetained.entryId + 1 !== id.entryId) this.#rangeCount += 1;
     this.#lastRetained = id;
   }
 
-  removed(): void {
-    if (this.#lastRetained !== undefined) this.#ranges += 1;
+  recordRemoved(): void {
+    if (this.#lastRetained !== undefined) this.#rangeCount += 1;
     this.#lastRetained = undefined;
     this.#hasRemoved = true;
   }

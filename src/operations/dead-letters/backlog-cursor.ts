@@ -9,9 +9,9 @@ import { formatMessageId, parseMessageId, sameEntry, type MessageId } from '../.
 import type { ReceivedMessage } from '../../core/message/message.js';
 import type { BacklogExtent, BrowsingSubscription, BrowsingTransport } from '../../ports/backlog-browsing.js';
 import type { Clock, Timer } from '../../ports/clock.js';
-import type { Queue } from './queues.js';
+import type { DeadLetterQueue } from './queues.js';
 import type { DeadLetterSnapshot } from './types.js';
-import { retrying } from './waiting.js';
+import { retryOnTransientError } from './waiting.js';
 
 /** Outlasts the scans of several dashboards. */
 const BUSY_TIMEOUT_MS = seconds(60);
@@ -21,7 +21,7 @@ const MAX_IDLE_TICKS = 15;
 /** The wire transport raises this as far as the size of the letters allows. */
 const MIN_PREFETCH = 10;
 
-export interface CursorServices {
+export interface CursorDependencies {
   readonly transport: BrowsingTransport;
   readonly clock: Clock;
   readonly signal: AbortSignal;
@@ -33,39 +33,43 @@ export interface CursorServices {
 /** The messages of one entry: a single message, or a producer batch. */
 export type Entry = [ReceivedMessage, ...ReceivedMessage[]];
 
-export type Extents = ReadonlyMap<string, BacklogExtent>;
+export type BacklogExtents = ReadonlyMap<string, BacklogExtent>;
 
-interface Remainder {
-  readonly last: MessageId;
+interface PartitionRemainder {
+  readonly lastMessageId: MessageId;
   entries: number;
   position?: MessageId;
 }
 
 export class BacklogCursor {
-  readonly queue: Queue;
+  readonly queue: DeadLetterQueue;
   readonly subscription: BrowsingSubscription;
   readonly snapshot: Record<string, string> = {};
   /** The size of the backlog at the start, in entries. */
-  total = 0;
+  totalEntries = 0;
   /** The state of each partition at the start. */
-  extents: Extents = new Map();
-  readonly #services: CursorServices;
+  extents: BacklogExtents = new Map();
+  readonly #deps: CursorDependencies;
   /** The partitions that are not finished. */
-  readonly #remainders: Map<string, Remainder> = new Map();
-  #tick: AbortController = new AbortController();
+  readonly #unfinishedPartitions: Map<string, PartitionRemainder> = new Map();
+  #tickController: AbortController = new AbortController();
   #timer: Timer | undefined;
   #idleTicks = 0;
   #lookahead: ReceivedMessage | undefined;
 
-  private constructor(queue: Queue, subscription: BrowsingSubscription, services: CursorServices) {
+  private constructor(queue: DeadLetterQueue, subscription: BrowsingSubscription, deps: CursorDependencies) {
     this.queue = queue;
     this.subscription = subscription;
-    this.#services = services;
+    this.#deps = deps;
     subscription.readAhead?.();
     subscription.onState(() => (this.#idleTicks = 0));
   }
 
-  static async open(queue: Queue, services: CursorServices, snapshot?: DeadLetterSnapshot): Promise<BacklogCursor> {
+  static async open(
+    queue: DeadLetterQueue,
+    services: CursorDependencies,
+    snapshot?: DeadLetterSnapshot,
+  ): Promise<BacklogCursor> {
     const cursor = new BacklogCursor(queue, await subscribe(queue, services, MIN_PREFETCH), services);
     try {
       await cursor.#findEnd(snapshot);
@@ -78,7 +82,7 @@ export class BacklogCursor {
 
   /** Returns undefined at the end, or within a second of an abort. */
   async next(): Promise<Entry | undefined> {
-    while (this.#remainders.size > 0 && !this.#services.signal.aborted) {
+    while (this.#unfinishedPartitions.size > 0 && !this.#deps.signal.aborted) {
       const message = this.#lookahead ?? (await this.#receive());
       this.#lookahead = undefined;
       if (message === undefined) await this.#checkIdle();
@@ -93,37 +97,37 @@ export class BacklogCursor {
   }
 
   async #findEnd(snapshot: DeadLetterSnapshot | undefined): Promise<void> {
-    this.extents = await retrying(() => this.subscription.backlogExtents(), this.#services);
+    this.extents = await retryOnTransientError(() => this.subscription.backlogExtents(), this.#deps);
     for (const [topic, { last, entries }] of this.extents) {
       const end = snapshot === undefined ? last && formatMessageId(last) : snapshot[topic];
       if (end === undefined || entries === 0) continue;
       this.snapshot[topic] = end;
-      this.total += entries ?? 0;
-      this.#remainders.set(topic, { last: parseMessageId(end), entries: entries ?? Infinity });
+      this.totalEntries += entries ?? 0;
+      this.#unfinishedPartitions.set(topic, { lastMessageId: parseMessageId(end), entries: entries ?? Infinity });
     }
   }
 
   /** Returns undefined at the next tick. A timer per message would slow the scan. */
   #receive(): Promise<ReceivedMessage | undefined> {
-    this.#timer ??= this.#services.clock.setTimer(TICK_MS, () => {
+    this.#timer ??= this.#deps.clock.setTimer(TICK_MS, () => {
       this.#timer = undefined;
-      this.#tick.abort();
-      this.#tick = new AbortController();
+      this.#tickController.abort();
+      this.#tickController = new AbortController();
     });
-    return this.subscription.receive(this.#tick.signal);
+    return this.subscription.receive(this.#tickController.signal);
   }
 
   /** Returns false for an entry beyond the end, or one that a reconnect repeats. */
   #advance(message: ReceivedMessage): boolean {
     const { id } = message;
-    const remainder = this.#remainders.get(id.topic);
+    const remainder = this.#unfinishedPartitions.get(id.topic);
     if (remainder === undefined) return false;
     this.#idleTicks = 0;
     if (remainder.position !== undefined && comparePositions(id, remainder.position) <= 0) return false;
     remainder.position = id;
-    const order = comparePositions(id, remainder.last);
-    remainder.entries -= entriesOf(message, this.#services.transport);
-    if (remainder.entries === 0 || order >= 0) this.#remainders.delete(id.topic);
+    const order = comparePositions(id, remainder.lastMessageId);
+    remainder.entries -= minEntryCount(message, this.#deps.transport);
+    if (remainder.entries === 0 || order >= 0) this.#unfinishedPartitions.delete(id.topic);
     return order <= 0;
   }
 
@@ -144,24 +148,24 @@ export class BacklogCursor {
 
   /** Silence may mean that the broker is unreachable, which must fail the scan instead of ending it. */
   async #checkIdle(): Promise<void> {
-    const extents = await retrying(() => this.subscription.backlogExtents(), this.#services);
-    for (const [topic, { entries }] of extents) if (entries === 0) this.#remainders.delete(topic);
-    if (this.#remainders.size === 0 || ++this.#idleTicks < MAX_IDLE_TICKS) return;
-    const topics = [...this.#remainders.keys()].join(', ');
+    const extents = await retryOnTransientError(() => this.subscription.backlogExtents(), this.#deps);
+    for (const [topic, { entries }] of extents) if (entries === 0) this.#unfinishedPartitions.delete(topic);
+    if (this.#unfinishedPartitions.size === 0 || ++this.#idleTicks < MAX_IDLE_TICKS) return;
+    const topics = [...this.#unfinishedPartitions.keys()].join(', ');
     const message = `the result is incomplete: the broker delivered fewer dead letters than it counts on ${topics}; run the operation again`;
     throw new TransportError('CALL_TIMED_OUT', message, { retriable: true });
   }
 }
 
 /** A lower bound, because counting too many would end a scan early. Only other clients compress dead letters. */
-export function entriesOf({ id, payload, properties }: ReceivedMessage, transport: BrowsingTransport): number {
+export function minEntryCount({ id, payload, properties }: ReceivedMessage, transport: BrowsingTransport): number {
   if (id.firstChunk === undefined || sameEntry(id.firstChunk, id)) return 1;
   const bytes = properties['pulsework-cause'] === undefined ? 0 : (payload?.length ?? 0);
   return Math.max(2, Math.ceil(bytes / transport.maxMessageBytes));
 }
 
 /** Holds the queue for a few round trips, and receives no letter. */
-export async function measureBacklog(queue: Queue, services: CursorServices): Promise<Extents> {
+export async function measureBacklog(queue: DeadLetterQueue, services: CursorDependencies): Promise<BacklogExtents> {
   const subscription = await subscribe(queue, services, 0);
   try {
     return await subscription.backlogExtents();
@@ -171,8 +175,8 @@ export async function measureBacklog(queue: Queue, services: CursorServices): Pr
 }
 
 async function subscribe(
-  { topic, subscription }: Queue,
-  services: CursorServices,
+  { topic, subscription }: DeadLetterQueue,
+  services: CursorDependencies,
   prefetch: number,
 ): Promise<BrowsingSubscription> {
   const open = (): Promise<BrowsingSubscription> =>
@@ -187,7 +191,7 @@ async function subscribe(
       consumerName: services.consumerName,
     });
   try {
-    return await retrying(open, services, services.busyLimitMs ?? BUSY_TIMEOUT_MS);
+    return await retryOnTransientError(open, services, services.busyLimitMs ?? BUSY_TIMEOUT_MS);
   } catch (cause) {
     if (!(cause instanceof PulseworkError && cause.code === 'CONSUMER_BUSY')) throw cause;
     const message = `subscription "${subscription}" on ${topic} is in use; wait for the other dead letter operation to finish, or stop the consumer that is connected`;

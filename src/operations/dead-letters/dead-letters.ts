@@ -15,7 +15,7 @@ import { Redrive } from './redrive.js';
 import { CopyPublisher } from '../../core/client/message-copies.js';
 import { Scan } from './scan.js';
 import { StoredLetter } from './stored-letter.js';
-import { Sweep, type SweepParts } from './sweep.js';
+import { Sweep, type SweepDependencies } from './sweep.js';
 import type {
   DeadLetter,
   DeadLetterGroups,
@@ -28,7 +28,8 @@ import type {
   RedriveOptions,
 } from './types.js';
 
-const NOT_A_LETTER = 'the message is not a dead letter; set "topic" to a dead letter topic, such as orders-billing-DLQ';
+const NOT_A_DEAD_LETTER_TEXT =
+  'the message is not a dead letter; set "topic" to a dead letter topic, such as orders-billing-DLQ';
 
 /**
  * The dead letters of an application. Each call streams the letters that exist when it begins, in bounded memory. Only one
@@ -39,15 +40,18 @@ const NOT_A_LETTER = 'the message is not a dead letter; set "topic" to a dead le
  */
 export class DeadLetters {
   readonly #config: PulseworkConfig;
-  readonly #start: StartPlan;
+  readonly #startPlan: StartPlan;
   readonly #transport: BrowsingTransport;
 
   /** Does not connect or start anything. @throws ConfigurationError */
   constructor({ transport, ...config }: DeadLettersOptions) {
     this.#config = config;
     const application = runtimeOptionsOf(config, transport);
-    const handlers = [...application.handlers, ...new WorkflowHandlers(config.workflows, config.workflowCodec).all];
-    this.#start = planStart({ ...application, handlers });
+    const handlers = [
+      ...application.handlers,
+      ...new WorkflowHandlers(config.workflows, config.workflowCodec).allHandlers,
+    ];
+    this.#startPlan = planStart({ ...application, handlers });
     if (!('listTopics' in transport))
       throw new ConfigurationError([
         `the ${transport.name} transport cannot browse dead letters; use wire() from pulsework/wire`,
@@ -73,7 +77,7 @@ export class DeadLetters {
    * It skips letters that are still there, and stops at the first invalid line. Check `failure` in the result.
    */
   async import(options: DeadLetterImportOptions): Promise<DeadLetterImportResult> {
-    return new LetterImport(this.#start, this.#transport, options).run();
+    return new LetterImport(this.#startPlan, this.#transport, options).run();
   }
 
   /** Returns undefined if the letter does not exist, or was redriven or purged. */
@@ -96,7 +100,7 @@ export class DeadLetters {
    */
   async redrive(options: RedriveOptions = {}): Promise<DeadLetterResult> {
     checkQuery('redrive', options);
-    const parts = await this.#sweepParts(options);
+    const parts = await this.#sweepDependencies(options);
     return new Redrive(
       parts,
       new LocalHandlers(this.#config, this.#transport, parts.scan, options.maxDeliveries),
@@ -106,10 +110,10 @@ export class DeadLetters {
   /** Removes letters permanently. Without a filter, it removes all of them. @throws ConfigurationError if every named filter lacks a value. */
   async purge(options: PurgeOptions = {}): Promise<DeadLetterResult> {
     checkQuery('purge', options);
-    const sweep = new Sweep(await this.#sweepParts(options), async ({ queue, originTopic }) => {
+    const sweep = new Sweep(await this.#sweepDependencies(options), async ({ queue, originTopic }) => {
       // Retry letters record their origin too, but are still waiting to run.
       if (!queue.isRecognized && queue.topic.endsWith('-RETRY')) return 'the message is waiting in a retry topic';
-      return queue.isRecognized || originTopic !== undefined ? async () => 'completed' : NOT_A_LETTER;
+      return queue.isRecognized || originTopic !== undefined ? async () => 'completed' : NOT_A_DEAD_LETTER_TEXT;
     });
     return { ...(await sweep.run()), routes: {} };
   }
@@ -122,7 +126,7 @@ export class DeadLetters {
   }
 
   async *#select(query: DeadLetterQuery): AsyncGenerator<StoredLetter> {
-    const scan = new Scan(this.#start, this.#transport, query);
+    const scan = new Scan(this.#startPlan, this.#transport, query);
     try {
       await scan.open();
       for (const cursor of scan.cursors)
@@ -137,10 +141,10 @@ export class DeadLetters {
     }
   }
 
-  async #sweepParts(options: RedriveOptions): Promise<SweepParts> {
+  async #sweepDependencies(options: RedriveOptions): Promise<SweepDependencies> {
     return {
       options,
-      scan: new Scan(this.#start, this.#transport, options),
+      scan: new Scan(this.#startPlan, this.#transport, options),
       payloads: new Payloads(this.#transport, await installedAutoCodec()),
       copies: new CopyPublisher(this.#transport),
     };

@@ -1,7 +1,7 @@
 // Writes and reads the lines of a dead letter export.
 import { isDeepStrictEqual } from 'node:util';
 import type { EncodedMessage } from '../../core/message/message.js';
-import { areProperties, copyProperties } from '../../core/message/properties.js';
+import { isValidProperties, copyProperties } from '../../core/message/properties.js';
 import { isSchemaInfo } from '../../core/message/schema-info.js';
 import { fullTopicName, withoutPartition } from '../../core/message/topic-name.js';
 import { WITHHELD_REASON } from '../../core/outcome/dead-letter.js';
@@ -11,7 +11,7 @@ import type { StoredLetter } from './stored-letter.js';
 import type { DeadLetter } from './types.js';
 
 /** A line without a format is a `DeadLetter`. Format 1 adds the fields of `exportLine`. */
-const FORMAT = 1;
+const FORMAT_VERSION = 1;
 const MAX_TIME_MS = 8.64e15;
 
 export interface ExportedLetter extends Pick<DeadLetter, 'id' | 'topic' | 'subscription' | 'failedAtMs'> {
@@ -24,7 +24,7 @@ export interface ExportedLetter extends Pick<DeadLetter, 'id' | 'topic' | 'subsc
 
 export function exportLine({ message, queue }: StoredLetter, letter: DeadLetter): string {
   return toJson({
-    format: FORMAT,
+    format: FORMAT_VERSION,
     ...letter,
     retainedBy: queue.subscription,
     keyIsBinary: message.key instanceof Uint8Array || undefined,
@@ -37,10 +37,12 @@ export function readExportLine(text: string): ExportedLetter {
   const line: unknown = JSON.parse(text);
   if (typeof line !== 'object' || line === null || !('topic' in line && 'bytes' in line))
     throw new TypeError('this is not a dead letter; import a file that "pulsework dead-letters export" wrote');
-  const fields = new Fields(line);
-  const format = fields.optional('format', 'a number', isNumber) ?? FORMAT;
-  if (format > FORMAT)
-    throw new TypeError(`the export has format ${format}, but this release reads format ${FORMAT}; upgrade Pulsework`);
+  const fields = new LineFieldReader(line);
+  const format = fields.optional('format', 'a number', isNumber) ?? FORMAT_VERSION;
+  if (format > FORMAT_VERSION)
+    throw new TypeError(
+      `the export has format ${format}, but this release reads format ${FORMAT_VERSION}; upgrade Pulsework`,
+    );
   if (fields.optional('payloadError', 'a string', isString)?.startsWith('the letter cannot be read') === true)
     throw new TypeError('the letter was unreadable when it was exported, so it cannot be restored; remove this line');
   return {
@@ -55,7 +57,7 @@ export function readExportLine(text: string): ExportedLetter {
 }
 
 /** An import publishes the bytes, so it would silently undo an edit. Call this only for plain JSON. @throws TypeError */
-export function checkUnedited({ message, payload }: ExportedLetter): void {
+export function checkPayloadUnedited({ message, payload }: ExportedLetter): void {
   const text = Buffer.from(message.payload ?? []).toString();
   if (payload === undefined || message.schema !== undefined || !isJson(text)) return;
   const exported: unknown = JSON.parse(toJson({ payload: JSON.parse(text) as unknown }));
@@ -65,8 +67,8 @@ export function checkUnedited({ message, payload }: ExportedLetter): void {
   );
 }
 
-function messageOf(fields: Fields): EncodedMessage {
-  const properties = copyProperties(fields.required('properties', 'an object with string values', areProperties));
+function messageOf(fields: LineFieldReader): EncodedMessage {
+  const properties = copyProperties(fields.required('properties', 'an object with string values', isValidProperties));
   const key = fields.optional('key', 'a string', isString);
   const isBinary = fields.optional('keyIsBinary', 'true or false', (value) => typeof value === 'boolean') === true;
   const encryptWith = fields.optional('encryptWith', 'an array of key names', isStrings);
@@ -85,24 +87,24 @@ function messageOf(fields: Fields): EncodedMessage {
   };
 }
 
-type Guard<T> = (value: unknown) => value is T;
+type TypeGuard<T> = (value: unknown) => value is T;
 
 /** Its errors never quote a value, which could be a secret. */
-class Fields {
+class LineFieldReader {
   readonly #line: Readonly<Record<string, unknown>>;
 
   constructor(line: object) {
     this.#line = line as Record<string, unknown>;
   }
 
-  required<T>(name: string, expected: string, isValid: Guard<T>): T {
+  required<T>(name: string, expected: string, isValid: TypeGuard<T>): T {
     const value = this.#line[name];
     if (isValid(value)) return value;
     throw new TypeError(`"${name}" must be ${expected}`);
   }
 
   /** Tools that rewrite JSON often turn a missing field into null. */
-  optional<T>(name: string, expected: string, isValid: Guard<T>): T | undefined {
+  optional<T>(name: string, expected: string, isValid: TypeGuard<T>): T | undefined {
     return (this.#line[name] ?? null) === null ? undefined : this.required(name, expected, isValid);
   }
 

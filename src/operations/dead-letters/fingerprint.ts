@@ -2,8 +2,8 @@
 import type { MessageProperties } from '../../core/message/properties.js';
 
 /** Pulsework stores at most this much of a reason. Other producers may store megabytes. */
-const MAX_LENGTH = 2_048;
-const WORD = /[^\s"'`<>()[\]{},;=]+/g;
+const MAX_REASON_LENGTH = 2_048;
+const WORD_PATTERN = /[^\s"'`<>()[\]{},;=]+/g;
 const ID_CHARACTERS = /(?<![a-z\d#])[a-z\d#]{6,}/gi;
 
 /**
@@ -11,26 +11,26 @@ const ID_CHARACTERS = /(?<![a-z\d#])[a-z\d#]{6,}/gi;
  * never equals the stored fingerprint of another group, because both work as filters.
  */
 export function groupFingerprint(properties: MessageProperties): string {
-  const stored = properties['pulsework-fingerprint']?.slice(0, MAX_LENGTH);
+  const stored = properties['pulsework-fingerprint']?.slice(0, MAX_REASON_LENGTH);
   const reason = properties['pulsework-reason'];
   const errorName = properties['pulsework-error-name'];
   if (reason === undefined) return stored ?? 'unknown';
   if (errorName !== undefined && stored?.startsWith(`${errorName}: `) === true)
     return `${errorName} - ${normalizeReason(reason)}`;
-  if (stored === undefined || errorName !== undefined || namesFunction(stored, reason))
+  if (stored === undefined || errorName !== undefined || containsFunctionName(stored, reason))
     return `${stored ?? 'unknown'} - ${normalizeReason(reason)}`;
   // Earlier releases derived the fingerprint from the reason before redacting it.
   return normalizeReason(reason.includes('[redacted]') ? reason : stored);
 }
 
-function namesFunction(stored: string, reason: string): boolean {
+function containsFunctionName(stored: string, reason: string): boolean {
   return /^\S+ at \S/.test(stored) && !/^\S+ at \S/.test(reason);
 }
 
 /** Replaces email addresses, ids and numbers with `#`. Words stay, so that unrelated errors stay apart. */
 export function normalizeReason(reason: string): string {
-  const text = reason.slice(0, MAX_LENGTH);
-  return (text.includes('@') ? text.replace(WORD, (word) => (isEmailAddress(word) ? '#' : word)) : text)
+  const text = reason.slice(0, MAX_REASON_LENGTH);
+  return (text.includes('@') ? text.replace(WORD_PATTERN, (word) => (isEmailAddress(word) ? '#' : word)) : text)
     .replace(/[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}/gi, '#')
     .replace(ID_CHARACTERS, (run: string, at: number, whole: string) => (isId(run, whole[at - 1]) ? '#' : run))
     .replace(/[\d#]+(?:[.,:-][\d#]+)*/g, '#');

@@ -1,5 +1,5 @@
 // Counts dead letters by topic, handler, cause and fingerprint.
-import { cutText } from '../../core/outcome/failure-report.js';
+import { truncateText } from '../../core/outcome/failure-report.js';
 import type { StoredLetter } from './stored-letter.js';
 import type { DeadLetterGroup, DeadLetterGroups } from './types.js';
 
@@ -7,7 +7,7 @@ const MAX_GROUPS = 10_000;
 
 export class Grouping {
   readonly #groups: Map<string, { -readonly [K in keyof DeadLetterGroup]: DeadLetterGroup[K] }> = new Map();
-  #ungrouped = 0;
+  #ungroupedCount = 0;
 
   /** Returns the letter's group, which later calls update, or undefined if there are too many groups. */
   add(letter: StoredLetter): DeadLetterGroup | undefined {
@@ -20,14 +20,14 @@ export class Grouping {
       group.firstFailedAtMs = Math.min(group.firstFailedAtMs, failedAtMs);
       group.lastFailedAtMs = Math.max(group.lastFailedAtMs, failedAtMs);
     } else if (this.#groups.size < MAX_GROUPS) {
-      const [reason, exampleId] = [letter.reason && cutText(letter.reason), letter.id];
+      const [reason, exampleId] = [letter.reason && truncateText(letter.reason), letter.id];
       const times = { firstFailedAtMs: failedAtMs, lastFailedAtMs: failedAtMs };
       this.#groups.set(key, { topic, handler, cause, fingerprint, count: 1, ...times, reason, exampleId });
-    } else this.#ungrouped += 1;
+    } else this.#ungroupedCount += 1;
     return group ?? this.#groups.get(key);
   }
 
   result(): DeadLetterGroups {
-    return { groups: [...this.#groups.values()].sort((a, b) => b.count - a.count), ungrouped: this.#ungrouped };
+    return { groups: [...this.#groups.values()].sort((a, b) => b.count - a.count), ungrouped: this.#ungroupedCount };
   }
 }

@@ -12,29 +12,29 @@ import type { ArrivedMessage } from '../../runtime/state/arrived-message.js';
 import type { LetterOutcome } from './sweep.js';
 
 /** The cursor hides reconnects. */
-const CONNECTION = 1;
+const CONNECTION_GENERATION = 1;
 
-interface Running {
+interface InFlightLetter {
   /** Undefined if the handler's transactions are scalable, and therefore cannot acknowledge a dead letter. */
   readonly source: Subscription | undefined;
-  readonly end: (fate: LetterOutcome) => void;
+  readonly resolveOutcome: (fate: LetterOutcome) => void;
 }
 
 export class LetterFeed implements Subscription {
   readonly #queue: ReceiveQueue = new ReceiveQueue();
-  readonly #running: Map<string, Running> = new Map();
+  readonly #inFlightLetters: Map<string, InFlightLetter> = new Map();
   readonly #topics: Set<string> = new Set();
-  readonly #fail: (error: Error) => void;
-  #report: ((state: SubscriptionState) => void) | undefined;
+  readonly #onFailure: (error: Error) => void;
+  #stateListener: ((state: SubscriptionState) => void) | undefined;
   #onEmpty: (() => void) | undefined;
   #isClosed = false;
 
-  constructor(fail: (error: Error) => void) {
-    this.#fail = fail;
+  constructor(onFailure: (error: Error) => void) {
+    this.#onFailure = onFailure;
   }
 
   /** Resolves once the handler has taken every letter. A queue here would defeat the rate limit after a pause. */
-  async emptied(): Promise<void> {
+  async whenEmpty(): Promise<void> {
     if (this.#queue.length > 0 && !this.#isClosed) await new Promise<void>((resolve) => (this.#onEmpty = resolve));
   }
 
@@ -46,14 +46,15 @@ export class LetterFeed implements Subscription {
   ): Promise<LetterOutcome> {
     if (this.#isClosed) return 'unprocessed';
     const { topic } = message.id;
-    if (!this.#topics.has(topic)) this.#report?.({ topic, connection: CONNECTION, state: 'connected' });
+    if (!this.#topics.has(topic))
+      this.#stateListener?.({ topic, connection: CONNECTION_GENERATION, state: 'connected' });
     this.#topics.add(topic);
     const letter = { ...origin, attempts: 0, republished: 0, dueMs: 0, firstFailureMs: undefined };
-    const arrived: ArrivedMessage = { ...message, letter, connection: CONNECTION, redeliveryCount: 0 };
+    const arrived: ArrivedMessage = { ...message, letter, connection: CONNECTION_GENERATION, redeliveryCount: 0 };
     return new Promise((end) => {
-      this.#running.set(formatMessageId(message.id), {
+      this.#inFlightLetters.set(formatMessageId(message.id), {
         source: isScalableTopic(origin.originTopic ?? '') ? undefined : source,
-        end,
+        resolveOutcome: end,
       });
       if (this.#queue.hasWaiter) this.#queue.resolveWaiter(arrived);
       else this.#queue.push(arrived);
@@ -63,8 +64,8 @@ export class LetterFeed implements Subscription {
   settled({ id, settlement }: SettlementReport): void {
     if (settlement !== 'acknowledge' && settlement !== 'dead-letter') return;
     const key = formatMessageId(id);
-    this.#running.get(key)?.end(settlement === 'acknowledge' ? 'completed' : 'failed');
-    this.#running.delete(key);
+    this.#inFlightLetters.get(key)?.resolveOutcome(settlement === 'acknowledge' ? 'completed' : 'failed');
+    this.#inFlightLetters.delete(key);
   }
 
   async receive(signal: AbortSignal): Promise<ReceivedMessage | undefined> {
@@ -76,13 +77,13 @@ export class LetterFeed implements Subscription {
   /** The sweep acknowledges letters. Only a transactional handler has to do so itself, together with its messages. */
   async acknowledge(ids: readonly MessageId[], options?: InTransaction): Promise<void> {
     if (options?.transaction === undefined) return;
-    for (const id of ids) await this.#running.get(formatMessageId(id))?.source?.acknowledge([id], options);
+    for (const id of ids) await this.#inFlightLetters.get(formatMessageId(id))?.source?.acknowledge([id], options);
   }
 
   /** Retries wait in memory, so the runtime requests a redelivery only after a failed transaction. */
   async redeliver(): Promise<void> {
     const message = 'a transaction of the handler was not confirmed; run the redrive again';
-    this.#fail(new TransportError('TRANSACTION_OUTCOME_UNKNOWN', message, { retriable: true }));
+    this.#onFailure(new TransportError('TRANSACTION_OUTCOME_UNKNOWN', message, { retriable: true }));
   }
 
   acknowledgeCumulative(): Promise<void> {
@@ -102,7 +103,7 @@ export class LetterFeed implements Subscription {
   }
 
   onState(report: (state: SubscriptionState) => void): void {
-    this.#report = report;
+    this.#stateListener = report;
   }
 
   async close(): Promise<void> {
@@ -113,7 +114,7 @@ export class LetterFeed implements Subscription {
 
   /** Call after the runtime has closed. */
   abandon(): void {
-    for (const { end } of this.#running.values()) end('unprocessed');
+    for (const { resolveOutcome } of this.#inFlightLetters.values()) resolveOutcome('unprocessed');
   }
 }
 

@@ -4,35 +4,35 @@ import { OptionChecker } from '../../core/base/options.js';
 import { CopyPublisher } from '../../core/client/message-copies.js';
 import { jsonCodec } from '../../core/message/codec.js';
 import { parseMessageId } from '../../core/message/message-id.js';
-import { IMPORTED_FROM } from '../../core/outcome/dead-letter.js';
+import { IMPORTED_FROM_PROPERTY } from '../../core/outcome/dead-letter.js';
 import type { BrowsingTransport } from '../../ports/backlog-browsing.js';
 import type { StartPlan } from '../../runtime/plan/start-checks.js';
 import { readJsonRecords, type JsonRecord } from '../json-input.js';
 import { InputError } from '../text-lines.js';
-import { BacklogCursor, type CursorServices } from './backlog-cursor.js';
-import { checkUnedited, readExportLine, type ExportedLetter } from './export-format.js';
+import { BacklogCursor, type CursorDependencies } from './backlog-cursor.js';
+import { checkPayloadUnedited, readExportLine, type ExportedLetter } from './export-format.js';
 import { prepareMove } from './moved-letters.js';
-import { TopicDirectory, importQueues, type Queue } from './queues.js';
+import { TopicDirectory, importQueues, type DeadLetterQueue } from './queues.js';
 import { StoredLetter } from './stored-letter.js';
 import type { DeadLetterImportOptions, DeadLetterImportResult } from './types.js';
 
 const MAX_PENDING = 500;
 const MAX_PENDING_BYTES = 16 * 1024 * 1024;
 
-type Identity = Pick<ExportedLetter, 'id' | 'failedAtMs'>;
+type LetterIdentity = Pick<ExportedLetter, 'id' | 'failedAtMs'>;
 
 /** Another broker may have given the same id to another letter, so a letter's identity includes more. */
-class Contents {
+class StoredLetterSet {
   readonly #ids: Set<string> = new Set();
   readonly #identities: Set<string> = new Set();
 
   /** @param importedId the id in an export, if the letter was imported under another one. */
-  add({ id, failedAtMs }: Identity, importedId: string = id): void {
+  add({ id, failedAtMs }: LetterIdentity, importedId: string = id): void {
     this.#ids.add(id);
     for (const each of [id, importedId]) this.#identities.add(`${each} ${failedAtMs}`);
   }
 
-  has({ id, failedAtMs }: Identity): boolean {
+  has({ id, failedAtMs }: LetterIdentity): boolean {
     return this.#identities.has(`${id} ${failedAtMs}`);
   }
 
@@ -44,17 +44,17 @@ class Contents {
 export class LetterImport {
   readonly #start: StartPlan;
   readonly #options: DeadLetterImportOptions;
-  readonly #services: CursorServices;
+  readonly #services: CursorDependencies;
   readonly #directory: TopicDirectory;
-  readonly #copies: CopyPublisher;
-  readonly #queues: Map<string, readonly Queue[]> = new Map();
-  readonly #contents: Map<string, Contents> = new Map();
+  readonly #copyPublisher: CopyPublisher;
+  readonly #queues: Map<string, readonly DeadLetterQueue[]> = new Map();
+  readonly #storedByTopic: Map<string, StoredLetterSet> = new Map();
   /** They stay open, so that no other operation changes a queue during the import. */
   readonly #cursors: BacklogCursor[] = [];
   readonly #receipts: Promise<unknown>[] = [];
   #pendingBytes = 0;
-  #imported = 0;
-  #existing = 0;
+  #importedCount = 0;
+  #alreadyStoredCount = 0;
   #failure: DeadLetterImportResult['failure'];
 
   /** @throws ConfigurationError */
@@ -66,7 +66,7 @@ export class LetterImport {
     this.#options = options;
     this.#services = { transport, clock: start.options.clock, signal, consumerName };
     this.#directory = new TopicDirectory(transport);
-    this.#copies = new CopyPublisher(transport);
+    this.#copyPublisher = new CopyPublisher(transport);
   }
 
   async run(): Promise<DeadLetterImportResult> {
@@ -80,24 +80,26 @@ export class LetterImport {
       this.#failure ??= { error: toError(error), line: error instanceof InputError ? error.line : undefined };
     }
     await Promise.all(this.#receipts);
-    await this.#copies.close();
+    await this.#copyPublisher.close();
     await Promise.allSettled(this.#cursors.map((cursor) => cursor.close()));
-    return { imported: this.#imported, existing: this.#existing, failure: this.#failure };
+    return { imported: this.#importedCount, existing: this.#alreadyStoredCount, failure: this.#failure };
   }
 
   async #import({ text, line }: JsonRecord): Promise<void> {
     const [letter, queue] = await this.#read(text, line);
     const { id, failedAtMs, message } = letter;
-    const contents = await this.#contentsOf(queue);
-    if (contents.has(letter)) return void (this.#existing += 1);
+    const contents = await this.#storedLettersOf(queue);
+    if (contents.has(letter)) return void (this.#alreadyStoredCount += 1);
     const isIdTaken = contents.hasId(id);
     contents.add(letter);
-    if (this.#options.dryRun === true) return void (this.#imported += 1);
-    const copy = isIdTaken ? { ...message, properties: { ...message.properties, [IMPORTED_FROM]: id } } : message;
+    if (this.#options.dryRun === true) return void (this.#importedCount += 1);
+    const copy = isIdTaken
+      ? { ...message, properties: { ...message.properties, [IMPORTED_FROM_PROPERTY]: id } }
+      : message;
     const move = { id: isIdTaken ? undefined : id, failedAtMs, subscription: queue.subscription };
-    const publish = await prepareMove(this.#copies, queue.topic, copy, move);
+    const publish = await prepareMove(this.#copyPublisher, queue.topic, copy, move);
     const receipt = publish().then(
-      () => (this.#imported += 1),
+      () => (this.#importedCount += 1),
       (error: unknown) => (this.#failure ??= { error: toError(error), line }),
     );
     this.#pendingBytes += message.payload?.length ?? 0;
@@ -106,11 +108,11 @@ export class LetterImport {
     this.#pendingBytes = 0;
   }
 
-  async #read(text: string, line: number): Promise<[ExportedLetter, Queue]> {
+  async #read(text: string, line: number): Promise<[ExportedLetter, DeadLetterQueue]> {
     try {
       const letter = readExportLine(text);
       const { queue, reader } = await this.#asStored(letter);
-      if (reader?.codec === jsonCodec) checkUnedited(letter);
+      if (reader?.codec === jsonCodec) checkPayloadUnedited(letter);
       return [letter, queue];
     } catch (error) {
       throw new InputError(line, toError(error).message);
@@ -129,23 +131,25 @@ export class LetterImport {
       redeliveryCount: 0,
       connection: 0,
     };
-    const stored = queues.map((queue) => new StoredLetter(received, queue)).find(({ isVisible }) => isVisible);
+    const stored = queues
+      .map((queue) => new StoredLetter(received, queue))
+      .find(({ belongsToQueue }) => belongsToQueue);
     if (stored !== undefined && (stored.queue.isRecognized || stored.originTopic !== undefined)) return stored;
     throw new TypeError(`${topic} is not a dead letter topic; pass the config of its application`);
   }
 
-  async #contentsOf(queue: Queue): Promise<Contents> {
+  async #storedLettersOf(queue: DeadLetterQueue): Promise<StoredLetterSet> {
     const key = `${queue.topic} ${queue.subscription}`;
-    const known = this.#contents.get(key);
+    const known = this.#storedByTopic.get(key);
     if (known !== undefined) return known;
-    const contents = new Contents();
-    this.#contents.set(key, contents);
+    const contents = new StoredLetterSet();
+    this.#storedByTopic.set(key, contents);
     if (this.#options.dryRun === true && !(await this.#directory.has(queue.topic))) return contents;
     const cursor = await BacklogCursor.open(queue, this.#services);
     this.#cursors.push(cursor);
     for (let entry = await cursor.next(); entry !== undefined; entry = await cursor.next())
       for (const letter of entry.map((message) => new StoredLetter(message, queue)))
-        if (letter.isVisible) contents.add(letter, letter.message.properties[IMPORTED_FROM]);
+        if (letter.belongsToQueue) contents.add(letter, letter.message.properties[IMPORTED_FROM_PROPERTY]);
     this.#services.signal.throwIfAborted();
     return contents;
   }

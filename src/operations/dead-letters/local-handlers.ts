@@ -40,7 +40,7 @@ export class LocalHandlers {
   }
 
   /** Returns the reason if the handler cannot run in this process. */
-  problemWith({ name }: HandlerPlan): string | undefined {
+  reasonCannotRun({ name }: HandlerPlan): string | undefined {
     if (this.#workflows.store?.name !== 'memory' || !this.#workflows.has(name)) return undefined;
     return 'the workflow store is in memory, so a worker might never see the event; redrive via "source"';
   }
@@ -49,8 +49,8 @@ export class LocalHandlers {
   async feedOf({ name }: HandlerPlan): Promise<LetterFeed> {
     const runtime = this.#runtime ?? (await this.#start());
     if (this.#workflows.has(name) && !this.#isStopping) await this.#workflows.connect(runtime, this.#options.resolve);
-    const feed = this.#feed(name);
-    await feed.emptied();
+    const feed = this.#getOrCreateFeed(name);
+    await feed.whenEmpty();
     return feed;
   }
 
@@ -64,7 +64,7 @@ export class LocalHandlers {
 
   readonly #onAbort = (): void => void this.stop();
 
-  #feed(handler: string): LetterFeed {
+  #getOrCreateFeed(handler: string): LetterFeed {
     const feed = this.#feeds.get(handler) ?? new LetterFeed((error) => this.#scan.fail(error));
     this.#feeds.set(handler, feed);
     return feed;
@@ -75,7 +75,7 @@ export class LocalHandlers {
     const scan = this.#scan;
     const observer: Plugin = {
       name: 'pulsework-redrive',
-      onSettled: (report) => this.#feed(report.handler).settled(report),
+      onSettled: (report) => this.#getOrCreateFeed(report.handler).settled(report),
     };
     const reference = new RuntimeRef();
     await connectReferences(this.#config, {
@@ -88,8 +88,8 @@ export class LocalHandlers {
     });
     this.#runtime = await Runtime.start({
       ...this.#options,
-      transport: borrowed(transport, {
-        subscribe: async ({ consumerName }) => this.#feed(consumerName),
+      transport: publishOnlyTransport(transport, {
+        subscribe: async ({ consumerName }) => this.#getOrCreateFeed(consumerName),
         publisher: (topic, request) => this.#openPublisher(topic, request),
       }),
       handlers: await this.#definitions(),
@@ -104,7 +104,7 @@ export class LocalHandlers {
       duplicateWindowMs: 0,
     });
     reference.set(this.#runtime);
-    this.#closed = this.#watch(this.#runtime);
+    this.#closed = this.#watchForClose(this.#runtime);
     if (scan.signal.aborted) this.#onAbort();
     else scan.signal.addEventListener('abort', this.#onAbort);
     return this.#runtime;
@@ -125,7 +125,7 @@ export class LocalHandlers {
     }
   }
 
-  async #watch(runtime: Runtime): Promise<void> {
+  async #watchForClose(runtime: Runtime): Promise<void> {
     await runtime.closed.catch((error: unknown) => this.#scan.fail(error));
     if (!this.#isStopping) this.#scan.fail(new PulseworkError('ILLEGAL_STATE', 'a plugin stopped the redrive'));
     for (const feed of this.#feeds.values()) feed.abandon();
@@ -137,21 +137,21 @@ export class LocalHandlers {
     const { classes, options } = planStart(this.#options);
     const cursors = this.#scan.cursors.filter(({ snapshot }) => Object.keys(snapshot).length > 0);
     const plans = new Map(cursors.flatMap(({ queue }) => queue.plans).map((plan) => [plan.name, plan]));
-    const definitions = [...handlers, ...this.#workflows.all].filter((handler) => typeof handler === 'object');
+    const definitions = [...handlers, ...this.#workflows.allHandlers].filter((handler) => typeof handler === 'object');
     for (const each of classes) {
       if (each.definitions.some(({ name }) => plans.has(name))) await each.resolve(resolverOf(resolve), options.logger);
       definitions.push(...each.definitions);
     }
     return definitions.flatMap((definition) => {
       const plan = plans.get(definition.name);
-      if (plan !== undefined) return forRedrive(definition, plan, this.#maxDeliveries);
-      return options.plugins.some(actsOnMessages) ? idle(definition) : [];
+      if (plan !== undefined) return toRedriveHandler(definition, plan, this.#maxDeliveries);
+      return options.plugins.some(actsOnMessages) ? toInactiveHandler(definition) : [];
     });
   }
 }
 
 /** Makes the handler retry in memory, and end every letter in a success or a new dead letter. */
-function forRedrive(definition: HandlerDefinition, plan: HandlerPlan, maxDeliveries?: number): HandlerDefinition {
+function toRedriveHandler(definition: HandlerDefinition, plan: HandlerPlan, maxDeliveries?: number): HandlerDefinition {
   const { onDeadLetterRefused } = definition.options;
   return {
     ...definition,
@@ -174,7 +174,7 @@ function forRedrive(definition: HandlerDefinition, plan: HandlerPlan, maxDeliver
 }
 
 /** Receives nothing and opens no store. Plugins such as `rateLimit` check at startup that the handlers they name exist. */
-function idle(definition: HandlerDefinition): HandlerDefinition {
+function toInactiveHandler(definition: HandlerDefinition): HandlerDefinition {
   return { ...definition, options: { consumer: { consumerName: definition.name }, deadLetter: 'skip' } };
 }
 
@@ -188,7 +188,7 @@ function withoutProcessPlugin(plugin: Plugin): Plugin {
 }
 
 /** Publishes through `transport`, but neither subscribes with it nor closes it. */
-function borrowed(transport: Transport, own: Pick<Transport, 'subscribe' | 'publisher'>): Transport {
+function publishOnlyTransport(transport: Transport, own: Pick<Transport, 'subscribe' | 'publisher'>): Transport {
   const { name, capabilities, clock, isVolatile, maxMessageBytes } = transport;
   return {
     name,

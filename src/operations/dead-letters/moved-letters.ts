@@ -2,21 +2,21 @@
 import { randomUUID } from 'node:crypto';
 import type { CopyPublisher } from '../../core/client/message-copies.js';
 import type { EncodedMessage, ReceivedMessage } from '../../core/message/message.js';
-import { MOVED_FOR, MOVED_FROM } from '../../core/outcome/dead-letter.js';
+import { MOVED_FOR_PROPERTY, MOVED_FROM_PROPERTY } from '../../core/outcome/dead-letter.js';
 
 /** Any client may copy or set a property, but a message never inherits the name of its producer. */
 const PRODUCER_PREFIX = 'pulsework-dead-letter-mover-';
 
-export interface Move {
+export interface MoveMarker {
   readonly id: string | undefined;
   readonly subscription: string;
 }
 
 /** Undefined unless `prepareMove` published this very message. */
-export function moveOf({ producerName, properties }: ReceivedMessage): Move | undefined {
-  const subscription = properties[MOVED_FOR];
+export function moveMarkerOf({ producerName, properties }: ReceivedMessage): MoveMarker | undefined {
+  const subscription = properties[MOVED_FOR_PROPERTY];
   if (subscription === undefined || producerName?.startsWith(PRODUCER_PREFIX) !== true) return undefined;
-  return { id: properties[MOVED_FROM], subscription };
+  return { id: properties[MOVED_FROM_PROPERTY], subscription };
 }
 
 /** Opens the producer, and returns a function that publishes the copy. */
@@ -24,13 +24,13 @@ export function prepareMove(
   copies: CopyPublisher,
   topic: string,
   copy: EncodedMessage,
-  { id, subscription, failedAtMs }: Move & { readonly failedAtMs: number },
+  { id, subscription, failedAtMs }: MoveMarker & { readonly failedAtMs: number },
 ): Promise<() => Promise<unknown>> {
-  const { [MOVED_FROM]: _previous, ...original } = copy.properties;
+  const { [MOVED_FROM_PROPERTY]: _previous, ...original } = copy.properties;
   const properties = {
     ...original,
-    ...(id !== undefined && { [MOVED_FROM]: id }),
-    [MOVED_FOR]: subscription,
+    ...(id !== undefined && { [MOVED_FROM_PROPERTY]: id }),
+    [MOVED_FOR_PROPERTY]: subscription,
     'pulsework-last-failure-time': new Date(failedAtMs).toISOString(),
   };
   const newProducerName = (): string => PRODUCER_PREFIX + randomUUID();

@@ -17,20 +17,20 @@ import type { DeadLetter } from './types.js';
 
 export class Payloads {
   readonly #schemas: WriterSchemas;
-  readonly #auto: AutoCodec;
+  readonly #autoCodec: AutoCodec;
 
-  constructor(transport: Transport, auto: AutoCodec) {
+  constructor(transport: Transport, autoCodec: AutoCodec) {
     this.#schemas = new WriterSchemas(transport);
-    this.#auto = auto;
+    this.#autoCodec = autoCodec;
   }
 
   /** Returns the payload with its writer's schema, or the reason why it cannot be used. */
-  async original(letter: StoredLetter): Promise<EncodedPayload | string> {
-    return letter.unreadable ?? this.stored(letter);
+  async originalPayload(letter: StoredLetter): Promise<EncodedPayload | string> {
+    return letter.unreadableReason ?? this.storedPayload(letter);
   }
 
   /** Like `original`, but accepts a raw entry, which can be copied although it cannot be decoded. */
-  async stored({ message }: StoredLetter): Promise<EncodedPayload | string> {
+  async storedPayload({ message }: StoredLetter): Promise<EncodedPayload | string> {
     if (message.unreadable !== undefined) return message.unreadable;
     const schema = await this.#schemas.of(message);
     if (schema === 'deleted') return 'the schema of the letter was deleted from the registry';
@@ -40,11 +40,11 @@ export class Payloads {
 
   /** Does not validate the payload, because a failed validation is a common reason to look at it. */
   async decode(letter: StoredLetter): Promise<Pick<DeadLetter, 'payload' | 'payloadError' | 'schema'>> {
-    const original = await this.original(letter);
+    const original = await this.originalPayload(letter);
     if (typeof original === 'string') return { payload: undefined, payloadError: original, schema: undefined };
     const { schema } = original;
     try {
-      return { payload: this.#shown(original, letter.reader?.codec), payloadError: undefined, schema };
+      return { payload: this.#decodeForDisplay(original, letter.reader?.codec), payloadError: undefined, schema };
     } catch (error) {
       return { payload: undefined, payloadError: toError(error).message, schema };
     }
@@ -82,7 +82,7 @@ export class Payloads {
     const schema = original.schema ?? own;
     let shown: unknown;
     try {
-      shown = this.#shown(original, declared);
+      shown = this.#decodeForDisplay(original, declared);
     } catch {
       return this.#encodeWhole(value, own ?? schema, declared);
     }
@@ -109,22 +109,22 @@ export class Payloads {
     return { ...encodeEveryField(withoutNumberTexts(value), codec), schema };
   }
 
-  #shown(original: EncodedPayload, declared: Codec | undefined): unknown {
+  #decodeForDisplay(original: EncodedPayload, declared: Codec | undefined): unknown {
     const schema = original.schema ?? (declared && writesJsonSchema(declared) ? declared.pulsar?.schema : undefined);
-    const isUnknown = schema === undefined && (declared === undefined || isAuto(declared));
-    return decodeMessage(isUnknown ? this.#auto : this.#codecFor(schema, declared), original);
+    const isUnknown = schema === undefined && (declared === undefined || isAutoCodec(declared));
+    return decodeMessage(isUnknown ? this.#autoCodec : this.#codecFor(schema, declared), original);
   }
 
   /** Prefers the schema to the handler's codec, which may drop fields or be the cause of the failure. */
   #codecFor(schema: SchemaInfo | undefined, declared: Codec | undefined): Codec {
     if (schema === undefined)
-      return declared === undefined || declared === jsonCodec || isAuto(declared) ? losslessJsonCodec : declared;
+      return declared === undefined || declared === jsonCodec || isAutoCodec(declared) ? losslessJsonCodec : declared;
     // A `protobuf` schema, unlike `protobuf-native`, does not describe the encoding.
-    if (schema.type === 'protobuf' && declared !== undefined && !isAuto(declared)) return declared;
-    return this.#auto.codecFor(schema);
+    if (schema.type === 'protobuf' && declared !== undefined && !isAutoCodec(declared)) return declared;
+    return this.#autoCodec.codecFor(schema);
   }
 }
 
-function isAuto({ pulsar }: Codec): boolean {
+function isAutoCodec({ pulsar }: Codec): boolean {
   return pulsar !== undefined && pulsar.schema === undefined;
 }

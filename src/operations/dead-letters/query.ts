@@ -10,7 +10,7 @@ export const REDRIVE_ROUTES: readonly RedriveRoute[] = ['handler', 'retry-topic'
 const EXACT_FILTERS = ['handler', 'cause', 'key'] as const;
 const FILTERS = [...EXACT_FILTERS, 'fingerprint', 'search', 'ids', 'since', 'until'] as const;
 const READ_OPTIONS = [...FILTERS, 'topic', 'subscription', 'limit', 'snapshot', 'signal', 'onProgress'];
-const NAMES = {
+const OPTION_NAMES_BY_CALL = {
   list: READ_OPTIONS,
   groups: READ_OPTIONS,
   purge: [...READ_OPTIONS, 'dryRun'],
@@ -20,7 +20,7 @@ const NAMES = {
 /** Rejects unknown options, because a misspelled filter would select every letter. @throws ConfigurationError */
 export function checkQuery(call: 'list' | 'groups' | 'purge' | 'redrive', query: RedriveOptions): void {
   const check = new OptionChecker(call);
-  check.options(query, NAMES[call]);
+  check.options(query, OPTION_NAMES_BY_CALL[call]);
   check.throwIfAny();
   for (const name of ['topic', 'subscription', 'cause', 'search'] as const) check.nonEmptyString(name, query[name]);
   check.nonEmptyString('handler', query.handler ?? undefined);
@@ -34,7 +34,7 @@ export function checkQuery(call: 'list' | 'groups' | 'purge' | 'redrive', query:
   if (query.snapshot !== undefined) check.object('snapshot', query.snapshot);
   check.positiveInteger('limit', query.limit);
   check.function('onProgress', query.onProgress);
-  checkChange(query, check);
+  checkChangeOptions(query, check);
   if (call === 'purge') checkSelection(query, check);
   check.throwIfAny();
   for (const id of query.ids ?? []) parseMessageId(id);
@@ -51,7 +51,7 @@ function checkSelection(query: DeadLetterQuery, check: OptionChecker): void {
   check.problem(`no filter has a value (${names}); set one, or leave the filters out to purge every letter`);
 }
 
-function checkChange(options: RedriveOptions, check: OptionChecker): void {
+function checkChangeOptions(options: RedriveOptions, check: OptionChecker): void {
   const { ratePerSecond: rate = 1 } = options;
   check.boolean('dryRun', options.dryRun);
   check.oneOf('via', options.via, REDRIVE_ROUTES);
@@ -63,7 +63,7 @@ function checkChange(options: RedriveOptions, check: OptionChecker): void {
 }
 
 /** Applies every filter except `ids` and `limit`. */
-export function matcher(query: DeadLetterQuery): (letter: StoredLetter) => boolean {
+export function createLetterMatcher(query: DeadLetterQuery): (letter: StoredLetter) => boolean {
   const { since, until, fingerprint, search } = query;
   const fields = EXACT_FILTERS.filter((field) => query[field] !== undefined);
   return (letter) =>

@@ -8,7 +8,7 @@ import type { StartPlan } from '../../runtime/plan/start-checks.js';
 import type { DeadLetterQuery } from './types.js';
 
 /** A dead letter topic with the subscription that retains its letters. */
-export interface Queue {
+export interface DeadLetterQueue {
   readonly topic: string;
   readonly subscription: string;
   /** Whether the config or the topic's name shows that this is a dead letter topic. */
@@ -51,7 +51,7 @@ export async function findQueues(
   start: StartPlan,
   query: DeadLetterQuery,
   directory: TopicDirectory,
-): Promise<Queue[]> {
+): Promise<DeadLetterQueue[]> {
   const writers = await writersByTopic(start, directory);
   if (query.topic !== undefined) {
     const topic = withoutPartition(fullTopicName(query.topic, start.options.namespace));
@@ -59,8 +59,8 @@ export async function findQueues(
     if (writers.has(topic)) return [];
     throw new PulseworkError('TOPIC_NOT_FOUND', `topic ${topic} does not exist; check its name and namespace`);
   }
-  const wanted = wantedPlans(start.plans, query.handler ?? undefined);
-  const queues: Queue[] = [];
+  const wanted = plansForHandler(start.plans, query.handler ?? undefined);
+  const queues: DeadLetterQueue[] = [];
   for (const [topic, plans] of [...writers].sort(([a], [b]) => (a < b ? -1 : 1)))
     if (plans.some((plan) => wanted.includes(plan)) && (await directory.has(topic)))
       queues.push(...queuesOf(topic, plans, start.plans, undefined));
@@ -73,7 +73,7 @@ export async function importQueues(
   directory: TopicDirectory,
   topic: string,
   subscriptions: { readonly named: string | undefined; readonly fallback: string | undefined },
-): Promise<Queue[]> {
+): Promise<DeadLetterQueue[]> {
   const writers = (await writersByTopic(start, directory)).get(topic);
   const subscription = subscriptions.named ?? (writers === undefined ? subscriptions.fallback : undefined);
   // Every subscription of a source topic would take the letter for a new message.
@@ -89,7 +89,7 @@ async function writersByTopic(start: StartPlan, directory: TopicDirectory): Prom
   return writers;
 }
 
-function wantedPlans(plans: readonly HandlerPlan[], handler: string | undefined): readonly HandlerPlan[] {
+function plansForHandler(plans: readonly HandlerPlan[], handler: string | undefined): readonly HandlerPlan[] {
   const wanted = plans.filter(({ name }) => handler === undefined || name === handler);
   if (wanted.length > 0) return wanted;
   throw new ConfigurationError([
@@ -104,7 +104,7 @@ function queuesOf(
   writers: readonly HandlerPlan[] | undefined,
   all: readonly HandlerPlan[],
   named: string | undefined,
-): Queue[] {
+): DeadLetterQueue[] {
   const isRecognized = writers !== undefined || topic.endsWith('-DLQ');
   if (!isRecognized) rejectLiveTopic(topic, all, named);
   if (named !== undefined)

@@ -4,28 +4,28 @@ import type { DeadLetterResult } from './types.js';
 
 type Reasons = NonNullable<DeadLetterResult['reasons']>;
 
-const MAX_KINDS = 1_000;
+const MAX_NORMALIZED_REASONS = 1_000;
 /** Beyond this, the reasons of one kind differ by an id, and one example stands for all. */
-const MAX_VARIANTS = 3;
+const MAX_VARIANTS_PER_REASON = 3;
 const MAX_LISTED_REASONS = 20;
 
 export class ReasonCounts {
   /** By normalised reason. */
-  readonly #kinds: Map<string, { count: number; readonly variants: Map<string, number> }> = new Map();
+  readonly #byNormalizedReason: Map<string, { count: number; readonly variants: Map<string, number> }> = new Map();
 
   add(reason: string): void {
     const name = normalizeReason(reason);
-    const kind = this.#kinds.get(name) ?? { count: 0, variants: new Map<string, number>() };
-    if (kind.count === 0 && this.#kinds.size >= MAX_KINDS) return;
-    this.#kinds.set(name, kind);
+    const kind = this.#byNormalizedReason.get(name) ?? { count: 0, variants: new Map<string, number>() };
+    if (kind.count === 0 && this.#byNormalizedReason.size >= MAX_NORMALIZED_REASONS) return;
+    this.#byNormalizedReason.set(name, kind);
     kind.count += 1;
-    if (kind.variants.size <= MAX_VARIANTS) kind.variants.set(reason, (kind.variants.get(reason) ?? 0) + 1);
+    if (kind.variants.size <= MAX_VARIANTS_PER_REASON) kind.variants.set(reason, (kind.variants.get(reason) ?? 0) + 1);
   }
 
   result(): Reasons {
-    const reasons = [...this.#kinds.values()].flatMap(({ count, variants }): Reasons => {
+    const reasons = [...this.#byNormalizedReason.values()].flatMap(({ count, variants }): Reasons => {
       const all = [...variants].map(([reason, own]) => ({ reason, count: own, isExample: false }));
-      return all.length <= MAX_VARIANTS
+      return all.length <= MAX_VARIANTS_PER_REASON
         ? all
         : all.slice(0, 1).map(({ reason }) => ({ reason, count, isExample: true }));
     });

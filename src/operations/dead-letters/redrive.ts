@@ -6,74 +6,78 @@ import type { BacklogCursor } from './backlog-cursor.js';
 import type { LocalHandlers } from './local-handlers.js';
 import { copyOf } from '../../core/client/message-copies.js';
 import type { StoredLetter } from './stored-letter.js';
-import { Sweep, type SweepParts, type Work } from './sweep.js';
+import { Sweep, type SweepDependencies, type LetterTask } from './sweep.js';
 import type { DeadLetterResult, RedriveRoute } from './types.js';
 
-const NO_HANDLER =
+const NO_HANDLER_REASON =
   'no configured handler matches the letter; pass the config of its application, or redrive via "retry-topic" or "source"';
-const REMOTE_STEP =
+const REMOTE_STEP_REASON =
   'the letter is the request of a workflow step that may already have failed; retry the workflow and purge the letter, or force it with "pulsework dead-letters redrive --via"';
-const NO_WORK: Work = async () => 'unprocessed';
+const NOOP_TASK: LetterTask = async () => 'unprocessed';
 
 export class Redrive {
-  readonly #parts: SweepParts;
+  readonly #deps: SweepDependencies;
   readonly #handlers: LocalHandlers;
-  readonly #routes: Partial<Record<RedriveRoute, number>> = {};
+  readonly #countByRoute: Partial<Record<RedriveRoute, number>> = {};
 
-  constructor(parts: SweepParts, handlers: LocalHandlers) {
-    this.#parts = parts;
+  constructor(deps: SweepDependencies, handlers: LocalHandlers) {
+    this.#deps = deps;
     this.#handlers = handlers;
   }
 
   async run(): Promise<DeadLetterResult> {
-    const sweep = new Sweep(this.#parts, async (letter, cursor) => {
-      if (this.#parts.options.via === undefined && isStepRequest(letter)) return REMOTE_STEP;
-      const route = this.#parts.options.via ?? (letter.plan?.retry === undefined ? 'handler' : 'retry-topic');
+    const sweep = new Sweep(this.#deps, async (letter, cursor) => {
+      if (this.#deps.options.via === undefined && isStepRequest(letter)) return REMOTE_STEP_REASON;
+      const route = this.#deps.options.via ?? (letter.plan?.retry === undefined ? 'handler' : 'retry-topic');
       const work = await this.#prepare(route, letter, cursor);
-      if (typeof work !== 'string') this.#routes[route] = (this.#routes[route] ?? 0) + 1;
+      if (typeof work !== 'string') this.#countByRoute[route] = (this.#countByRoute[route] ?? 0) + 1;
       return work;
     });
-    return { ...(await sweep.run(() => this.#handlers.stop())), routes: this.#routes };
+    return { ...(await sweep.run(() => this.#handlers.stop())), routes: this.#countByRoute };
   }
 
-  async #prepare(route: RedriveRoute, letter: StoredLetter, cursor: BacklogCursor): Promise<Work | string> {
-    const { payloads, options, scan } = this.#parts;
+  async #prepare(route: RedriveRoute, letter: StoredLetter, cursor: BacklogCursor): Promise<LetterTask | string> {
+    const { payloads, options, scan } = this.#deps;
     const { plan, originTopic, originId } = letter;
-    const original = await payloads.original(letter);
+    const original = await payloads.originalPayload(letter);
     if (typeof original === 'string') return original;
     if (originTopic === undefined) return 'the letter does not record its original topic; export and publish it';
     const content = options.payload === undefined ? original : await payloads.edit(letter, original, options.payload);
     const message = copyOf(letter.message, content, letter.redriveProperties());
-    if (route === 'retry-topic') return this.#toRetryTopic(letter, originTopic, message);
+    if (route === 'retry-topic') return this.#prepareRetryTopicTask(letter, originTopic, message);
     if (route === 'source') {
       if (await scan.directory.has(originTopic)) return this.#publish(originTopic, message);
       return `${originTopic} does not exist or is not persistent, so the message could be lost; use another route`;
     }
-    if (plan === undefined || letter.reader === undefined) return NO_HANDLER;
-    const problem = this.#handlers.problemWith(plan);
+    if (plan === undefined || letter.reader === undefined) return NO_HANDLER_REASON;
+    const problem = this.#handlers.reasonCannotRun(plan);
     if (problem !== undefined) return problem;
-    if (options.dryRun === true) return NO_WORK;
+    if (options.dryRun === true) return NOOP_TASK;
     const feed = await this.#handlers.feedOf(plan);
     const { id, publishTimeMs } = letter.message;
     return () => feed.run({ ...message, id, publishTimeMs }, { originId, originTopic }, cursor.subscription);
   }
 
-  async #toRetryTopic(letter: StoredLetter, originTopic: string, message: EncodedMessage): Promise<Work | string> {
+  async #prepareRetryTopicTask(
+    letter: StoredLetter,
+    originTopic: string,
+    message: EncodedMessage,
+  ): Promise<LetterTask | string> {
     const { plan, subscription } = letter;
     if (subscription === undefined) return 'the letter does not record which subscription failed';
     const topic = plan?.retry?.topicFor(originTopic) ?? retryTopicName(originTopic, subscription);
     const isConsumed =
       plan === undefined
-        ? await this.#parts.scan.directory.has(topic)
+        ? await this.#deps.scan.directory.has(topic)
         : plan.retry !== undefined && letter.reader !== undefined;
     if (!isConsumed) return `subscription "${subscription}" has no retry topic for ${originTopic}; use another route`;
     const origin = { REAL_TOPIC: originTopic, ORIGIN_MESSAGE_ID: letter.originId, RECONSUMETIMES: '0' };
     return this.#publish(topic, { ...message, properties: { ...message.properties, ...origin } }, subscription);
   }
 
-  async #publish(topic: string, message: EncodedMessage, subscription?: string): Promise<Work> {
-    if (this.#parts.options.dryRun === true) return NO_WORK;
-    const publish = await this.#parts.copies.prepare(
+  async #publish(topic: string, message: EncodedMessage, subscription?: string): Promise<LetterTask> {
+    if (this.#deps.options.dryRun === true) return NOOP_TASK;
+    const publish = await this.#deps.copies.prepare(
       topic,
       message,
       subscription === undefined ? undefined : { subscription },

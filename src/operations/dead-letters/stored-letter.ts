@@ -1,7 +1,7 @@
 // Interprets the properties of a dead letter, whichever client wrote it. Fields are computed on demand to keep scans fast.
 import { ENTRY_PROPERTY } from '../../chunks/unreadable-message.js';
 import { formatMessageId } from '../../core/message/message-id.js';
-import { shownKey } from '../../core/message/message-key.js';
+import { keyAsString } from '../../core/message/message-key.js';
 import type { ReceivedMessage } from '../../core/message/message.js';
 import { copyProperties, type MessageProperties } from '../../core/message/properties.js';
 import { SCHEMA_PROPERTY } from '../../core/message/schema-info.js';
@@ -14,34 +14,38 @@ import { readRetryLetter } from '../../core/outcome/retry-letter.js';
 import type { PayloadReader } from '../../runtime/base/payload.js';
 import type { HandlerPlan } from '../../runtime/plan/handler-plan.js';
 import { groupFingerprint } from './fingerprint.js';
-import { moveOf } from './moved-letters.js';
-import type { Queue } from './queues.js';
+import { moveMarkerOf } from './moved-letters.js';
+import type { DeadLetterQueue } from './queues.js';
 import type { DeadLetter } from './types.js';
 
 const MAX_SUMMARY_LENGTH = 300;
-const FAILURE_TIME = 'pulsework-last-failure-time';
-const NOT_REDRIVEN: ReadonlySet<string> = new Set([...DEAD_LETTER_PROPERTIES, ...MOVE_PROPERTIES, SCHEMA_PROPERTY]);
+const FAILURE_TIME_PROPERTY = 'pulsework-last-failure-time';
+const PROPERTIES_DROPPED_ON_REDRIVE: ReadonlySet<string> = new Set([
+  ...DEAD_LETTER_PROPERTIES,
+  ...MOVE_PROPERTIES,
+  SCHEMA_PROPERTY,
+]);
 
 export class StoredLetter {
   readonly message: ReceivedMessage;
-  readonly queue: Queue;
+  readonly queue: DeadLetterQueue;
   /** The handler that failed, if the application has it. */
   readonly plan: HandlerPlan | undefined;
 
-  constructor(message: ReceivedMessage, queue: Queue) {
+  constructor(message: ReceivedMessage, queue: DeadLetterQueue) {
     this.message = message;
     this.queue = queue;
     this.plan = this.#findPlan();
   }
 
   /** False if another subscription of the topic accounts for this letter. */
-  get isVisible(): boolean {
-    const movedFor = moveOf(this.message)?.subscription;
+  get belongsToQueue(): boolean {
+    const movedFor = moveMarkerOf(this.message)?.subscription;
     return movedFor === undefined ? this.queue.holds(this.plan) : movedFor === this.queue.subscription;
   }
 
   get id(): string {
-    return moveOf(this.message)?.id ?? formatMessageId(this.message.id);
+    return moveMarkerOf(this.message)?.id ?? formatMessageId(this.message.id);
   }
 
   /** The current name, if the handler was renamed. */
@@ -74,11 +78,11 @@ export class StoredLetter {
   }
 
   get key(): string | undefined {
-    return shownKey(this.message.key);
+    return keyAsString(this.message.key);
   }
 
   get failedAtMs(): number {
-    return Date.parse(this.message.properties[FAILURE_TIME] ?? '') || this.message.publishTimeMs;
+    return Date.parse(this.message.properties[FAILURE_TIME_PROPERTY] ?? '') || this.message.publishTimeMs;
   }
 
   get originId(): string {
@@ -89,7 +93,7 @@ export class StoredLetter {
   get originTopic(): string | undefined {
     const { plan } = this;
     const recorded = readRetryLetter(this.message).letter.originTopic;
-    if (plan === undefined || (recorded !== undefined && reads(plan, recorded))) return recorded;
+    if (plan === undefined || (recorded !== undefined && consumesTopic(plan, recorded))) return recorded;
     const [only, other] = this.#sourcesOf(plan);
     if (only === undefined || other !== undefined) return recorded;
     // A topic with a custom name may also hold the letters of another deployment of the same handler.
@@ -104,7 +108,7 @@ export class StoredLetter {
   }
 
   /** Why the payload is not the one that the producer sent. */
-  get unreadable(): string | undefined {
+  get unreadableReason(): string | undefined {
     const { unreadable, properties } = this.message;
     if (unreadable !== undefined) return `the letter cannot be read: ${unreadable}`;
     if (properties[ENTRY_PROPERTY] === undefined) return undefined;
@@ -163,7 +167,7 @@ export class StoredLetter {
   redriveProperties(): MessageProperties {
     const properties = copyProperties(undefined);
     for (const [name, value] of Object.entries(readRetryLetter(this.message).properties))
-      if (!NOT_REDRIVEN.has(name)) properties[name] = value;
+      if (!PROPERTIES_DROPPED_ON_REDRIVE.has(name)) properties[name] = value;
     properties[REDRIVES_PROPERTY] = String(redrivesOf(properties) + 1);
     return properties;
   }
@@ -188,12 +192,12 @@ export class StoredLetter {
     const candidates = plans.filter((plan) => {
       if (subscription !== undefined && subscription !== plan.spec.subscription) return false;
       if (origin === undefined) return this.#sourcesOf(plan).length > 0;
-      return reads(plan, origin) && (subscription !== undefined || plan.deadLetterTopic(origin) === topic);
+      return consumesTopic(plan, origin) && (subscription !== undefined || plan.deadLetterTopic(origin) === topic);
     });
     return candidates.length === 1 ? candidates[0] : undefined;
   }
 }
 
-function reads({ spec }: HandlerPlan, topic: string): boolean {
+function consumesTopic({ spec }: HandlerPlan, topic: string): boolean {
   return subscribesTo(spec, topic) || spec.topics.some((source) => withoutPartition(source) === topic);
 }

@@ -13,20 +13,20 @@ import { copyOf, type CopyPublisher } from '../../core/client/message-copies.js'
 import type { Scan } from './scan.js';
 import { StoredLetter } from './stored-letter.js';
 import type { DeadLetterResult, RedriveOptions } from './types.js';
-import { retrying } from './waiting.js';
+import { retryOnTransientError } from './waiting.js';
 
 /** Bounds memory, and the repeats after a crash. A producer batch may exceed both limits. */
 const MAX_PENDING = 500;
 const MAX_PENDING_BYTES = 16 * 1024 * 1024;
 const MAX_PROBLEMS = 20;
 /** The rate limit makes up for timers that are up to this late. */
-const CATCH_UP_MS = 20;
+const RATE_LIMIT_CATCH_UP_MS = 20;
 
 /** `unprocessed` means that an interruption kept the letter from being processed. */
 export type LetterOutcome = 'completed' | 'failed' | 'unprocessed';
-export type Work = () => Promise<LetterOutcome>;
+export type LetterTask = () => Promise<LetterOutcome>;
 
-export interface SweepParts {
+export interface SweepDependencies {
   readonly scan: Scan;
   readonly payloads: Payloads;
   readonly copies: CopyPublisher;
@@ -34,7 +34,7 @@ export interface SweepParts {
 }
 
 /** Returns the work for a selected letter, or the reason to skip it. A dry run does not call the work. */
-export type Action = (letter: StoredLetter, cursor: BacklogCursor) => Promise<Work | string>;
+export type PrepareLetterTask = (letter: StoredLetter, cursor: BacklogCursor) => Promise<LetterTask | string>;
 
 interface StartedLetter {
   readonly letter: StoredLetter;
@@ -42,41 +42,41 @@ interface StartedLetter {
 }
 
 export class Sweep {
-  readonly #parts: SweepParts;
-  readonly #action: Action;
+  readonly #deps: SweepDependencies;
+  readonly #prepareTask: PrepareLetterTask;
   /** The first letter id by reason. */
-  readonly #problems: Map<string, string> = new Map();
+  readonly #firstLetterIdByProblem: Map<string, string> = new Map();
   readonly #reasons: ReasonCounts = new ReasonCounts();
-  #pending = 0;
+  #pendingCount = 0;
   #pendingBytes = 0;
   #nextStartMs: number | undefined;
   #wake: (() => void) | undefined;
 
-  constructor(parts: SweepParts, action: Action) {
-    this.#parts = parts;
-    this.#action = action;
+  constructor(deps: SweepDependencies, prepareTask: PrepareLetterTask) {
+    this.#deps = deps;
+    this.#prepareTask = prepareTask;
   }
 
   /** Runs the scan from open to close. @param stop ends the action's resources while the queues are still open. */
   async run(stop?: () => Promise<void>): Promise<Omit<DeadLetterResult, 'routes'>> {
-    const { scan, copies, options } = this.#parts;
+    const { scan, copies, options } = this.#deps;
     try {
       await scan.open();
-      for (const cursor of scan.cursors) await this.#sweep(cursor);
+      for (const cursor of scan.cursors) await this.#sweepQueue(cursor);
     } catch (error) {
       scan.fail(error);
     }
-    while (this.#pending > 0) await this.#settlement();
+    while (this.#pendingCount > 0) await this.#awaitNextSettlement();
     await stop?.();
     await copies.close();
     await scan.close();
-    const problems = [...this.#problems].map(([reason, id]) => ({ id, reason }));
+    const problems = [...this.#firstLetterIdByProblem].map(([reason, id]) => ({ id, reason }));
     const reasons = options.dryRun === true && { reasons: this.#reasons.result() };
     return { ...scan.counts, interrupted: scan.signal.aborted, problems, snapshot: scan.snapshot, ...reasons };
   }
 
-  async #sweep(cursor: BacklogCursor): Promise<void> {
-    const { scan, options } = this.#parts;
+  async #sweepQueue(cursor: BacklogCursor): Promise<void> {
+    const { scan, options } = this.#deps;
     const partitions = new Map<string, AckRanges>();
     for (let entry = await scan.next(cursor); entry !== undefined; entry = await scan.next(cursor)) {
       const letters = entry.map((message) => new StoredLetter(message, cursor.queue));
@@ -84,39 +84,41 @@ export class Sweep {
       for (const letter of letters) {
         const work = scan.select(letter) ? await this.#prepare(letter, cursor, entry) : undefined;
         if (options.dryRun === true && work !== undefined) this.#reasons.add(letter.summary(letter.reason ?? ''));
-        if (options.dryRun === true || !letter.isVisible) continue;
+        if (options.dryRun === true || !letter.belongsToQueue) continue;
         started.push(work === undefined ? { letter, outcome: 'unprocessed' } : await this.#start(letter, work));
       }
       if (options.dryRun === true) continue;
       const { id } = entry[0];
       const ranges = partitions.get(id.topic) ?? new AckRanges();
       partitions.set(id.topic, ranges);
-      if (await this.#isRetained(started, ranges)) ranges.retained(id);
+      if (await this.#isRetained(started, ranges)) ranges.recordRetained(id);
       else {
-        ranges.removed();
+        ranges.recordRemoved();
         void this.#settle(cursor, entry, started);
-        while (this.#pending >= MAX_PENDING || this.#pendingBytes >= MAX_PENDING_BYTES) await this.#settlement();
+        while (this.#pendingCount >= MAX_PENDING || this.#pendingBytes >= MAX_PENDING_BYTES)
+          await this.#awaitNextSettlement();
       }
     }
   }
 
-  async #prepare(letter: StoredLetter, cursor: BacklogCursor, entry: Entry): Promise<Work | undefined> {
-    const { scan, payloads } = this.#parts;
+  async #prepare(letter: StoredLetter, cursor: BacklogCursor, entry: Entry): Promise<LetterTask | undefined> {
+    const { scan, payloads } = this.#deps;
     // The rest of a batch must be movable, and it has the same schema as this letter.
-    const stored = entry.length > 1 ? await payloads.stored(letter) : undefined;
-    const work = typeof stored === 'string' ? stored : await this.#action(letter, cursor);
+    const stored = entry.length > 1 ? await payloads.storedPayload(letter) : undefined;
+    const work = typeof stored === 'string' ? stored : await this.#prepareTask(letter, cursor);
     if (typeof work !== 'string') return work;
     scan.counts.selected -= 1;
     scan.counts.skipped += 1;
-    if (this.#problems.size < MAX_PROBLEMS && !this.#problems.has(work)) this.#problems.set(work, letter.id);
+    if (this.#firstLetterIdByProblem.size < MAX_PROBLEMS && !this.#firstLetterIdByProblem.has(work))
+      this.#firstLetterIdByProblem.set(work, letter.id);
     return undefined;
   }
 
-  async #start(letter: StoredLetter, work: Work): Promise<StartedLetter> {
-    const { scan, options } = this.#parts;
+  async #start(letter: StoredLetter, work: LetterTask): Promise<StartedLetter> {
+    const { scan, options } = this.#deps;
     if (options.ratePerSecond !== undefined) {
       const nowMs = scan.clock.elapsedMs();
-      const startMs = Math.max(this.#nextStartMs ?? nowMs, nowMs - CATCH_UP_MS);
+      const startMs = Math.max(this.#nextStartMs ?? nowMs, nowMs - RATE_LIMIT_CATCH_UP_MS);
       this.#nextStartMs = startMs + 1_000 / options.ratePerSecond;
       if (startMs > nowMs) await sleep(scan.clock, Math.ceil(startMs - nowMs), scan.signal);
     }
@@ -132,16 +134,16 @@ export class Sweep {
   async #isRetained(started: readonly StartedLetter[], ranges: AckRanges): Promise<boolean> {
     const [first] = started;
     if (first === undefined || started.some(({ outcome }) => outcome !== 'unprocessed')) return false;
-    return !ranges.isFull || typeof (await this.#parts.payloads.stored(first.letter)) === 'string';
+    return !ranges.isFull || typeof (await this.#deps.payloads.storedPayload(first.letter)) === 'string';
   }
 
   async #settle(cursor: BacklogCursor, entry: Entry, started: readonly StartedLetter[]): Promise<void> {
     const bytes = entry.reduce((sum, { payload }) => sum + (payload?.length ?? 0), 0);
     const ids = entry.map(({ id }) => id);
-    this.#pending += entry.length;
+    this.#pendingCount += entry.length;
     this.#pendingBytes += bytes;
-    await this.#remove(cursor, ids, started).catch((error: unknown) => this.#parts.scan.fail(error));
-    this.#pending -= entry.length;
+    await this.#remove(cursor, ids, started).catch((error: unknown) => this.#deps.scan.fail(error));
+    this.#pendingCount -= entry.length;
     this.#pendingBytes -= bytes;
     this.#wake?.();
   }
@@ -151,19 +153,19 @@ export class Sweep {
     ids: readonly MessageId[],
     started: readonly StartedLetter[],
   ): Promise<void> {
-    const { scan } = this.#parts;
+    const { scan } = this.#deps;
     const outcomes = await Promise.all(started.map(async ({ outcome }) => outcome));
     const unprocessed = started.filter((_, index) => outcomes[index] === 'unprocessed');
     if (scan.signal.aborted && unprocessed.length === started.length) return;
-    await Promise.all(unprocessed.map(({ letter }) => this.#move(letter)));
-    await retrying(() => subscription.acknowledge(ids), scan);
+    await Promise.all(unprocessed.map(({ letter }) => this.#moveToEndOfTopic(letter)));
+    await retryOnTransientError(() => subscription.acknowledge(ids), scan);
     for (const outcome of outcomes) if (outcome !== 'unprocessed') scan.counts[outcome] += 1;
-    scan.report();
+    scan.reportProgress();
   }
 
-  async #move(letter: StoredLetter): Promise<void> {
-    const { payloads, copies } = this.#parts;
-    const stored = await payloads.stored(letter);
+  async #moveToEndOfTopic(letter: StoredLetter): Promise<void> {
+    const { payloads, copies } = this.#deps;
+    const stored = await payloads.storedPayload(letter);
     if (typeof stored === 'string') throw new Error(`cannot move dead letter ${letter.id}: ${stored}`);
     const { message, id, failedAtMs, queue } = letter;
     const copy = copyOf(message, stored, message.properties);
@@ -175,7 +177,7 @@ export class Sweep {
     await publish();
   }
 
-  #settlement(): Promise<void> {
+  #awaitNextSettlement(): Promise<void> {
     return new Promise((resolve) => (this.#wake = resolve));
   }
 }

@@ -5,14 +5,14 @@ import { sleep } from '../../core/base/waits.js';
 import type { Clock } from '../../ports/clock.js';
 
 /** A broker crash stalls its topics for about a minute. */
-const OUTAGE_LIMIT_MS = seconds(90);
+const OUTAGE_TIMEOUT_MS = seconds(90);
 const RETRY_DELAY_MS = 100;
 
 /** Repeats a call while it fails with a transient error. @throws the last error after `limitMs` or an abort. */
-export async function retrying<T>(
+export async function retryOnTransientError<T>(
   call: () => Promise<T>,
   { clock, signal }: { readonly clock: Clock; readonly signal: AbortSignal },
-  limitMs: number = OUTAGE_LIMIT_MS,
+  limitMs: number = OUTAGE_TIMEOUT_MS,
 ): Promise<T> {
   const deadlineMs = clock.elapsedMs() + limitMs;
   for (;;) {

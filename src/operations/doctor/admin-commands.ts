@@ -3,7 +3,7 @@ import { isScalableTopic } from '../../core/message/topic-name.js';
 import { registrationPath } from '../../transports/wire/cluster/subscription-registration.js';
 
 /** Quotes `text` for a POSIX shell, if it needs that. */
-export function shellWord(text: string): string {
+export function shellQuote(text: string): string {
   return /^[\w./:=@-]+$/.test(text) ? text : `'${text.replaceAll("'", String.raw`'\''`)}'`;
 }
 
@@ -11,7 +11,7 @@ export function shellWord(text: string): string {
 export function keepTopicCommand(topic: string): string {
   const flags =
     '--disable-delete-while-inactive --max-inactive-duration 60s --delete-mode delete_when_no_subscriptions';
-  return `pulsar-admin topicPolicies set-inactive-topic-policies ${flags} ${shellWord(topic)}`;
+  return `pulsar-admin topicPolicies set-inactive-topic-policies ${flags} ${shellQuote(topic)}`;
 }
 
 /** The `pulsar-admin` command group of a topic, and the name that the group expects. */
@@ -20,10 +20,10 @@ export function adminTarget(topic: string): [group: string, name: string] {
 }
 
 export function createScalableCommand(topic: string, segments = 1): string {
-  return `pulsar-admin scalable-topics create --segments ${segments} ${shellWord(adminTarget(topic)[1])}`;
+  return `pulsar-admin scalable-topics create --segments ${segments} ${shellQuote(adminTarget(topic)[1])}`;
 }
 
 /** `pulsar-admin` 5.0.1 has no command that registers a subscription with a scalable topic. */
 export function registerCommand(topic: string, subscription: string): string {
-  return `curl --fail --location -X PUT "$PULSAR_ADMIN_URL"${shellWord(`/admin/v2/${registrationPath(topic, subscription)}`)}`;
+  return `curl --fail --location -X PUT "$PULSAR_ADMIN_URL"${shellQuote(`/admin/v2/${registrationPath(topic, subscription)}`)}`;
 }

@@ -1,14 +1,14 @@
 // Checks the PostgreSQL databases of an application, their pools, and their clocks.
 import { PulseworkError, toError } from '../../core/base/errors.js';
-import type { DatabaseFacts, StoreDatabase } from '../../ports/store-database.js';
+import type { DatabaseInspection, StoreDatabase } from '../../ports/store-database.js';
 import type { HandlerPlan } from '../../runtime/plan/handler-plan.js';
 import { databaseUses, distinctDatabases, type DatabaseUse } from '../application-databases.js';
 import type { PulseworkConfig } from '../config.js';
 import { finding, type Finding } from './finding.js';
 
-const MIN_VERSION = 13;
+const MIN_POSTGRES_VERSION = 13;
 
-const PASSED = {
+const PASSED_CHECK_MESSAGES = {
   database: 'the database is writable, and the role can use or create its tables',
   pool: 'each pool has enough connections of the right kind',
   clock: "this machine's clock agrees with the database's",
@@ -35,24 +35,28 @@ export async function databaseFindings(config: PulseworkConfig, plans: readonly 
     }
   }
   const distinct = [...new Map(found.map((each) => [each.check + each.message, each])).values()];
-  return (Object.keys(PASSED) as (keyof typeof PASSED)[]).flatMap((check) => {
+  return (Object.keys(PASSED_CHECK_MESSAGES) as (keyof typeof PASSED_CHECK_MESSAGES)[]).flatMap((check) => {
     const own = distinct.filter((each) => each.check === check);
-    return own.length > 0 ? own : [{ check, status: 'ok', message: PASSED[check] }];
+    return own.length > 0 ? own : [{ check, status: 'ok', message: PASSED_CHECK_MESSAGES[check] }];
   });
 }
 
 function* serverFindings(
   { name }: StoreDatabase,
-  facts: DatabaseFacts,
+  facts: DatabaseInspection,
   uses: readonly DatabaseUse[],
 ): Generator<Finding> {
   const { role, version, skewMs } = facts;
   const migrate = `run as an administrator: pulsework migrate --grant ${role}`;
   const problem = (status: 'warning' | 'error', message: string, fix: string): Finding =>
     finding('database', status, `store "${name}": ${message}`, fix);
-  if (version < MIN_VERSION)
-    yield problem('error', `PostgreSQL ${version} is not supported`, `upgrade to version ${MIN_VERSION} or newer`);
-  else if (version === MIN_VERSION && uses.some(holdsConnection))
+  if (version < MIN_POSTGRES_VERSION)
+    yield problem(
+      'error',
+      `PostgreSQL ${version} is not supported`,
+      `upgrade to version ${MIN_POSTGRES_VERSION} or newer`,
+    );
+  else if (version === MIN_POSTGRES_VERSION && uses.some(holdsConnection))
     yield problem(
       'warning',
       'PostgreSQL 13 cannot free the session locks of a frozen worker',
@@ -75,7 +79,7 @@ function* serverFindings(
   );
 }
 
-function* poolFindings(facts: DatabaseFacts, uses: readonly DatabaseUse[]): Generator<Finding> {
+function* poolFindings(facts: DatabaseInspection, uses: readonly DatabaseUse[]): Generator<Finding> {
   const { poolSize, maxConnections } = facts;
   const pool = `the pool of ${[...new Set(uses.map(({ feature }) => `"${feature}"`))].join(', ')}`;
   const held = uses.filter(holdsConnection).length;

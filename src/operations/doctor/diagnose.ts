@@ -27,7 +27,7 @@ import { isScalableTopic } from '../../core/message/topic-name.js';
 import { adminTarget, createScalableCommand } from './admin-commands.js';
 import { scalableTopicFindings } from './scalable-topic-findings.js';
 
-const PASSED = {
+const PASSED_CHECK_MESSAGES = {
   connection: 'the brokers are reachable',
   permissions: 'the broker denied no request',
   topics: 'every topic exists or is created on first use',
@@ -91,9 +91,9 @@ class Doctor {
   }
 
   report(): Finding[] {
-    return (Object.keys(PASSED) as (keyof typeof PASSED)[]).flatMap((check) => {
+    return (Object.keys(PASSED_CHECK_MESSAGES) as (keyof typeof PASSED_CHECK_MESSAGES)[]).flatMap((check) => {
       const found = [...this.#findings.values()].filter((each) => each.check === check);
-      return found.length > 0 ? found : [{ check, status: 'ok', message: PASSED[check] }];
+      return found.length > 0 ? found : [{ check, status: 'ok', message: PASSED_CHECK_MESSAGES[check] }];
     });
   }
 
@@ -103,7 +103,7 @@ class Doctor {
     try {
       const topics = await sourceTopics(plan, this.#transport);
       if (topics.length === 0 && (await this.#checkNamespace(`persistent://${namespace}/lookup`)))
-        this.#add(
+        this.#addFinding(
           'topics',
           'warning',
           `no topic matches the pattern of "${plan.name}"`,
@@ -111,7 +111,7 @@ class Doctor {
         );
       return topics;
     } catch (error) {
-      this.#add(
+      this.#addFinding(
         'topics',
         'error',
         toError(error).message,
@@ -134,24 +134,24 @@ class Doctor {
         if (found !== undefined) this.#findings.set(found.check + found.message, found);
     } catch (error) {
       const { message } = toError(error);
-      if (hasCode(error, 'NOT_ALLOWED')) this.#denied(use, 'access');
+      if (hasCode(error, 'NOT_ALLOWED')) this.#reportPermissionDenied(use, 'access');
       else if (hasCode(error, 'NOT_SUPPORTED'))
-        this.#add('topics', 'error', message, 'upgrade the brokers, or rename the topic');
+        this.#addFinding('topics', 'error', message, 'upgrade the brokers, or rename the topic');
       else if (hasCode(error, 'CONNECTION_LOST'))
-        this.#add(
+        this.#addFinding(
           'connection',
           'error',
           message,
           "make the broker's advertised address reachable, or set PULSAR_LISTENER_NAME",
         );
       else
-        this.#add(
+        this.#addFinding(
           'topics',
           'error',
           message,
           `check that the namespace ${namespaceOf(topic)} exists and its broker is healthy`,
         );
-      this.#skip('topics', 'schemas', 'retention');
+      this.#skipChecks('topics', 'schemas', 'retention');
     }
   }
 
@@ -160,17 +160,17 @@ class Doctor {
     if (backlog === 0) return;
     const message = `"${handler}" no longer consumes ${topic}, whose backlog is ${backlog}`;
     const fix = 'set "retryTopic" again, or add a second handler with this topic as its source, until it is empty';
-    this.#add('topics', 'warning', message, fix);
+    this.#addFinding('topics', 'warning', message, fix);
   }
 
   async checkTransactions(handler: string, isScalable: boolean): Promise<void> {
     try {
       if ((await this.#inspector.transactionCoordinators(isScalable)) > 0) return;
       const message = `"${handler}" is transactional, but the cluster has no transaction coordinators`;
-      this.#add('transactions', 'error', message, 'set transactionCoordinatorEnabled=true on the brokers');
+      this.#addFinding('transactions', 'error', message, 'set transactionCoordinatorEnabled=true on the brokers');
     } catch (error) {
       const fix = 'enable transactions on the brokers, and grant the role "consume" on the namespace pulsar/system';
-      this.#add('transactions', 'error', toError(error).message, fix);
+      this.#addFinding('transactions', 'error', toError(error).message, fix);
     }
   }
 
@@ -201,9 +201,9 @@ class Doctor {
     if (!(await this.#inspector.isNamespaceMissing(topic))) return true;
     const namespace = namespaceOf(topic);
     const fix = `correct "namespace", PULSEWORK_NAMESPACE or the topic name, or run: pulsar-admin namespaces create ${namespace}`;
-    this.#add('topics', 'error', `the namespace ${namespace} does not exist`, fix);
-    this.#skip('schemas', 'retention');
-    if (this.#inspector.hasCredentials) this.#skip('permissions');
+    this.#addFinding('topics', 'error', `the namespace ${namespace} does not exist`, fix);
+    this.#skipChecks('schemas', 'retention');
+    if (this.#inspector.hasCredentials) this.#skipChecks('permissions');
     return false;
   }
 
@@ -220,7 +220,7 @@ class Doctor {
         ));
     if (!isTerminated) return;
     const fix = 'use another topic, or delete this one and create it again';
-    this.#add('topics', 'error', `the ${role} topic ${topic} is terminated and accepts no messages`, fix);
+    this.#addFinding('topics', 'error', `the ${role} topic ${topic} is terminated and accepts no messages`, fix);
   }
 
   async #checkExistence(
@@ -229,7 +229,7 @@ class Doctor {
     policies: TopicPolicies,
   ): Promise<void> {
     if (exists === undefined) {
-      this.#add(
+      this.#addFinding(
         'topics',
         'skipped',
         'this broker cannot look up a topic without creating it',
@@ -238,7 +238,7 @@ class Doctor {
       return;
     }
     if (!exists && (await this.#transport.isTopicMissing(topic))) {
-      this.#add(
+      this.#addFinding(
         'topics',
         'error',
         `the ${role} topic ${topic} does not exist and is not created automatically`,
@@ -248,7 +248,7 @@ class Doctor {
     }
     await this.#inspector.connectToOwner(topic);
     if (!exists && role === 'source')
-      this.#add(
+      this.#addFinding(
         'topics',
         'warning',
         `the source topic ${topic} does not exist yet`,
@@ -257,7 +257,7 @@ class Doctor {
     if (policies.createsSubscriptions !== false || subscription === undefined) return;
     const create = `pulsar-admin topics create-subscription --subscription ${subscription} ${topic}`;
     if (policies.subscriptions?.includes(subscription) !== true)
-      this.#add(
+      this.#addFinding(
         'topics',
         'error',
         `${topic} has no subscription "${subscription}", and it is not created automatically`,
@@ -269,7 +269,7 @@ class Doctor {
   async #checkAccess(use: TopicUse, exists: boolean): Promise<void> {
     const { topic } = use;
     if (!exists) {
-      this.#add(
+      this.#addFinding(
         'permissions',
         'skipped',
         `cannot test ${actionsOf(use).join(' and ')} on ${topic} without creating it`,
@@ -286,24 +286,25 @@ class Doctor {
         await (await opened).close();
       } catch (error) {
         const { message } = toError(error);
-        if (/not authorized/i.test(message)) this.#denied(use, action === 'produce' ? 'produce to' : 'consume from');
+        if (/not authorized/i.test(message))
+          this.#reportPermissionDenied(use, action === 'produce' ? 'produce to' : 'consume from');
         // The broker checks the schema and termination after the permission.
         else if (!hasCode(error, 'SCHEMA_INCOMPATIBLE') && !hasCode(error, 'TOPIC_TERMINATED'))
-          this.#add('permissions', 'skipped', message, `check "pulsar-admin topics permissions ${topic}"`);
+          this.#addFinding('permissions', 'skipped', message, `check "pulsar-admin topics permissions ${topic}"`);
       }
     }
   }
 
   async #policiesOf(topic: string, exists: boolean): Promise<TopicPolicies | undefined> {
     if (topic.startsWith('non-persistent:')) {
-      this.#add(
+      this.#addFinding(
         'retention',
         'warning',
         `${topic} does not store messages`,
         'use a persistent topic if messages must not be lost',
       );
     } else if (this.#inspector.adminUrl === undefined) {
-      this.#add(
+      this.#addFinding(
         'retention',
         'skipped',
         'TTL, retention and other policies need the admin API',
@@ -311,13 +312,13 @@ class Doctor {
       );
     } else {
       try {
-        return await this.#policies.of(topic, exists);
+        return await this.#policies.policiesOf(topic, exists);
       } catch (error) {
         const isDenied = error instanceof HttpStatusError && [401, 403].includes(error.status);
         const fix = isDenied
           ? 'run doctor again as an administrator of the tenant'
           : 'check PULSAR_ADMIN_URL and that the namespace exists';
-        this.#add(
+        this.#addFinding(
           'retention',
           'skipped',
           `cannot read the policies of ${namespaceOf(topic)}: ${toError(error).message}`,
@@ -328,19 +329,19 @@ class Doctor {
     return undefined;
   }
 
-  #denied({ topic }: TopicUse, action: string): void {
+  #reportPermissionDenied({ topic }: TopicUse, action: string): void {
     // A grant replaces the role's earlier actions, so it names both.
     const [group, name] = adminTarget(topic);
     const fix = `pulsar-admin ${group} grant-permission --role <role> --actions produce,consume ${name}`;
-    this.#add('permissions', 'error', `the role may not ${action} ${topic}`, fix);
+    this.#addFinding('permissions', 'error', `the role may not ${action} ${topic}`, fix);
   }
 
-  #skip(...checks: readonly Finding['check'][]): void {
+  #skipChecks(...checks: readonly Finding['check'][]): void {
     for (const check of checks)
-      this.#add(check, 'skipped', 'some topics could not be checked', 'fix the errors and run doctor again');
+      this.#addFinding(check, 'skipped', 'some topics could not be checked', 'fix the errors and run doctor again');
   }
 
-  #add(...parts: Parameters<typeof finding>): void {
+  #addFinding(...parts: Parameters<typeof finding>): void {
     const found = finding(...parts);
     this.#findings.set(found.check + found.message, found);
   }

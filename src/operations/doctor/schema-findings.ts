@@ -1,9 +1,9 @@
 // Compares the application's codecs with the latest registered schemas. Asking the broker would register them.
 import { parseAvro, resolutionProblems } from '../../core/message/avro-schema.js';
 import type { Codec } from '../../core/message/codec.js';
-import { keyValueParts } from '../../core/message/key-value-schema.js';
+import { splitKeyValueSchema } from '../../core/message/key-value-schema.js';
 import { schemaIdentity, type SchemaInfo } from '../../core/message/schema-info.js';
-import { readProblem, remedy } from '../../runtime/plan/schema-checks.js';
+import { readProblem, schemaMismatchHint } from '../../runtime/plan/schema-checks.js';
 import { finding, type Finding } from './finding.js';
 import type { TopicPolicies } from './topic-policies.js';
 import type { TopicUse } from './topic-uses.js';
@@ -18,7 +18,8 @@ export function schemaFinding(
   const own = codec.pulsar?.schema;
   if (own && registered && schemaIdentity(own) === schemaIdentity(registered)) return undefined;
   const mismatch = registered && mismatchOf(use, codec, registered, policies);
-  if (mismatch !== undefined) return finding('schemas', mismatch.status, mismatch.message, remedy(codec, registered));
+  if (mismatch !== undefined)
+    return finding('schemas', mismatch.status, mismatch.message, schemaMismatchHint(codec, registered));
   if (own === undefined || role !== 'output' || policies.updatesSchemas !== false) return undefined;
   const message = `the schema for ${topic} is not its latest version, and producers may not register schemas`;
   return finding(
@@ -57,7 +58,7 @@ function incompatibilities(latest: SchemaInfo, next: SchemaInfo, strategy: strin
   if (strategy === 'ALWAYS_INCOMPATIBLE') return ['the topic accepts no new version'];
   if (next.type === 'key-value')
     return (['key', 'value'] as const).flatMap((part) =>
-      incompatibilities(keyValueParts(latest)[part], keyValueParts(next)[part], strategy),
+      incompatibilities(splitKeyValueSchema(latest)[part], splitKeyValueSchema(next)[part], strategy),
     );
   if (!['avro', 'json', 'protobuf'].includes(next.type)) return [];
   const [before, after] = [parseAvro(JSON.parse(latest.definition)), parseAvro(JSON.parse(next.definition))];

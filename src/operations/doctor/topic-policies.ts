@@ -1,5 +1,5 @@
 // Reads the policies that apply to a topic, or that will apply once it is created.
-import { withoutAbsent } from '../../core/base/options.js';
+import { withoutUndefined } from '../../core/base/options.js';
 import { withoutPartition } from '../../core/message/topic-name.js';
 import type { ClusterInspector } from '../../transports/wire/cluster/cluster-inspector.js';
 import { HttpStatusError, topicPath } from '../../transports/wire/network/broker-http.js';
@@ -27,7 +27,7 @@ export interface TopicPolicies {
 }
 
 /** Admin resources of an existing topic, which include inherited values. */
-const APPLIED = {
+const ADMIN_RESOURCE_BY_POLICY = {
   ttlSeconds: 'messageTTL',
   retention: 'retention',
   quotas: 'backlogQuotaMap',
@@ -61,10 +61,10 @@ export class PolicyReader {
   }
 
   /** @throws if the policies of the namespace cannot be read. */
-  async of(topic: string, exists: boolean): Promise<TopicPolicies> {
+  async policiesOf(topic: string, exists: boolean): Promise<TopicPolicies> {
     const namespace = (await this.#get(`namespaces/${namespaceOf(topic)}`)) as NamespacePolicies;
     const defaults = await this.#brokerDefaults();
-    const inherited = withoutAbsent({
+    const inherited = withoutUndefined({
       ttlSeconds: namespace.message_ttl_in_seconds,
       retention: namespace.retention_policies,
       quotas: { ...defaults.quotas, ...namespace.backlog_quota_map },
@@ -73,11 +73,11 @@ export class PolicyReader {
       createsSubscriptions: namespace.autoSubscriptionCreationOverride?.allowAutoSubscriptionCreation,
       updatesSchemas: namespace.is_allow_auto_update_schema,
     });
-    const applied = Object.entries(exists ? APPLIED : {}).map(async ([name, resource]) => {
+    const applied = Object.entries(exists ? ADMIN_RESOURCE_BY_POLICY : {}).map(async ([name, resource]) => {
       const path = `${topicPath(withoutPartition(topic))}/${resource}?applied=true`;
-      return [name, await this.#get(path).catch(unlessUnavailable)] as const;
+      return [name, await this.#get(path).catch(ignoreUnavailable)] as const;
     });
-    return { ...defaults, ...inherited, ...withoutAbsent(Object.fromEntries(await Promise.all(applied))) };
+    return { ...defaults, ...inherited, ...withoutUndefined(Object.fromEntries(await Promise.all(applied))) };
   }
 
   /** Whether the topic or one of its partitions is terminated. Undefined if the admin API does not tell. */
@@ -99,7 +99,7 @@ export class PolicyReader {
   }
 
   async #brokerDefaults(): Promise<TopicPolicies> {
-    const response = await this.#get('brokers/configuration/runtime').catch(unlessUnavailable);
+    const response = await this.#get('brokers/configuration/runtime').catch(ignoreUnavailable);
     if (response === undefined) return {};
     const settings = response as Readonly<Record<string, string>>;
     const number = (name: string): number => Number(settings[name] ?? 0);
@@ -119,14 +119,14 @@ export class PolicyReader {
   }
 
   #get(path: string): Promise<unknown> {
-    const response = this.#responses.get(path) ?? this.#inspector.admin(path);
+    const response = this.#responses.get(path) ?? this.#inspector.adminRequest(path);
     this.#responses.set(path, response);
     return response;
   }
 }
 
 /** The value is unset, topic policies are disabled, or the role may not read it. */
-function unlessUnavailable(error: unknown): undefined {
+function ignoreUnavailable(error: unknown): undefined {
   if (error instanceof HttpStatusError && error.status < 500) return undefined;
   throw error;
 }

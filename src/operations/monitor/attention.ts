@@ -3,10 +3,10 @@ import { localName } from '../../core/message/topic-name.js';
 import type { OutboxHealth, StallHealth } from '../../ports/runtime-view.js';
 import type { KnownWorker } from '../workers/worker-watch.js';
 import type { ReadResult } from './cached-read.js';
-import { countOf } from './handler-status.js';
+import { pluralizeCount } from './handler-status.js';
 import type { AttentionItem, DeadLetterCount, HandlerSummary, WorkerScope, WorkflowProblem } from './types.js';
 
-export interface AttentionFacts {
+export interface AttentionInputs {
   readonly handlers: readonly HandlerSummary[];
   readonly stalls: readonly StallHealth[];
   readonly outbox: Pick<OutboxHealth, 'reason' | 'refused'> | undefined;
@@ -22,7 +22,7 @@ export interface AttentionFacts {
   /** The reason of a handler's latest permanent failure. */
   readonly finalFailureOf: (handler: string) => string | undefined;
   /** Redacts a text that belongs to no single handler. */
-  readonly shown: (text: string) => string;
+  readonly redactText: (text: string) => string;
 }
 
 const STALL_TITLES: Readonly<Record<StallHealth['kind'], string>> = {
@@ -35,15 +35,15 @@ const STALL_TITLES: Readonly<Record<StallHealth['kind'], string>> = {
   'slow-call': 'A call is not returning',
 };
 
-export function attentionItems(facts: AttentionFacts): AttentionItem[] {
-  const { shown } = facts;
+export function attentionItems(facts: AttentionInputs): AttentionItem[] {
+  const { redactText } = facts;
   // A cause that stalls many handlers appears once.
   const shared = facts.stalls.filter(({ kind, subscription }) => kind === 'connection' || subscription === undefined);
-  const reasons = new Set(shared.map(({ reason }) => shown(reason)));
+  const reasons = new Set(shared.map(({ reason }) => redactText(reason)));
   const items = [
     ...stallItems(shared, facts),
     ...readErrorItems(facts),
-    ...facts.handlers.flatMap(handlerItem).filter(({ cause }) => !reasons.has(shown(cause))),
+    ...facts.handlers.flatMap(handlerItem).filter(({ cause }) => !reasons.has(redactText(cause))),
     ...workerItems(facts),
     ...outboxItems(facts),
     ...(facts.workflows.value ?? []).map(workflowItem),
@@ -52,18 +52,18 @@ export function attentionItems(facts: AttentionFacts): AttentionItem[] {
   return items.sort((a, b) => Number(b.level === 'error') - Number(a.level === 'error'));
 }
 
-function stallItems(stalls: readonly StallHealth[], { shown, workerScope }: AttentionFacts): AttentionItem[] {
+function stallItems(stalls: readonly StallHealth[], { redactText, workerScope }: AttentionInputs): AttentionItem[] {
   const items = Object.entries(STALL_TITLES).flatMap(([kind, title]): AttentionItem | [] => {
     const [first, ...others] = new Set(stalls.filter((stall) => stall.kind === kind).map(({ reason }) => reason));
     if (first === undefined) return [];
-    const cause = shown(first) + (others.length === 0 ? '' : ` (and ${others.length} more)`);
+    const cause = redactText(first) + (others.length === 0 ? '' : ` (and ${others.length} more)`);
     return { id: `stall ${kind}`, level: 'error', title, cause, scope: workerScope };
   });
   return items.filter((item) => items.find(({ cause }) => cause === item.cause) === item);
 }
 
-function readErrorItems(facts: AttentionFacts): AttentionItem[] {
-  const { connectionError, statusError, brokerError, deadLetters, workflows, stalls, shown } = facts;
+function readErrorItems(facts: AttentionInputs): AttentionItem[] {
+  const { connectionError, statusError, brokerError, deadLetters, workflows, stalls, redactText } = facts;
   const hasStall = stalls.some(({ kind }) => kind === 'connection');
   const isConnected = !hasStall && connectionError === undefined;
   return Object.entries({
@@ -73,7 +73,7 @@ function readErrorItems(facts: AttentionFacts): AttentionItem[] {
     'Cannot count dead letters': isConnected && brokerError === undefined ? deadLetters.error : undefined,
     'Cannot read the workflow store': workflows.error,
   }).flatMap(([title, error]) =>
-    error === undefined ? [] : { id: title, level: 'error', title, cause: shown(error), scope: 'application' },
+    error === undefined ? [] : { id: title, level: 'error', title, cause: redactText(error), scope: 'application' },
   );
 }
 
@@ -83,7 +83,7 @@ function handlerItem({ name, status: { level, label, cause = '', scope } }: Hand
   return [{ id: `handler ${name}`, level, title, cause, scope, target: { view: 'handler', handler: name } }];
 }
 
-function workerItems({ workers, connectionError }: AttentionFacts): AttentionItem[] {
+function workerItems({ workers, connectionError }: AttentionInputs): AttentionItem[] {
   // No report arrives while this process is disconnected.
   if (connectionError !== undefined) return [];
   const missing = workers.filter(({ isMissing }) => isMissing);
@@ -97,22 +97,22 @@ function workerItems({ workers, connectionError }: AttentionFacts): AttentionIte
     ...item(
       'missing workers',
       missing,
-      `${countOf(missing.length, 'worker is', 'workers are')} missing`,
+      `${pluralizeCount(missing.length, 'worker is', 'workers are')} missing`,
       'stopped reporting without a graceful shutdown.',
     ),
     ...item(
       'uncontrolled workers',
       uncontrolled,
-      `${countOf(uncontrolled.length, 'worker receives', 'workers receive')} no commands`,
+      `${pluralizeCount(uncontrolled.length, 'worker receives', 'workers receive')} no commands`,
       `cannot read the pause state: ${uncontrolled[0]?.report.controlError}`,
     ),
   ];
 }
 
-function outboxItems({ outbox, shown }: AttentionFacts): AttentionItem[] {
+function outboxItems({ outbox, redactText }: AttentionInputs): AttentionItem[] {
   if (outbox === undefined || (outbox.reason === undefined && outbox.refused === 0)) return [];
-  const rejected = `${countOf(outbox.refused, 'rejected message needs', 'rejected messages need')} manual intervention. Run "pulsework outbox list".`;
-  const cause = shown(outbox.reason ?? rejected);
+  const rejected = `${pluralizeCount(outbox.refused, 'rejected message needs', 'rejected messages need')} manual intervention. Run "pulsework outbox list".`;
+  const cause = redactText(outbox.reason ?? rejected);
   return [{ id: 'outbox', level: 'error', title: 'The outbox cannot publish', cause, scope: 'application' }];
 }
 
@@ -120,14 +120,14 @@ function workflowItem({ workflow, status, count, isCapped, reason }: WorkflowPro
   return {
     id: `workflows ${status} ${workflow}`,
     level: status === 'failed' ? 'warning' : 'error',
-    title: `${workflow}: ${isCapped ? 'at least ' : ''}${countOf(count, `${status} workflow`)}`,
+    title: `${workflow}: ${isCapped ? 'at least ' : ''}${pluralizeCount(count, `${status} workflow`)}`,
     cause: reason === undefined ? 'Open a workflow to see the cause.' : `${count > 1 ? 'For example: ' : ''}${reason}`,
     scope: 'application',
     target: { view: 'workflows', workflow, status },
   };
 }
 
-function deadLetterItem(queue: DeadLetterCount, { finalFailureOf, workerScope }: AttentionFacts): AttentionItem[] {
+function deadLetterItem(queue: DeadLetterCount, { finalFailureOf, workerScope }: AttentionInputs): AttentionItem[] {
   const { topic, subscription, handlers, count = 0 } = queue;
   if (count === 0) return [];
   const handler = handlers.length === 1 ? handlers[0] : undefined;
@@ -136,7 +136,7 @@ function deadLetterItem(queue: DeadLetterCount, { finalFailureOf, workerScope }:
     {
       id: `dead-letters ${topic} ${subscription}`,
       level: 'warning',
-      title: `${handler ?? localName(topic)}: ${countOf(count, 'dead letter')}`,
+      title: `${handler ?? localName(topic)}: ${pluralizeCount(count, 'dead letter')}`,
       cause:
         reason === undefined
           ? `Open ${localName(topic)} to see the errors.`

@@ -15,7 +15,7 @@ export function brokerProbe(transport: Transport, clock: Clock, namespace: strin
   const { inspector } = (transport as { client?: { inspector?: ClusterInspector } }).client ?? {};
   const probe = async (): Promise<true> => {
     if (inspector === undefined) return true;
-    const asking = ask(inspector, `persistent://${namespace}/lookup`);
+    const asking = pingBroker(inspector, `persistent://${namespace}/lookup`);
     const ended = asking.catch(() => undefined);
     if (await endsWithin(clock, ended, TIMEOUT_MS)) return asking;
     throw new Error(`the broker did not answer within ${TIMEOUT_MS / 1_000} s`);
@@ -23,7 +23,7 @@ export function brokerProbe(transport: Transport, clock: Clock, namespace: strin
   return new CachedRead(clock, probe, () => REFRESH_MS);
 }
 
-async function ask(inspector: ClusterInspector, topic: string): Promise<true> {
+async function pingBroker(inspector: ClusterInspector, topic: string): Promise<true> {
   await inspector.connect([topic]);
   // An open connection proves nothing, but any answer does, even a denial.
   await inspector.exists(topic).catch((error: unknown) => {

@@ -15,21 +15,21 @@ import type { ConsumerFigures, DeadLetterCount, SubscriptionFigures } from './ty
 
 /** An average over a longer time is not a current rate. */
 const MAX_RATE_WINDOW_MS = minutes(1);
-const WRONG_CLUSTER = `the admin API does not list this worker's subscription; check PULSAR_ADMIN_URL ("adminUrl")`;
+const WRONG_CLUSTER_HINT = `the admin API does not list this worker's subscription; check PULSAR_ADMIN_URL ("adminUrl")`;
 
-interface Counter {
+interface CounterSample {
   readonly value: number;
   readonly elapsedMs: number;
 }
 
-interface TopicReading {
+interface TopicStatsSample {
   readonly topic: string;
-  readonly parts: readonly PartitionStats[];
+  readonly partitionStats: readonly PartitionStats[];
   readonly elapsedMs: number;
 }
 
 /** One round of requests. Rates come from counters, because Pulsar updates its own rates only once a minute. */
-export class BrokerSurvey {
+export class BrokerStatsPoll {
   /** By handler name. */
   readonly subscriptions: Map<string, SubscriptionFigures> = new Map();
   /** By handler name. */
@@ -37,28 +37,28 @@ export class BrokerSurvey {
   /** By topic. */
   readonly publishedPerSecond: Map<string, number | undefined> = new Map();
   /** The number of topics and partitions that were read. */
-  size = 0;
-  readonly #start: StartPlan;
+  partitionCount = 0;
+  readonly #startPlan: StartPlan;
   readonly #clock: Clock;
   readonly #directory: TopicDirectory;
-  readonly #topics: Map<string, Promise<TopicReading>> = new Map();
-  readonly #counters: Map<string, Counter> = new Map();
-  readonly #previous: ReadonlyMap<string, Counter> | undefined;
+  readonly #topics: Map<string, Promise<TopicStatsSample>> = new Map();
+  readonly #counters: Map<string, CounterSample> = new Map();
+  readonly #previousCounters: ReadonlyMap<string, CounterSample> | undefined;
 
-  constructor(start: StartPlan, previous: BrokerSurvey | undefined) {
-    this.#start = start;
-    this.#clock = start.options.clock;
-    this.#directory = new TopicDirectory(start.options.transport as BrowsingTransport);
-    this.#previous = previous && previous.#counters;
+  constructor(startPlan: StartPlan, previousCounters: BrokerStatsPoll | undefined) {
+    this.#startPlan = startPlan;
+    this.#clock = startPlan.options.clock;
+    this.#directory = new TopicDirectory(startPlan.options.transport as BrowsingTransport);
+    this.#previousCounters = previousCounters && previousCounters.#counters;
   }
 
   /** Without statistics, the worker's own consumers can still report the backlog. Never rejects. */
   async run(read: ReadStats | undefined, runners: readonly SubscriptionRunner[]): Promise<void> {
-    await mapAll(this.#start.plans, async (plan) => {
+    await mapAndAwaitAll(this.#startPlan.plans, async (plan) => {
       const runner = runners.find((each) => each.plan.name === plan.name);
       try {
         const figures = await (read ? this.#fromStats(plan, read) : runner && this.#fromConsumers(runner));
-        if (runner !== undefined && figures?.isMissing === true) this.errors.set(plan.name, WRONG_CLUSTER);
+        if (runner !== undefined && figures?.isMissing === true) this.errors.set(plan.name, WRONG_CLUSTER_HINT);
         else if (figures !== undefined) this.subscriptions.set(plan.name, figures);
       } catch (error) {
         this.errors.set(plan.name, toError(error).message);
@@ -71,26 +71,29 @@ export class BrokerSurvey {
     const name = spec.subscription;
     const sources = await this.#readAll(spec, read);
     const retries = retry && (await this.#readAll(retry.spec, read));
-    const own = sources.flatMap(({ parts }) => subscriptionsOf(parts, name));
-    const delivered = sources.map(({ topic, parts, elapsedMs }) => {
-      const value = sum(subscriptionsOf(parts, name).map(({ msgOutCounter }) => msgOutCounter));
+    const own = sources.flatMap(({ partitionStats }) => subscriptionsOf(partitionStats, name));
+    const delivered = sources.map(({ topic, partitionStats, elapsedMs }) => {
+      const value = sum(subscriptionsOf(partitionStats, name).map(({ msgOutCounter }) => msgOutCounter));
       return (
-        parts[0]?.subscriptions[name]?.deliveredPerSecond ??
-        this.#rate(`${parts.length} ${topic} ${name}`, { value, elapsedMs })
+        partitionStats[0]?.subscriptions[name]?.deliveredPerSecond ??
+        this.#rate(`${partitionStats.length} ${topic} ${name}`, { value, elapsedMs })
       );
     });
     return {
       atMs: this.#clock.now(),
       backlog: own.length === 0 ? undefined : sum(own.map(({ msgBacklog }) => msgBacklog)),
       delayed: sum(own.map(({ msgDelayed }) => msgDelayed)),
-      retryBacklog: retries && sum(retries.map(({ parts }) => backlogOf(parts, retry.spec.subscription))),
+      retryBacklog:
+        retries && sum(retries.map(({ partitionStats }) => backlogOf(partitionStats, retry.spec.subscription))),
       publishedPerSecond: sumIfKnown(sources.map(({ topic }) => this.publishedPerSecond.get(topic))),
       deliveredPerSecond: sumIfKnown(delivered),
       retriedPerSecond: retries && sumIfKnown(retries.map(({ topic }) => this.publishedPerSecond.get(topic))),
       ackMarker: sumIfKnown(own.map(({ lastAckedTimestamp }) => lastAckedTimestamp)),
       // A pattern without topics has no consumers, even if a worker runs.
       consumers: sources.length === 0 ? undefined : consumersOf(own),
-      isMissing: spec.pattern === undefined && sources.some(({ parts }) => subscriptionsOf(parts, name).length === 0),
+      isMissing:
+        spec.pattern === undefined &&
+        sources.some(({ partitionStats }) => subscriptionsOf(partitionStats, name).length === 0),
       isBlocked: own.some((each) => each.blockedSubscriptionOnUnackedMsgs),
     };
   }
@@ -102,42 +105,42 @@ export class BrokerSurvey {
     const backlogs = subscriptions.map(async (subscription: Partial<BrowsingSubscription>) => {
       const extents = isPersistent ? await subscription.backlogExtents?.() : undefined;
       if (extents === undefined) return subscription.backlog?.();
-      this.size += extents.size;
+      this.partitionCount += extents.size;
       return sumIfKnown([...extents.values()].map(({ entries }) => entries));
     });
     const [backlog, retryBacklog] = await Promise.all(backlogs);
     return { atMs: this.#clock.now(), backlog, retryBacklog };
   }
 
-  async #readAll(spec: SubscriptionSpec, read: ReadStats): Promise<TopicReading[]> {
+  async #readAll(spec: SubscriptionSpec, read: ReadStats): Promise<TopicStatsSample[]> {
     const pattern = spec.pattern && topicPattern(spec.pattern, spec.subscription, undefined);
     const topics =
       typeof pattern === 'object'
         ? [...(await this.#directory.list(pattern.namespace))].filter((topic) => subscribesTo(spec, topic))
         : spec.topics;
-    return mapAll(topics, (topic) => {
+    return mapAndAwaitAll(topics, (topic) => {
       const reading = this.#topics.get(topic) ?? this.#readTopic(topic, read);
       this.#topics.set(topic, reading);
       return reading;
     });
   }
 
-  async #readTopic(topic: string, read: ReadStats): Promise<TopicReading> {
+  async #readTopic(topic: string, read: ReadStats): Promise<TopicStatsSample> {
     const parts = await read(topic);
     const elapsedMs = this.#clock.elapsedMs();
     const value = sum(parts.map(({ msgInCounter }) => msgInCounter));
-    this.size += Math.max(1, parts.length);
+    this.partitionCount += Math.max(1, parts.length);
     this.publishedPerSecond.set(
       topic,
       parts[0]?.publishedPerSecond ?? this.#rate(`${parts.length} ${topic}`, { value, elapsedMs }),
     );
-    return { topic, parts, elapsedMs };
+    return { topic, partitionStats: parts, elapsedMs };
   }
 
   /** Undefined at the first reading and after the counter restarted. Keys change when a partition is missing. */
-  #rate(key: string, now: Counter): number | undefined {
+  #rate(key: string, now: CounterSample): number | undefined {
     this.#counters.set(key, now);
-    const before = this.#previous?.get(key);
+    const before = this.#previousCounters?.get(key);
     if (before === undefined || now.value < before.value) return undefined;
     const passedMs = now.elapsedMs - before.elapsedMs;
     return passedMs > MAX_RATE_WINDOW_MS ? undefined : ((now.value - before.value) * 1_000) / passedMs;
@@ -156,14 +159,14 @@ export async function countDeadLetters(
     return subscriptionsOf(parts, subscription).length === 0 ? undefined : backlogOf(parts, subscription);
   };
   const directory = new TopicDirectory(start.options.transport as BrowsingTransport);
-  return mapAll(await findQueues(start, {}, directory), async ({ topic, subscription, plans, holds }) => {
+  return mapAndAwaitAll(await findQueues(start, {}, directory), async ({ topic, subscription, plans, holds }) => {
     const handlers = plans.filter(holds).map(({ name }) => name);
     return { topic, subscription, handlers, count: await countOf(topic, subscription) };
   });
 }
 
 /** Waits for every request even if one fails, so that those of successive rounds cannot pile up. */
-async function mapAll<T, R>(items: readonly T[], request: (item: T) => Promise<R>): Promise<R[]> {
+async function mapAndAwaitAll<T, R>(items: readonly T[], request: (item: T) => Promise<R>): Promise<R[]> {
   const requests = items.map(request);
   await Promise.allSettled(requests);
   return Promise.all(requests);

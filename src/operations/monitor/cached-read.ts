@@ -4,8 +4,8 @@ import { toError } from '../../core/base/errors.js';
 import { seconds } from '../../core/base/options.js';
 import type { Clock } from '../../ports/clock.js';
 
-const WAIT_MS = 500;
-const OVERDUE_MS = seconds(10);
+const MAX_WAIT_MS = 500;
+const READ_TIMEOUT_MS = seconds(10);
 
 /** Has neither field while a first answer is outstanding. */
 export interface ReadResult<T> {
@@ -19,7 +19,7 @@ export class CachedRead<T> {
   readonly #maxAgeMs: (value: T | undefined) => number;
   #result: ReadResult<T> = {};
   #expiresMs = -Infinity;
-  #pending: { readonly startedMs: number; readonly waited: Promise<unknown> } | undefined;
+  #pendingRead: { readonly startedMs: number; readonly waited: Promise<unknown> } | undefined;
 
   constructor(clock: Clock, read: () => Promise<T>, maxAgeMs: (value: T | undefined) => number) {
     this.#clock = clock;
@@ -30,13 +30,13 @@ export class CachedRead<T> {
   /** Never rejects. Returns the previous result while a read is slow, and an error once it is overdue. */
   async get(): Promise<ReadResult<T>> {
     const nowMs = this.#clock.elapsedMs();
-    if (this.#pending === undefined && nowMs >= this.#expiresMs) {
-      if (nowMs - this.#expiresMs > OVERDUE_MS) this.#result = {};
-      this.#pending = { startedMs: nowMs, waited: endsWithin(this.#clock, this.#refresh(), WAIT_MS) };
+    if (this.#pendingRead === undefined && nowMs >= this.#expiresMs) {
+      if (nowMs - this.#expiresMs > READ_TIMEOUT_MS) this.#result = {};
+      this.#pendingRead = { startedMs: nowMs, waited: endsWithin(this.#clock, this.#refresh(), MAX_WAIT_MS) };
     }
-    await this.#pending?.waited;
-    const isOverdue = this.#pending !== undefined && nowMs - this.#pending.startedMs >= OVERDUE_MS;
-    return isOverdue ? { error: this.#result.error ?? `no answer within ${OVERDUE_MS / 1_000} s` } : this.#result;
+    await this.#pendingRead?.waited;
+    const isOverdue = this.#pendingRead !== undefined && nowMs - this.#pendingRead.startedMs >= READ_TIMEOUT_MS;
+    return isOverdue ? { error: this.#result.error ?? `no answer within ${READ_TIMEOUT_MS / 1_000} s` } : this.#result;
   }
 
   async #refresh(): Promise<void> {
@@ -45,6 +45,6 @@ export class CachedRead<T> {
       (error: unknown) => ({ error: toError(error).message }),
     );
     this.#expiresMs = this.#clock.elapsedMs() + this.#maxAgeMs(this.#result.value);
-    this.#pending = undefined;
+    this.#pendingRead = undefined;
   }
 }

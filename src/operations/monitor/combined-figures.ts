@@ -17,9 +17,9 @@ export function combinedFigures(reports: readonly HandlerReport[]): WorkerFigure
     health: combinedHealth(reports.map(({ health }) => health)),
     waitingRetries: sumOf(reports, ({ waitingRetries }) => waitingRetries.total),
     blockedKeys: sumOf(reports, ({ blockedKeys }) => blockedKeys.total),
-    totals: addedCounts(reports.map(({ totals }) => totals)),
-    lastMinute: addedCounts(reports.map(({ lastMinute }) => lastMinute)),
-    perSecond: addedCounts(reports.map(({ perSecond }) => perSecond)),
+    totals: sumCounts(reports.map(({ totals }) => totals)),
+    lastMinute: sumCounts(reports.map(({ lastMinute }) => lastMinute)),
+    perSecond: sumCounts(reports.map(({ perSecond }) => perSecond)),
     latency: LatencyHistogram.combine(reports.map(({ latency }) => latency)).summary(),
   };
 }
@@ -62,7 +62,7 @@ function combinedHealth(all: readonly ReportedHealth[]): ReportedHealth {
   };
 }
 
-export function addedCounts(all: readonly OutcomeCounts[]): OutcomeCounts {
+export function sumCounts(all: readonly OutcomeCounts[]): OutcomeCounts {
   const total = { ...NO_OUTCOMES };
   for (const name of Object.keys(total) as CountedOutcome[]) total[name] = sumOf(all, (counts) => counts[name]);
   return total;

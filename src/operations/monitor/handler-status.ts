@@ -6,15 +6,15 @@ import type { SharedPause } from '../../runtime/status/pause-state.js';
 import type { HandlerSource } from './combined-figures.js';
 import type { HandlerStatus, SubscriptionFigures, SubscriptionPoint, WorkerFigures, WorkerScope } from './types.js';
 
-const FAILING_SHARE = 0.1;
+const FAILING_RATIO_THRESHOLD = 0.1;
 /** Deferrals also pass through a retry topic, so only a large share indicates failures. */
-const RETRIED_SHARE = 0.9;
+const FAILING_RETRY_RATIO = 0.9;
 const TREND_WINDOW_MS = seconds(30);
 const UNACKED_WINDOW_MS = seconds(20);
-const MIN_GROWTH = 100;
+const MIN_BACKLOG_GROWTH = 100;
 const LONG_RUN_MS = minutes(5);
 
-export interface StatusFacts {
+export interface StatusInputs {
   readonly sources: readonly HandlerSource[];
   /** The combined figures of `sources`. */
   readonly worker: WorkerFigures | undefined;
@@ -27,18 +27,18 @@ export interface StatusFacts {
 }
 
 type Condition = Omit<HandlerStatus, 'scope'> | undefined;
-type Figures = Pick<WorkerFigures, 'health' | 'lastMinute' | 'perSecond'>;
+type HandlerMetrics = Pick<WorkerFigures, 'health' | 'lastMinute' | 'perSecond'>;
 
-interface Failures {
+interface FailureCounts {
   readonly lastFailure: string | undefined;
   /** The failure of one blocked key. */
   readonly blockedBy: string | undefined;
 }
 
-export function handlerStatus(facts: StatusFacts): HandlerStatus {
+export function handlerStatus(facts: StatusInputs): HandlerStatus {
   const { worker, subscription, workerScope: scope, knowsAllWorkers } = facts;
   const reported = workersCondition(facts);
-  const shared = subscription && sharedCondition(subscription, facts);
+  const shared = subscription && subscriptionCondition(subscription, facts);
   if (reported !== undefined && (reported.level === 'error' || shared?.level !== 'error'))
     return { ...reported, scope };
   if (shared !== undefined) return { ...shared, scope: 'subscription' };
@@ -56,10 +56,10 @@ export function byUrgency(a: { readonly status: HandlerStatus }, b: { readonly s
   return rank(a.status) - rank(b.status);
 }
 
-function workersCondition({ sources, worker, pause }: StatusFacts): Condition {
-  const conditionOf = (figures: Figures, reports: readonly HandlerSource[]): Condition => {
+function workersCondition({ sources, worker, pause }: StatusInputs): Condition {
+  const conditionOf = (figures: HandlerMetrics, reports: readonly HandlerSource[]): Condition => {
     const failures = failuresOf(reports);
-    return stopped(figures, failures) ?? failingCondition(figures, failures);
+    return stoppedCondition(figures, failures) ?? failingCondition(figures, failures);
   };
   const combined = worker && conditionOf(worker, sources);
   if (pause !== undefined && combined?.level !== 'error') return pausedCondition(pause, sources);
@@ -72,7 +72,7 @@ function workersCondition({ sources, worker, pause }: StatusFacts): Condition {
   return { ...condition, cause: `${share}: ${condition.cause}` };
 }
 
-function failuresOf(sources: readonly HandlerSource[]): Failures {
+function failuresOf(sources: readonly HandlerSource[]): FailureCounts {
   const latest = sources.flatMap(({ recentFailures }) => recentFailures[0] ?? []).sort((a, b) => b.atMs - a.atMs);
   const blocked = sources.find(({ blockedKeys }) => blockedKeys.rows.length > 0);
   return { lastFailure: latest[0]?.reason, blockedBy: blocked?.blockedKeys.rows[0]?.reason };
@@ -80,12 +80,12 @@ function failuresOf(sources: readonly HandlerSource[]): Failures {
 
 function pausedCondition({ reason }: SharedPause, sources: readonly HandlerSource[]): Condition {
   const active = sources.filter(({ health }) => !health.pausedBy.includes('operator')).length;
-  const doubt = active === 0 ? '' : ` ${countOf(active, 'worker has', 'workers have')} not confirmed the pause.`;
+  const doubt = active === 0 ? '' : ` ${pluralizeCount(active, 'worker has', 'workers have')} not confirmed the pause.`;
   const cause = `An operator paused the handler.${doubt}${reason ? ` Reason: ${reason}` : ''}`;
   return { level: 'warning', label: 'Paused', cause };
 }
 
-function stopped({ health }: Figures, { lastFailure, blockedBy }: Failures): Condition {
+function stoppedCondition({ health }: HandlerMetrics, { lastFailure, blockedBy }: FailureCounts): Condition {
   const { state, reason, pausedBy, dependenciesDown, blocked, fullKey } = health;
   if (state === 'draining') return { level: 'warning', label: 'Draining', cause: 'The worker is shutting down.' };
   if (dependenciesDown.length > 0) {
@@ -111,18 +111,21 @@ function stopped({ health }: Figures, { lastFailure, blockedBy }: Failures): Con
 }
 
 function blockedText({ blocked, pausedBy }: WorkerFigures['health'], hasKeys: boolean): string {
-  const sentences = [`${countOf(blocked, 'message needs', 'messages need')} manual intervention.`];
+  const sentences = [`${pluralizeCount(blocked, 'message needs', 'messages need')} manual intervention.`];
   if (!hasKeys) sentences.push('Fix the cause, then restart the worker.');
   if (pausedBy.length > 0) sentences.push(`The whole handler is paused (${pausedBy.join(', ')}).`);
   return sentences.join(' ');
 }
 
-function failingCondition({ health, lastMinute, perSecond }: Figures, { lastFailure }: Failures): Condition {
+function failingCondition(
+  { health, lastMinute, perSecond }: HandlerMetrics,
+  { lastFailure }: FailureCounts,
+): Condition {
   const [failures, runs] = failuresAndRuns(lastMinute);
   const [failureRate, runRate] = failuresAndRuns(perSecond);
   // The rates show a new failure before it makes up a tenth of the minute.
-  if (failures > 0 && (failures >= FAILING_SHARE * runs || failureRate > FAILING_SHARE * runRate)) {
-    const cause = `${failures.toLocaleString('en-US')} of ${countOf(runs, 'run')} failed in the last minute.`;
+  if (failures > 0 && (failures >= FAILING_RATIO_THRESHOLD * runs || failureRate > FAILING_RATIO_THRESHOLD * runRate)) {
+    const cause = `${failures.toLocaleString('en-US')} of ${pluralizeCount(runs, 'run')} failed in the last minute.`;
     return { level: 'warning', label: 'Failing', cause: withError(cause, lastFailure) };
   }
   const { oldestRunMs = 0 } = health;
@@ -135,24 +138,29 @@ function failuresAndRuns({ retried, failed, succeeded, skipped, deferred }: Outc
   return [retried + failed, retried + failed + succeeded + skipped + deferred];
 }
 
-function sharedCondition(subscription: SubscriptionFigures, { worker, history }: StatusFacts): Condition {
+function subscriptionCondition(subscription: SubscriptionFigures, { worker, history }: StatusInputs): Condition {
   const { isMissing, isBlocked, consumers, delayed = 0 } = subscription;
   if (isBlocked === true || consumers?.some((each) => each.isBlocked) === true) {
     const cause = 'The broker withholds messages, because too many are unacknowledged.';
     return { level: 'error', label: 'Unacked limit', cause };
   }
   // A worker reports its own stalls, with their causes.
-  if (worker !== undefined) return fallingBehind(history);
+  if (worker !== undefined) return fallingBehindCondition(history);
   if (isMissing === true) {
     const cause = 'The subscription does not exist. Start a worker, or check the namespace and PULSAR_ADMIN_URL.';
     return { level: 'error', label: 'Not subscribed', cause };
   }
   if (consumers?.length !== 0)
-    return noProgress(history, delayed) ?? noAcks(history) ?? allRetried(history) ?? fallingBehind(history);
+    return (
+      noProgressCondition(history, delayed) ??
+      unacknowledgedCondition(history) ??
+      allRetriedCondition(history) ??
+      fallingBehindCondition(history)
+    );
   return { level: 'error', label: 'No consumers', cause: 'No worker is connected to the subscription.' };
 }
 
-function noProgress(history: readonly SubscriptionPoint[], delayed: number): Condition {
+function noProgressCondition(history: readonly SubscriptionPoint[], delayed: number): Condition {
   const { atMs: endMs = 0, backlog: last = 0 } = history.at(-1) ?? {};
   const from = history.findLastIndex(({ atMs }) => endMs - atMs >= TREND_WINDOW_MS);
   const isStuck = ({ backlog = 0, deliveredPerSecond }: SubscriptionPoint): boolean =>
@@ -164,7 +172,7 @@ function noProgress(history: readonly SubscriptionPoint[], delayed: number): Con
 }
 
 /** Deliveries must recur, so that one long run does not count. */
-function noAcks(history: readonly SubscriptionPoint[]): Condition {
+function unacknowledgedCondition(history: readonly SubscriptionPoint[]): Condition {
   const { atMs: endMs = 0, ackMarker, backlog = 0 } = history.at(-1) ?? {};
   const from = history.findLastIndex(
     (point) => point.ackMarker !== ackMarker || point.deliveredPerSecond === undefined,
@@ -176,28 +184,28 @@ function noAcks(history: readonly SubscriptionPoint[]): Condition {
   return { level: 'warning', label: 'Failing', cause };
 }
 
-/** A failed message that moves to the retry topic is acknowledged, so `noAcks` misses it. */
-function allRetried(history: readonly SubscriptionPoint[]): Condition {
+/** A failed message that moves to the retry topic is acknowledged, so `unacknowledgedCondition` misses it. */
+function allRetriedCondition(history: readonly SubscriptionPoint[]): Condition {
   const endMs = history.at(-1)?.atMs ?? 0;
   const from = history.findLastIndex(({ atMs }) => endMs - atMs >= UNACKED_WINDOW_MS);
   const total = (rate: 'deliveredPerSecond' | 'retriedPerSecond'): number =>
     history.slice(from + 1).reduce((sum, point) => sum + (point[rate] ?? 0), 0);
   const delivered = total('deliveredPerSecond');
-  if (from < 0 || delivered === 0 || total('retriedPerSecond') < RETRIED_SHARE * delivered) return undefined;
+  if (from < 0 || delivered === 0 || total('retriedPerSecond') < FAILING_RETRY_RATIO * delivered) return undefined;
   const cause = "The retry topic receives about as many messages as the broker delivers; check the workers' logs.";
   return { level: 'warning', label: 'Failing', cause };
 }
 
 /** Both halves of the window must show growth, so that a single burst does not count. */
-function fallingBehind(history: readonly SubscriptionPoint[]): Condition {
+function fallingBehindCondition(history: readonly SubscriptionPoint[]): Condition {
   const endMs = history.at(-1)?.atMs ?? 0;
   const [first, middle, last] = [1, 0.5, 0].map(
     (share) =>
       history.findLast(({ atMs }) => endMs - atMs >= share * TREND_WINDOW_MS && endMs - atMs <= minutes(2))?.backlog,
   );
   if (first === undefined || middle === undefined || last === undefined) return undefined;
-  if (Math.min(middle - first, last - middle) < MIN_GROWTH / 2) return undefined;
-  const cause = `Messages arrive faster than they are acknowledged. The backlog has grown to ${countOf(last, 'entry', 'entries')}.`;
+  if (Math.min(middle - first, last - middle) < MIN_BACKLOG_GROWTH / 2) return undefined;
+  const cause = `Messages arrive faster than they are acknowledged. The backlog has grown to ${pluralizeCount(last, 'entry', 'entries')}.`;
   return { level: 'warning', label: 'Falling behind', cause };
 }
 
@@ -205,6 +213,6 @@ function withError(text: string, error: string | undefined): string {
   return error === undefined ? text : `${text} Error: ${error}`;
 }
 
-export function countOf(count: number, one: string, many = `${one}s`): string {
+export function pluralizeCount(count: number, one: string, many = `${one}s`): string {
   return `${count.toLocaleString('en-US')} ${count === 1 ? one : many}`;
 }

@@ -5,12 +5,12 @@ import { explainHandler } from '../../runtime/explain/explanation.js';
 import { topologyOf } from '../../runtime/explain/topology.js';
 import type { HandlerPlan } from '../../runtime/plan/handler-plan.js';
 import type { StartPlan } from '../../runtime/plan/start-checks.js';
-import { HISTORY_MS, SAMPLE_MS } from '../../runtime/status/handler-activity.js';
+import { HISTORY_MS, SAMPLE_INTERVAL_MS } from '../../runtime/status/handler-activity.js';
 import { redactedText } from '../../runtime/status/shown-text.js';
 import type { SubscriptionRunner } from '../../runtime/subscription-runner.js';
 import { EVENT_SUBSCRIPTION, eventTopicName } from '../../workflow/events/event-message.js';
 import { attentionItems } from './attention.js';
-import { BrokerSurvey, countDeadLetters, sumIfKnown } from './broker-survey.js';
+import { BrokerStatsPoll, countDeadLetters, sumIfKnown } from './broker-survey.js';
 import { CachedRead, type ReadResult } from './cached-read.js';
 import { combinedFigures, combinedLists } from './combined-figures.js';
 import { byUrgency, handlerStatus } from './handler-status.js';
@@ -49,7 +49,7 @@ export interface MonitorOptions {
 }
 
 interface Readings {
-  readonly survey: ReadResult<BrokerSurvey>;
+  readonly survey: ReadResult<BrokerStatsPoll>;
   readonly deadLetters: ReadResult<readonly DeadLetterCount[] | undefined>;
   readonly snapshot: WorkerSnapshot;
   readonly connectionError: string | undefined;
@@ -58,38 +58,38 @@ interface Readings {
 export class Monitor {
   readonly #options: MonitorOptions;
   readonly #clock: Clock;
-  readonly #coverage: Coverage;
-  readonly #survey: CachedRead<BrokerSurvey>;
+  readonly #availableData: Coverage;
+  readonly #brokerStats: CachedRead<BrokerStatsPoll>;
   readonly #deadLetters: CachedRead<readonly DeadLetterCount[] | undefined>;
   readonly #workflows: CachedRead<readonly WorkflowProblem[]>;
   readonly #histories: Map<string, readonly SubscriptionPoint[]> = new Map();
-  readonly #closing: AbortController = new AbortController();
-  #lastSurvey: BrokerSurvey | undefined;
+  readonly #closeController: AbortController = new AbortController();
+  #lastBrokerStats: BrokerStatsPoll | undefined;
 
   /** Create it before the first delivery. */
   constructor(options: MonitorOptions) {
     const { clock, transport } = options.application().options;
-    const reader = statsReader(transport, this.#closing.signal);
+    const reader = statsReader(transport, this.#closeController.signal);
     const read = typeof reader === 'function' ? reader : undefined;
     const brokerStats = typeof reader === 'function' ? 'available' : reader;
     this.#options = options;
     this.#clock = clock;
-    this.#coverage = {
+    this.#availableData = {
       hasWorker: (options.worker ?? options.allWorkers) !== undefined,
       workerScope: options.allWorkers === undefined ? 'worker' : 'workers',
       brokerStats,
     };
-    this.#survey = new CachedRead(
+    this.#brokerStats = new CachedRead(
       clock,
-      () => this.#surveyBroker(read),
-      (survey) => refreshMs(survey?.size),
+      () => this.#pollBrokerStats(read),
+      (survey) => refreshMs(survey?.partitionCount),
     );
     this.#deadLetters = new CachedRead(
       clock,
       () => this.#countDeadLetters(read),
       (queues) => refreshMs(queues?.length),
     );
-    this.#workflows = new CachedRead(clock, options.workflowProblems, () => SAMPLE_MS);
+    this.#workflows = new CachedRead(clock, options.workflowProblems, () => SAMPLE_INTERVAL_MS);
     options.worker?.activity();
   }
 
@@ -105,14 +105,14 @@ export class Monitor {
     const attention = attentionItems({
       ...snapshot,
       ...{ handlers, deadLetters, workflows, connectionError, finalFailureOf },
-      workerScope: this.#coverage.workerScope,
+      workerScope: this.#availableData.workerScope,
       statusError: snapshot.error,
       brokerError: survey.error ?? survey.value?.errors.values().next().value,
-      shown: (text) => redactedText(text, plans),
+      redactText: (text) => redactedText(text, plans),
     });
     const isAwaited = (result: ReadResult<unknown>): boolean => !('value' in result || 'error' in result);
     return {
-      ...this.#coverage,
+      ...this.#availableData,
       attention,
       isLoading: snapshot.state === 'loading' || [survey, deadLetters, workflows].some(isAwaited),
       handlers,
@@ -129,7 +129,7 @@ export class Monitor {
     const { survey, snapshot, connectionError } = readings;
     const brokerError = connectionError ?? survey.error ?? survey.value?.errors.get(name) ?? snapshot.error;
     return {
-      ...this.#coverage,
+      ...this.#availableData,
       ...this.#summary(plan, readings),
       ...combinedLists(snapshot.sourcesOf(plan)),
       atMs: this.#clock.now(),
@@ -142,17 +142,17 @@ export class Monitor {
 
   async workers(): Promise<WorkerList> {
     const [{ state, error, workers }, probe] = await Promise.all([this.#snapshot(), this.#options.probe?.get()]);
-    const { workerScope } = this.#coverage;
+    const { workerScope } = this.#availableData;
     return { workerScope, isLoading: state === 'loading', error: probe?.error ?? error, workers: workerRows(workers) };
   }
 
   close(): void {
-    this.#closing.abort();
+    this.#closeController.abort();
   }
 
   async #read(): Promise<Readings> {
     const [survey, deadLetters, probe, allWorkers] = await Promise.all([
-      this.#survey.get(),
+      this.#brokerStats.get(),
       this.#deadLetters.get(),
       this.#options.probe?.get(),
       this.#options.allWorkers?.snapshot(),
@@ -167,7 +167,7 @@ export class Monitor {
 
   #summary(plan: HandlerPlan, { survey, deadLetters, snapshot, connectionError }: Readings): HandlerSummary {
     const { name } = plan;
-    const { workerScope } = this.#coverage;
+    const { workerScope } = this.#availableData;
     const sources = snapshot.sourcesOf(plan);
     const subscription = survey.value?.subscriptions.get(name);
     const figures = { worker: combinedFigures(sources), pause: snapshot.pauseOf(plan), subscription };
@@ -185,8 +185,8 @@ export class Monitor {
     };
   }
 
-  async #surveyBroker(read: ReadStats | undefined): Promise<BrokerSurvey> {
-    const survey = new BrokerSurvey(this.#options.application(), this.#lastSurvey);
+  async #pollBrokerStats(read: ReadStats | undefined): Promise<BrokerStatsPoll> {
+    const survey = new BrokerStatsPoll(this.#options.application(), this.#lastBrokerStats);
     await survey.run(read, this.#options.runners());
     for (const [name, figures] of survey.subscriptions) {
       const { atMs, backlog, publishedPerSecond, deliveredPerSecond, retriedPerSecond, ackMarker } = figures;
@@ -194,7 +194,7 @@ export class Monitor {
       const recent = (this.#histories.get(name) ?? []).filter((point) => atMs - point.atMs < HISTORY_MS);
       this.#histories.set(name, [...recent, latest]);
     }
-    this.#lastSurvey = survey;
+    this.#lastBrokerStats = survey;
     return survey;
   }
 

@@ -53,7 +53,7 @@ interface LocalSubscription {
 }
 
 const CONCURRENT_REQUESTS = 8;
-const QUERY = 'subscriptionBacklogSize=false&excludePublishers=true';
+const STATS_QUERY_STRING = 'subscriptionBacklogSize=false&excludePublishers=true';
 
 /** Returns the reader, or the reason why there is none. */
 export function statsReader(
@@ -71,7 +71,7 @@ function adminReader(inspector: ClusterInspector, signal: AbortSignal): ReadStat
   const limit = new ConcurrencyLimit(CONCURRENT_REQUESTS);
   const get = (topic: string, resource: string): Promise<unknown> =>
     limit
-      .run(() => inspector.admin(`${topicPath(topic)}/${resource}?${QUERY}`, signal))
+      .run(() => inspector.adminRequest(`${topicPath(topic)}/${resource}?${STATS_QUERY_STRING}`, signal))
       .catch((error: unknown) => {
         const status = error instanceof HttpStatusError ? error.status : undefined;
         if (status === 404) return undefined;

@@ -2,7 +2,7 @@
 import type { HandlerReport } from '../../runtime/status/report-types.js';
 import { identityKey } from '../../runtime/status/status-messages.js';
 import type { KnownWorker } from '../workers/worker-watch.js';
-import { addedCounts, type HandlerSource } from './combined-figures.js';
+import { sumCounts, type HandlerSource } from './combined-figures.js';
 import type { WorkerRow } from './types.js';
 
 /** By `identityKey`. The figures of a missing worker are outdated, so they are left out. */
@@ -32,7 +32,7 @@ function workerRow({ report, reportedMs, isMissing }: KnownWorker): WorkerRow {
     state: isMissing ? 'missing' : report.state,
     problem: stalls[0]?.reason ?? commandProblem ?? degradedReason(handlers) ?? outbox?.reason,
     handlers: handlers.length,
-    perSecond: isMissing ? undefined : addedCounts(handlers.map(({ perSecond }) => perSecond)),
+    perSecond: isMissing ? undefined : sumCounts(handlers.map(({ perSecond }) => perSecond)),
   };
 }
 

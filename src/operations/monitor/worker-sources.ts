@@ -6,7 +6,7 @@ import type { Timer } from '../../ports/clock.js';
 import type { OutboxHealth, StallHealth } from '../../ports/runtime-view.js';
 import type { HandlerPlan } from '../../runtime/plan/handler-plan.js';
 import type { RuntimeInternals } from '../../runtime/runtime.js';
-import { HISTORY_MS, SAMPLE_MS, type ActivityPoint } from '../../runtime/status/handler-activity.js';
+import { HISTORY_MS, SAMPLE_INTERVAL_MS, type ActivityPoint } from '../../runtime/status/handler-activity.js';
 import { identityOf } from '../../runtime/status/observed-runner.js';
 import type { SharedPause } from '../../runtime/status/pause-state.js';
 import { identityKey } from '../../runtime/status/status-messages.js';
@@ -16,7 +16,7 @@ import { sourcesByHandler } from './worker-rows.js';
 
 const FIRST_RESULT_WAIT_MS = 500;
 /** Every worker may have a dashboard. Only those in use read the reports of all the others. */
-const IDLE_MS = minutes(5);
+const IDLE_TIMEOUT_MS = minutes(5);
 
 export type LocalWorker = Pick<RuntimeInternals, 'runtime' | 'activity' | 'statusReporter'>;
 
@@ -50,25 +50,25 @@ export function localSnapshot(worker: LocalWorker | undefined): WorkerSnapshot {
 export class AllWorkers {
   readonly #channel: StatusChannel;
   readonly #plans: () => readonly HandlerPlan[];
-  readonly #local: LocalWorker | undefined;
-  readonly #points: Map<string, readonly ActivityPoint[]> = new Map();
+  readonly #localWorker: LocalWorker | undefined;
+  readonly #activityPoints: Map<string, readonly ActivityPoint[]> = new Map();
   #watch: WorkerWatch | undefined;
   #timer: Timer | undefined;
-  #usedMs = 0;
+  #lastUsedMs = 0;
   #isClosed = false;
 
-  constructor(channel: StatusChannel, plans: () => readonly HandlerPlan[], local: LocalWorker | undefined) {
+  constructor(channel: StatusChannel, plans: () => readonly HandlerPlan[], localWorker: LocalWorker | undefined) {
     this.#channel = channel;
     this.#plans = plans;
-    this.#local = local;
+    this.#localWorker = localWorker;
   }
 
   /** Starts to read the reports, unless it does so already. */
   watch(): WorkerWatch {
     const { clock } = this.#channel;
     if (this.#isClosed) throw new Error('the dashboard is shutting down');
-    this.#usedMs = clock.elapsedMs();
-    this.#timer ??= clock.setTimer(SAMPLE_MS, () => this.#sample());
+    this.#lastUsedMs = clock.elapsedMs();
+    this.#timer ??= clock.setTimer(SAMPLE_INTERVAL_MS, () => this.#sample());
     return (this.#watch ??= new WorkerWatch(this.#channel));
   }
 
@@ -86,7 +86,7 @@ export class AllWorkers {
       outbox: reports.find(({ outbox }) => outbox?.reason !== undefined || Boolean(outbox?.refused))?.outbox,
       sourcesOf: (plan) => sources.get(identityKey(identityOf(plan))) ?? [],
       pauseOf: (plan) => (watch.isLive ? watch.pauses.of(identityOf(plan)) : undefined),
-      pointsOf: ({ name }) => this.#points.get(name) ?? [],
+      pointsOf: ({ name }) => this.#activityPoints.get(name) ?? [],
     };
   }
 
@@ -98,7 +98,7 @@ export class AllWorkers {
   /** Leaves out the workers of other applications. This process is read directly, which also works in an outage. */
   #workers(watch: WorkerWatch): KnownWorker[] {
     const handlers = new Set(this.#plans().map((plan) => identityKey(identityOf(plan))));
-    const own = this.#local?.statusReporter()?.report(SHOWN_ROWS);
+    const own = this.#localWorker?.statusReporter()?.report(SHOWN_ROWS);
     const isRelated = ({ report }: KnownWorker): boolean =>
       report.handlers.length === 0 || report.handlers.some((each) => handlers.has(identityKey(each)));
     // While the history is read, every worker would seem to be missing.
@@ -110,14 +110,18 @@ export class AllWorkers {
 
   #sample(): void {
     const { clock } = this.#channel;
-    if (this.#watch === undefined || clock.elapsedMs() - this.#usedMs > IDLE_MS) return this.#stopWatching();
-    this.#timer = clock.setTimer(SAMPLE_MS, () => this.#sample());
+    if (this.#watch === undefined || clock.elapsedMs() - this.#lastUsedMs > IDLE_TIMEOUT_MS)
+      return this.#stopWatching();
+    this.#timer = clock.setTimer(SAMPLE_INTERVAL_MS, () => this.#sample());
     const [atMs, sources] = [clock.now(), sourcesByHandler(this.#workers(this.#watch))];
     for (const plan of this.#plans()) {
       const figures = combinedFigures(sources.get(identityKey(identityOf(plan))) ?? []);
       if (figures === undefined) continue;
-      const recent = (this.#points.get(plan.name) ?? []).filter((point) => atMs - point.atMs < HISTORY_MS);
-      this.#points.set(plan.name, [...recent, { atMs, perSecond: figures.perSecond, latency: figures.latency }]);
+      const recent = (this.#activityPoints.get(plan.name) ?? []).filter((point) => atMs - point.atMs < HISTORY_MS);
+      this.#activityPoints.set(plan.name, [
+        ...recent,
+        { atMs, perSecond: figures.perSecond, latency: figures.latency },
+      ]);
     }
   }
 

@@ -6,7 +6,7 @@ import {
   createScalableCommand,
   keepTopicCommand,
   registerCommand,
-  shellWord,
+  shellQuote,
 } from '../doctor/admin-commands.js';
 import { neededResources, type ProvisionOptions } from './resources.js';
 import { isScalableTopic } from '../../core/message/topic-name.js';
@@ -35,19 +35,19 @@ export async function provisionCommands(
       );
       continue;
     }
-    const name = shellWord(topic);
+    const name = shellQuote(topic);
     const create = partitions === undefined ? 'create' : `create-partitioned-topic --partitions ${partitions}`;
     lines.push(`pulsar-admin topics ${create} ${name}`);
     if (topic.startsWith('persistent:')) lines.push(keepTopicCommand(topic));
     for (const [subscription, { position, isReplicated }] of subscriptions) {
-      const flags = `--subscription ${shellWord(subscription)} --messageId ${position}${isReplicated ? ' --replicated' : ''}`;
+      const flags = `--subscription ${shellQuote(subscription)} --messageId ${position}${isReplicated ? ' --replicated' : ''}`;
       lines.push(`pulsar-admin topics create-subscription ${flags} ${name}`);
     }
   }
   const grant = (scope: string, name: string, actions: Iterable<string>): void => {
-    const flags = `--role ${options.role === undefined ? '<role>' : shellWord(options.role)} --actions ${[...actions].join(',')}`;
+    const flags = `--role ${options.role === undefined ? '<role>' : shellQuote(options.role)} --actions ${[...actions].join(',')}`;
     lines.push(
-      `${options.role === undefined ? '# ' : ''}pulsar-admin ${scope} grant-permission ${flags} ${shellWord(name)}`,
+      `${options.role === undefined ? '# ' : ''}pulsar-admin ${scope} grant-permission ${flags} ${shellQuote(name)}`,
     );
   };
   lines.push("# A grant replaces the role's earlier actions on the same topic or namespace.");

@@ -22,19 +22,19 @@ export interface ProvisionStep {
   readonly status: 'created' | 'exists' | 'skipped';
 }
 
-const POSITIONS = {
+const INITIAL_POSITION_JSON = {
   earliest: '{"ledgerId":-1,"entryId":-1,"partitionIndex":-1}',
   // Java's Long.MAX_VALUE, which a JavaScript number cannot hold.
   latest: '{"ledgerId":9223372036854775807,"entryId":9223372036854775807,"partitionIndex":-1}',
 } as const;
-const KEEP_POLICY = JSON.stringify({
+const NO_INACTIVE_DELETION_POLICY = JSON.stringify({
   deleteWhileInactive: false,
   maxInactiveDurationSeconds: 60,
   inactiveTopicDeleteMode: 'delete_when_no_subscriptions',
 });
-const CONFLICT = 409;
+const HTTP_CONFLICT = 409;
 /** The broker's answer when `topicLevelPoliciesEnabled` is false. */
-const POLICIES_DISABLED = 405;
+const TOPIC_POLICIES_DISABLED_STATUS = 405;
 
 /**
  * Creates the missing topics and subscriptions of an application, and exempts its topics from inactive topic deletion.
@@ -58,7 +58,8 @@ export async function provision(
     ]);
   const { topics: named, namespaceActions } = await neededResources(config, options, transport);
   const provisioner = new Provisioner(inspector, onStep);
-  for (const namespace of new Set(named.map(({ topic }) => namespaceOf(topic)))) await provisioner.require(namespace);
+  for (const namespace of new Set(named.map(({ topic }) => namespaceOf(topic))))
+    await provisioner.requireNamespace(namespace);
   const topics: NeededTopic[] = [];
   for (const needed of named) topics.push({ ...needed, topic: await provisioner.currentName(needed.topic) });
   for (const topic of topics)
@@ -82,9 +83,9 @@ class Provisioner {
   }
 
   /** A missing namespace is not created, because it is usually a wrong name and its policies need a decision. */
-  async require(namespace: string): Promise<void> {
-    await this.#inspector.admin(`namespaces/${namespace}`).catch((error: unknown) => {
-      if (statusOf(error) !== 404) throw failure(`read the namespace ${namespace}`, error);
+  async requireNamespace(namespace: string): Promise<void> {
+    await this.#inspector.adminRequest(`namespaces/${namespace}`).catch((error: unknown) => {
+      if (statusOf(error) !== 404) throw provisionError(`read the namespace ${namespace}`, error);
       const text = `the namespace ${namespace} does not exist; correct its name, or run: pulsar-admin namespaces create ${namespace}`;
       throw new TransportError('TOPIC_NOT_FOUND', text, { retriable: false });
     });
@@ -93,16 +94,16 @@ class Provisioner {
   /** The `topic://` name if the topic was migrated. */
   async currentName(topic: string): Promise<string> {
     const isScalable =
-      (await this.#inspector.admin(topicPath(withDomain('topic', topic))).catch(() => undefined)) !== undefined;
+      (await this.#inspector.adminRequest(topicPath(withDomain('topic', topic))).catch(() => undefined)) !== undefined;
     return isScalable && topic.startsWith('persistent:') ? withDomain('topic', topic) : topic;
   }
 
   async createScalable({ topic, partitions = 1, subscriptions }: NeededTopic): Promise<void> {
     const path = topicPath(topic);
     const isNew = (await this.#inspector.segmentsOf(topic)) === undefined;
-    await this.#step({ kind: 'topic', target: topic }, () => this.#put(`${path}?numInitialSegments=${partitions}`));
+    await this.#runStep({ kind: 'topic', target: topic }, () => this.#put(`${path}?numInitialSegments=${partitions}`));
     for (const [name, { position }] of subscriptions) {
-      await this.#step({ kind: 'subscription', target: topic, detail: name }, async () => {
+      await this.#runStep({ kind: 'subscription', target: topic, detail: name }, async () => {
         const known = (await fetchScalableStats(this.#inspector, topic)).subscriptions[name];
         // Registering creates missing cursors at the earliest message.
         if (known === undefined && position === 'latest' && !isNew)
@@ -118,23 +119,25 @@ class Provisioner {
 
   async create({ topic, partitions, subscriptions }: NeededTopic): Promise<void> {
     const path = topicPath(topic);
-    await this.#step({ kind: 'topic', target: topic }, () =>
+    await this.#runStep({ kind: 'topic', target: topic }, () =>
       partitions === undefined ? this.#put(path) : this.#put(`${path}/partitions`, String(partitions)),
     );
     if (topic.startsWith('persistent:'))
-      await this.#step({ kind: 'policy', target: topic, detail: 'keep while inactive' }, () => this.#keep(path));
+      await this.#runStep({ kind: 'policy', target: topic, detail: 'keep while inactive' }, () =>
+        this.#disableInactiveDeletion(path),
+      );
     for (const [name, { position, isReplicated }] of subscriptions) {
       const resource = `${path}/subscription/${encodeURIComponent(name)}?replicated=${isReplicated}`;
-      await this.#step({ kind: 'subscription', target: topic, detail: name }, () =>
-        this.#put(resource, POSITIONS[position]),
+      await this.#runStep({ kind: 'subscription', target: topic, detail: name }, () =>
+        this.#put(resource, INITIAL_POSITION_JSON[position]),
       );
     }
   }
 
   /** Pulsar replaces the role's actions, so the request includes those that the role already has. */
   async grant(role: string, actions: readonly string[], target: string, path: string): Promise<void> {
-    await this.#step({ kind: 'grant', target, detail: `${actions.join(',')} to ${role}` }, async () => {
-      const permissions = (await this.#inspector.admin(`${path}/permissions`)) as Record<string, string[]>;
+    await this.#runStep({ kind: 'grant', target, detail: `${actions.join(',')} to ${role}` }, async () => {
+      const permissions = (await this.#inspector.adminRequest(`${path}/permissions`)) as Record<string, string[]>;
       const granted = new Map(Object.entries(permissions)).get(role) ?? [];
       if (actions.every((action) => granted.includes(action))) return { status: 'exists' };
       const json = JSON.stringify([...new Set([...granted, ...actions])]);
@@ -143,35 +146,37 @@ class Provisioner {
   }
 
   /** A policy that the topic already has is the operator's decision, and stays. */
-  async #keep(path: string): Promise<StepResult> {
+  async #disableInactiveDeletion(path: string): Promise<StepResult> {
     const resource = `${path}/inactiveTopicPolicies`;
     try {
-      const own = (await this.#inspector.admin(resource)) as { readonly deleteWhileInactive: boolean } | undefined;
-      if (own === undefined) return await this.#write(resource, { method: 'POST', json: KEEP_POLICY });
+      const own = (await this.#inspector.adminRequest(resource)) as
+        | { readonly deleteWhileInactive: boolean }
+        | undefined;
+      if (own === undefined) return await this.#write(resource, { method: 'POST', json: NO_INACTIVE_DELETION_POLICY });
       if (!own.deleteWhileInactive) return { status: 'exists' };
       return { status: 'skipped', detail: "the topic's own policy deletes it while it is inactive" };
     } catch (error) {
-      if (statusOf(error) !== POLICIES_DISABLED) throw error;
+      if (statusOf(error) !== TOPIC_POLICIES_DISABLED_STATUS) throw error;
       return { status: 'skipped', detail: 'topic policies are off; turn off inactive topic deletion on the namespace' };
     }
   }
 
   #put(path: string, json?: string): Promise<StepResult> {
     return this.#write(path, { method: 'PUT', json }).catch((error: unknown) => {
-      if (statusOf(error) !== CONFLICT) throw error;
+      if (statusOf(error) !== HTTP_CONFLICT) throw error;
       return { status: 'exists' };
     });
   }
 
   async #write(path: string, write: HttpWrite): Promise<StepResult> {
-    await this.#inspector.admin(path, undefined, write);
+    await this.#inspector.adminRequest(path, undefined, write);
     return { status: 'created' };
   }
 
-  async #step(resource: Omit<ProvisionStep, 'status'>, apply: () => Promise<StepResult>): Promise<void> {
+  async #runStep(resource: Omit<ProvisionStep, 'status'>, apply: () => Promise<StepResult>): Promise<void> {
     const result = await apply().catch((error: unknown) => {
       const { kind, target, detail } = resource;
-      throw failure(`create the ${kind} ${detail === undefined ? target : `"${detail}" on ${target}`}`, error);
+      throw provisionError(`create the ${kind} ${detail === undefined ? target : `"${detail}" on ${target}`}`, error);
     });
     const step = { ...resource, ...result };
     this.steps.push(step);
@@ -185,7 +190,7 @@ function statusOf(error: unknown): number | undefined {
   return error instanceof HttpStatusError ? error.status : undefined;
 }
 
-function failure(action: string, cause: unknown): TransportError {
+function provisionError(action: string, cause: unknown): TransportError {
   const text = `cannot ${action}: ${toError(cause).message}`;
   const status = statusOf(cause);
   if (status === 401 || status === 403)

@@ -10,7 +10,7 @@ import {
   encodeCommand,
   identityKey,
 } from '../../runtime/status/status-messages.js';
-import { explained } from '../../runtime/status/topic-follower.js';
+import { withRemedy } from '../../runtime/status/topic-follower.js';
 import type { KnownWorker, StatusChannel, WorkerWatch } from './worker-watch.js';
 
 const READ_TIMEOUT_MS = seconds(30);
@@ -29,7 +29,7 @@ export interface CommandResult {
 }
 
 /** Waits until the watch knows the workers and the pauses. @throws TransportError */
-export async function whenLive(watch: WorkerWatch): Promise<void> {
+export async function waitUntilCaughtUp(watch: WorkerWatch): Promise<void> {
   await endsWithin(watch.channel.clock, watch.firstResult, READ_TIMEOUT_MS);
   if (watch.isLive) return;
   const text = `the broker did not send the workers' status within ${READ_TIMEOUT_MS / 1_000} s`;
@@ -48,7 +48,7 @@ export async function sendCommand(
 ): Promise<CommandResult> {
   if (request.action === 'pause' && (request.reason?.length ?? 0) > MAX_REASON_LENGTH)
     throw new ConfigurationError([`the reason of a pause can have at most ${MAX_REASON_LENGTH} characters`]);
-  await whenLive(watch);
+  await waitUntilCaughtUp(watch);
   const { clock } = watch.channel;
   const command: Command = { ...request, id: randomUUID(), atMs: clock.now() };
   const commandCount = watch.commandCount;
@@ -57,7 +57,7 @@ export async function sendCommand(
   // The caller's next look at the watch must show the new state, also if no worker runs.
   const isPending = (): boolean =>
     watch.commandCount === commandCount ||
-    workersOf(watch, command).some((worker) => !worker.isMissing && unblockedBy(worker, command) === undefined);
+    workersOf(watch, command).some((worker) => !worker.isMissing && unblockedKeyCount(worker, command) === undefined);
   while (isPending() && clock.elapsedMs() < deadlineMs)
     await endsWithin(clock, watch.nextMessage(), deadlineMs - clock.elapsedMs());
   const result = resultOf(workersOf(watch, command), command);
@@ -75,7 +75,7 @@ async function publish({ transport, fullName }: StatusChannel, command: Command)
       await publisher.close().catch(() => undefined);
     }
   } catch (error) {
-    throw explained(toError(error));
+    throw withRemedy(toError(error));
   }
 }
 
@@ -87,12 +87,12 @@ function workersOf(watch: WorkerWatch, { handler, subscription }: HandlerIdentit
 }
 
 /** Undefined unless the worker has confirmed the command. */
-function unblockedBy({ report }: KnownWorker, { id }: Command): number | undefined {
+function unblockedKeyCount({ report }: KnownWorker, { id }: Command): number | undefined {
   return report.confirmations.find(({ commandId }) => commandId === id)?.unblocked;
 }
 
 function resultOf(workers: readonly KnownWorker[], command: Command): CommandResult {
-  const confirmed = workers.filter((worker) => unblockedBy(worker, command) !== undefined);
+  const confirmed = workers.filter((worker) => unblockedKeyCount(worker, command) !== undefined);
   return {
     confirmed: confirmed.map(({ report }) => report.id),
     unconfirmed: workers
@@ -101,7 +101,7 @@ function resultOf(workers: readonly KnownWorker[], command: Command): CommandRes
         worker: report.id,
         reason: isMissing ? 'missing' : (report.controlError ?? 'no answer in time'),
       })),
-    unblocked: confirmed.reduce((sum, worker) => sum + (unblockedBy(worker, command) ?? 0), 0),
+    unblocked: confirmed.reduce((sum, worker) => sum + (unblockedKeyCount(worker, command) ?? 0), 0),
   };
 }
 

@@ -19,7 +19,7 @@ import { TopicFollower } from '../../runtime/status/topic-follower.js';
 
 const MISSING_AFTER_MS = 4 * REPORT_INTERVAL_MS;
 /** How long a silent worker stays listed, and thus how much history a new watch reads. */
-const LISTED_MS = minutes(5);
+const FORGET_WORKER_AFTER_MS = minutes(5);
 const MAX_WORKERS = 2_000;
 
 export interface StatusChannel {
@@ -50,7 +50,7 @@ export class WorkerWatch {
   readonly firstResult: Promise<unknown>;
   readonly #followers: readonly TopicFollower[];
   readonly #reports: Map<string, LatestReport> = new Map();
-  #change: Deferred | undefined;
+  #nextChange: Deferred | undefined;
 
   constructor(channel: StatusChannel) {
     const { transport, clock, fullName } = channel;
@@ -59,11 +59,11 @@ export class WorkerWatch {
         ...{ transport, clock, topic: fullName(name), start },
         onMessage: (message, isLive) => {
           record(message, isLive);
-          this.#change?.resolve();
-          this.#change = undefined;
+          this.#nextChange?.resolve();
+          this.#nextChange = undefined;
         },
       });
-    const historyStart = (): Date => new Date(Math.max(0, clock.now() - LISTED_MS));
+    const historyStart = (): Date => new Date(Math.max(0, clock.now() - FORGET_WORKER_AFTER_MS));
     this.channel = channel;
     this.#followers = [
       follow(STATUS_TOPIC, historyStart, this.#recordReport.bind(this)),
@@ -82,7 +82,7 @@ export class WorkerWatch {
 
   /** Resolves after the next report or command. */
   nextMessage(): Promise<void> {
-    return (this.#change ??= deferred()).promise;
+    return (this.#nextChange ??= deferred()).promise;
   }
 
   /** Sorted by id. Leaves out the workers that have shut down gracefully. */
@@ -93,7 +93,8 @@ export class WorkerWatch {
       const { reportedMs } = latest;
       const report = (latest.report ??= decodeReport(latest.payload));
       latest.payload = null;
-      if (report?.id !== id || report.state === 'stopped' || nowMs - reportedMs > LISTED_MS) this.#reports.delete(id);
+      if (report?.id !== id || report.state === 'stopped' || nowMs - reportedMs > FORGET_WORKER_AFTER_MS)
+        this.#reports.delete(id);
       else workers.push({ report, reportedMs, isMissing: nowMs - reportedMs > MISSING_AFTER_MS });
     }
     return workers.sort((a, b) => (a.report.id < b.report.id ? -1 : 1));

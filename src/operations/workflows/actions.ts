@@ -1,8 +1,8 @@
 // The actions that an operator takes on a workflow. The CLI and the dashboard both offer all of them.
 import { hasEnded, type WorkflowStatus } from '../../core/records/workflow-journal.js';
 import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
-import { revivedValue } from '../../workflow/define/plain-value.js';
-import { notFound, wrongState } from '../../workflow/define/workflow-errors.js';
+import { fromStoredValue } from '../../workflow/define/plain-value.js';
+import { notFound, wrongStateError } from '../../workflow/define/workflow-errors.js';
 import type { WorkflowClient } from '../../workflow/workflow-client.js';
 import type { HandleOf } from '../../workflow/workflow-handle.js';
 import { jsonProblem } from '../json-input.js';
@@ -52,7 +52,7 @@ export async function performAction(
   if (action.kind === 'start') return start(client, target, action);
   const handle = client.handle(target.name, target.id);
   const record = await recordOf(handle);
-  checkApplies(record, target, action);
+  checkActionApplies(record, target, action);
   await confirm?.(record);
   const done = (outcome: string) => (): ActionResult => ({ handle, outcome });
   switch (action.kind) {
@@ -80,13 +80,13 @@ async function start(
 ): Promise<ActionResult> {
   const { status } = (await client.describe(name, id)) ?? {};
   if (status === undefined) return { handle: await client.start(name, { id, input, attributes }), outcome: 'started' };
-  throw wrongState(
+  throw wrongStateError(
     { name, id },
     `already exists and is ${status}; use another id${canRetry(status) ? ', or retry it with "pulsework workflows retry"' : ''}`,
   );
 }
 
-function checkApplies(
+function checkActionApplies(
   { name, id, status, createdMs }: WorkflowRecord,
   target: WorkflowTarget,
   { kind }: WorkflowAction,
@@ -94,11 +94,11 @@ function checkApplies(
   const key = { name, id };
   // The client buffers or ignores an event for an ended workflow.
   if (hasEnded(status) && ['signal', 'cancel', 'terminate'].includes(kind))
-    throw wrongState(key, `has already ended (${status})`);
+    throw wrongStateError(key, `has already ended (${status})`);
   // If two operators resume a workflow, the second one must not retry it because it has ended since.
-  if (status !== (target.status ?? status)) throw wrongState(key, `is now ${status}; review it and try again`);
+  if (status !== (target.status ?? status)) throw wrongStateError(key, `is now ${status}; review it and try again`);
   if (createdMs !== (target.createdMs ?? createdMs))
-    throw wrongState(key, 'was replaced by a new workflow with the same id; review it and try again');
+    throw wrongStateError(key, 'was replaced by a new workflow with the same id; review it and try again');
 }
 
 /** @throws WorkflowError WORKFLOW_NOT_FOUND */
@@ -117,5 +117,5 @@ export function canRetry(status: WorkflowStatus): boolean {
 export function parseValue(json: string): unknown {
   const problem = jsonProblem(json);
   if (problem !== undefined) throw new SyntaxError(problem);
-  return revivedValue(JSON.parse(json));
+  return fromStoredValue(JSON.parse(json));
 }

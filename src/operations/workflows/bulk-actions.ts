@@ -3,7 +3,7 @@ import { PulseworkError } from '../../core/base/errors.js';
 import { redactText } from '../../core/outcome/redaction.js';
 import { WORKFLOW_STATUSES, hasEnded, type WorkflowStatus } from '../../core/records/workflow-journal.js';
 import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
-import { keyText } from '../../workflow/events/workflow-ids.js';
+import { workflowKeyString } from '../../workflow/events/workflow-ids.js';
 import { canRetry, performAction, type WorkflowTarget } from './actions.js';
 import type { WorkflowOperations, WorkflowSearch } from './workflow-operations.js';
 
@@ -44,14 +44,14 @@ export async function selectWorkflows(
       const page = await operations.search({ ...filter, status, after, limit: PAGE_SIZE });
       for (const { name, id, createdMs, error, parent } of page.records) {
         const detail = error && redactText(error.message, operations.redact(name)).slice(0, MAX_DETAIL_LENGTH);
-        found.set(keyText({ name, id }), { name, id, status, createdMs, detail, parent });
+        found.set(workflowKeyString({ name, id }), { name, id, status, createdMs, detail, parent });
       }
       [after, hasMore] = [page.records.at(-1), page.hasMore];
     }
   const selected = new Map([...found].slice(0, MAX_SELECTED));
   // The retry of a parent runs its ended children again.
   const isRetriedByParent = ({ status, parent }: Pick<WorkflowRecord, 'status' | 'parent'>): boolean =>
-    hasEnded(status) && parent !== undefined && hasEnded(selected.get(keyText(parent))?.status ?? 'running');
+    hasEnded(status) && parent !== undefined && hasEnded(selected.get(workflowKeyString(parent))?.status ?? 'running');
   const workflows = [...selected.values()]
     .filter((each) => !isRetriedByParent(each))
     .map(({ parent, ...each }) => each);

@@ -9,7 +9,7 @@ import {
   type StepHeartbeat,
 } from '../../core/records/workflow-journal.js';
 import type { WorkflowRecord } from '../../ports/workflow-store.js';
-import { MAX_WAITS } from '../../workflow/worker/new-commands.js';
+import { MAX_REPORTED_WAITS } from '../../workflow/worker/new-commands.js';
 import type { WorkflowHistory } from '../../workflow/workflow-handle.js';
 
 /** `kept` is a result from an earlier run. `abandoned` is a command that the workflow stopped waiting for. */
@@ -80,7 +80,7 @@ class SpanBuilder {
     else if (entry.kind === 'cancelled' || entry.kind === 'resumed') this.#addEvent(entry.kind, entry.atMs);
     else if (entry.kind !== 'ended') {
       const span = this.#byKey.get(entry.at);
-      if (span !== undefined) advance(span, entry);
+      if (span !== undefined) applyEntryToSpan(span, entry);
     }
   }
 
@@ -91,7 +91,8 @@ class SpanBuilder {
       if (span !== undefined) span.heartbeat = heartbeat;
     }
     // The losers of a race have no closing entry. They are recognized by their absence from the record's waits.
-    const listsAllWaits = status !== 'blocked' && waits.length < MAX_WAITS && !waits.some(({ limiter }) => limiter);
+    const listsAllWaits =
+      status !== 'blocked' && waits.length < MAX_REPORTED_WAITS && !waits.some(({ limiter }) => limiter);
     const unmatched = new Set(waits);
     for (const [index, span] of [...this.#spans.entries()].toReversed()) {
       if (span.endMs !== undefined) continue;
@@ -152,7 +153,7 @@ class SpanBuilder {
   }
 }
 
-function advance(span: Span, entry: CommandProgress): void {
+function applyEntryToSpan(span: Span, entry: CommandProgress): void {
   const { atMs } = entry;
   const set = (fields: Partial<Span>): void => void Object.assign(span, fields);
   switch (entry.kind) {

@@ -5,7 +5,7 @@ import type { WorkflowFilter, WorkflowRecord } from '../../ports/workflow-store.
 import type { Runtime } from '../../runtime/runtime.js';
 import { notRegistered } from '../../workflow/define/workflow-errors.js';
 import type { ScheduleDescription } from '../../workflow/schedules/schedules.js';
-import { clientsOf, type AttachedClient, type WorkflowClient } from '../../workflow/workflow-client.js';
+import { clientsOf, type RuntimeClientRegistration, type WorkflowClient } from '../../workflow/workflow-client.js';
 
 export interface WorkflowSearch extends Pick<WorkflowFilter, 'name' | 'status' | 'attributes' | 'after' | 'limit'> {
   /** A whole id. */
@@ -35,7 +35,7 @@ export interface WorkflowAttention {
 /** Counting reads whole records, including their inputs. */
 const MAX_COUNTED = 20;
 /** Leaves room in a page for the records of schedules and limits. */
-const SPARE_RECORDS = 10;
+const PAGE_HEADROOM_RECORDS = 10;
 
 /** Covers only registered names, which leaves out internal records and the workflows of other services. */
 export class WorkflowOperations {
@@ -55,28 +55,30 @@ export class WorkflowOperations {
 
   /** @throws WorkflowError WORKFLOW_NOT_FOUND if the name is not registered */
   client(name: string): WorkflowClient {
-    return this.#attached(name).client;
+    return this.#registrationOf(name).client;
   }
 
   redact(name: string): Redact | undefined {
-    return this.#attached(name).host.redact ?? this.#redact;
+    return this.#registrationOf(name).host.redact ?? this.#redact;
   }
 
   /** The declared signals, or undefined if any name is accepted. */
   signals(name: string): readonly string[] | undefined {
-    const signals = this.#attached(name).host.versions(name)[0]?.options.signals;
+    const signals = this.#registrationOf(name).host.versions(name)[0]?.options.signals;
     return signals && Object.keys(signals);
   }
 
   async search({ id, limit, ...filter }: WorkflowSearch): Promise<WorkflowPage> {
     const names = filter.name === undefined ? this.names : [filter.name];
-    const order = names.every((name) => this.#attached(name).host.capabilities.listsNewestFirst) ? 'newest' : 'oldest';
+    const order = names.every((name) => this.#registrationOf(name).host.capabilities.listsNewestFirst)
+      ? 'newest'
+      : 'oldest';
     if (id !== undefined) {
       const records = (await Promise.all(names.map((name) => this.#lookUp(name, id, filter)))).flat();
       return { records: sorted(records, order), hasMore: false, order };
     }
     const request = { ...filter, order, limit: limit + 1 } as const;
-    const found = (await this.#listTogether(names, request)) ?? (await this.#listByName(names, request));
+    const found = (await this.#listInSingleQuery(names, request)) ?? (await this.#listByName(names, request));
     return { records: found.slice(0, limit), hasMore: found.length > limit, order };
   }
 
@@ -103,10 +105,10 @@ export class WorkflowOperations {
   }
 
   /** Tries a single query. Returns undefined if there are several stores, or if other records fill the page. */
-  async #listTogether(names: readonly string[], filter: WorkflowFilter): Promise<WorkflowRecord[] | undefined> {
-    const [host, other] = new Set(names.map((name) => this.#attached(name).host));
+  async #listInSingleQuery(names: readonly string[], filter: WorkflowFilter): Promise<WorkflowRecord[] | undefined> {
+    const [host, other] = new Set(names.map((name) => this.#registrationOf(name).host));
     if (host === undefined || other !== undefined || names.length === 1) return undefined;
-    const limit = filter.limit + SPARE_RECORDS;
+    const limit = filter.limit + PAGE_HEADROOM_RECORDS;
     const records = await host.storeOnce('listing workflows', (store) => store.list({ ...filter, limit }));
     const own = records.filter(({ name }) => names.includes(name));
     return records.length < limit || own.length >= filter.limit ? own : undefined;
@@ -134,7 +136,7 @@ export class WorkflowOperations {
   }
 
   /** If a worker and a client both have the name, prefers the one with redaction rules. */
-  #attached(name: string): AttachedClient {
+  #registrationOf(name: string): RuntimeClientRegistration {
     const candidates = clientsOf(this.#runtime).filter(({ host }) => host.names.includes(name));
     const attached = candidates.find(({ host }) => host.redact !== undefined) ?? candidates[0];
     if (attached === undefined) throw notRegistered(name, this.names);

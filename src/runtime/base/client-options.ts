@@ -6,7 +6,7 @@ import type { Transport } from '../../ports/transport.js';
 export type OptionSupport = Pick<Transport, 'name' | 'unsupportedOptions'>;
 
 /** Every transport accepts these. */
-const BASIC_OPTIONS: readonly string[] = ['producerName', 'consumerName', 'chunking'];
+const ALWAYS_SUPPORTED_OPTIONS: readonly string[] = ['producerName', 'consumerName', 'chunking'];
 
 /** One sentence for each option that the transport cannot apply. */
 export function unsupportedOptions(
@@ -15,6 +15,6 @@ export function unsupportedOptions(
 ): readonly string[] {
   if (transport.unsupportedOptions !== undefined) return transport.unsupportedOptions(options);
   return Object.entries(options)
-    .filter(([name, value]) => value !== undefined && value !== false && !BASIC_OPTIONS.includes(name))
+    .filter(([name, value]) => value !== undefined && value !== false && !ALWAYS_SUPPORTED_OPTIONS.includes(name))
     .map(([name]) => `the ${transport.name} transport does not support "${name}"; remove it or use pulsework/wire`);
 }

@@ -22,7 +22,7 @@ export class Deadlines {
   add(onExpired: () => void): Deadline {
     const deadline = new PendingDeadline(this.#clock.elapsedMs() + this.#durationMs, onExpired);
     deadline.insertBefore(this.#head);
-    if (this.#timer === undefined) this.#wakeAfter(this.#durationMs);
+    if (this.#timer === undefined) this.#setTimer(this.#durationMs);
     return deadline;
   }
 
@@ -39,16 +39,16 @@ export class Deadlines {
     this.#timer = undefined;
   }
 
-  #wakeAfter(delayMs: number): void {
-    this.#timer = this.#clock.setTimer(delayMs, () => this.#wake());
+  #setTimer(delayMs: number): void {
+    this.#timer = this.#clock.setTimer(delayMs, () => this.#expireDue());
   }
 
-  #wake(): void {
+  #expireDue(): void {
     this.#timer = undefined;
     const nowMs = this.#clock.elapsedMs();
     const expired = this.#takeDue(nowMs);
     const { next } = this.#head;
-    if (next !== this.#head) this.#wakeAfter(next.dueMs - nowMs);
+    if (next !== this.#head) this.#setTimer(next.dueMs - nowMs);
     for (const deadline of expired) deadline.onExpired();
   }
 

@@ -3,7 +3,7 @@ import { DELIVER_AT_PROPERTY } from '../../core/message/deliver-at.js';
 import type { DelayedDelivery } from '../../core/handler/handler-definition.js';
 import type { EncodedMessage, ReceivedMessage } from '../../core/message/message.js';
 import { copyProperties } from '../../core/message/properties.js';
-import { redeliversSingly, type SubscriptionType } from '../../core/message/subscription-spec.js';
+import { supportsIndividualRedelivery, type SubscriptionType } from '../../core/message/subscription-spec.js';
 import type { Capability } from '../../ports/transport.js';
 
 /** Brokers delay on Shared and Key_Shared only (Y-02). */
@@ -13,7 +13,7 @@ export function delaysInClient(
   capabilities: ReadonlySet<Capability>,
 ): boolean {
   if (choice !== 'auto') return choice === 'client';
-  return !redeliversSingly(type) || !capabilities.has('delayed-delivery');
+  return !supportsIndividualRedelivery(type) || !capabilities.has('delayed-delivery');
 }
 
 /**
@@ -21,7 +21,7 @@ export function delaysInClient(
  * up to one second early.
  */
 export function brokerDeliverAtMsOf({ deliverAtMs, id }: ReceivedMessage, type: SubscriptionType): number {
-  return deliverAtMs !== undefined && redeliversSingly(type) && !id.topic.startsWith('non-persistent:')
+  return deliverAtMs !== undefined && supportsIndividualRedelivery(type) && !id.topic.startsWith('non-persistent:')
     ? deliverAtMs
     : 0;
 }

@@ -1,24 +1,26 @@
 // Finds the values in a payload that JSON does not preserve.
 
-export interface JsonChange {
+export interface LossyJsonConversion {
   /** Property names and array indexes, from the payload to the value. */
   readonly path: (string | number)[];
   /** Completes a sentence that starts with the field, and gives the fix. */
   readonly problem: string;
   /** Whether the content is dropped instead of converted. */
-  readonly isLost: boolean;
+  readonly dropsContent: boolean;
 }
 
 /** Runs for every JSON message. The value must have been encoded already, which rules out cycles. */
-export function jsonChanges(value: unknown): JsonChange[] | undefined {
+export function findLossyConversions(value: unknown): LossyJsonConversion[] | undefined {
   if (typeof value === 'number')
-    return Number.isFinite(value) ? undefined : change(`is ${value}, which JSON stores as null; send null or a string`);
+    return Number.isFinite(value)
+      ? undefined
+      : lossyConversion(`is ${value}, which JSON stores as null; send null or a string`);
   if (typeof value !== 'object' || value === null) return undefined;
-  const own = ownChange(value);
+  const own = conversionOfValue(value);
   if (own !== undefined) return own;
-  let changes: JsonChange[] | undefined;
+  let changes: LossyJsonConversion[] | undefined;
   for (const key of Array.isArray(value) ? value.keys() : Object.keys(value)) {
-    const inner = jsonChanges((value as Record<string, unknown>)[key]);
+    const inner = findLossyConversions((value as Record<string, unknown>)[key]);
     if (inner === undefined) continue;
     for (const one of inner) {
       one.path.unshift(key);
@@ -28,24 +30,27 @@ export function jsonChanges(value: unknown): JsonChange[] | undefined {
   return changes;
 }
 
-function ownChange(value: object): JsonChange[] | undefined {
+function conversionOfValue(value: object): LossyJsonConversion[] | undefined {
   const hasToJson = typeof (value as { toJSON?: unknown }).toJSON === 'function';
   if (!hasToJson && (value.constructor === Object || Array.isArray(value))) return undefined;
   // Unlike `instanceof`, the tag also identifies objects from another realm, as under Jest.
   const kind = Object.prototype.toString.call(value).slice(8, -1);
   if (kind === 'Date')
-    return change('is a Date, which JSON stores as a string; send a string, or parse it as z.coerce.date() does');
-  if (ArrayBuffer.isView(value)) return change('is binary, which JSON stores as an object; send a base64 string');
-  if (hasToJson) return change('is stored as the result of its toJSON(); validate that form instead');
+    return lossyConversion(
+      'is a Date, which JSON stores as a string; send a string, or parse it as z.coerce.date() does',
+    );
+  if (ArrayBuffer.isView(value))
+    return lossyConversion('is binary, which JSON stores as an object; send a base64 string');
+  if (hasToJson) return lossyConversion('is stored as the result of its toJSON(); validate that form instead');
   if (kind !== 'Set' && kind !== 'Map') return undefined;
   const fix = kind === 'Set' ? 'an array' : 'a plain object';
-  return change(`is a ${kind}, which JSON stores as {}; send ${fix}`, (value as Set<unknown>).size > 0);
+  return lossyConversion(`is a ${kind}, which JSON stores as {}; send ${fix}`, (value as Set<unknown>).size > 0);
 }
 
-function change(problem: string, isLost = false): JsonChange[] {
-  return [{ path: [], problem, isLost }];
+function lossyConversion(problem: string, isLost = false): LossyJsonConversion[] {
+  return [{ path: [], problem, dropsContent: isLost }];
 }
 
-export function changeText({ path, problem }: JsonChange): string {
+export function describeConversion({ path, problem }: LossyJsonConversion): string {
   return `${['payload', ...path].join('.')} ${problem}`;
 }

@@ -5,7 +5,7 @@ import type { Clock } from '../../ports/clock.js';
 import { systemClock } from '../../system/system-clock.js';
 
 /** Turns a circular wait at startup into an error. */
-const WAIT_MS = seconds(30);
+const RESOLVE_TIMEOUT_MS = seconds(30);
 
 /** An application that supplies the target of a reference. */
 export interface ReferenceSource<T> {
@@ -15,32 +15,32 @@ export interface ReferenceSource<T> {
   readonly isFallback: boolean;
 }
 
-interface VirtualTime {
+interface TestClockRegistration {
   readonly clock: Clock;
   /** Each function fails one waiting call. */
-  readonly waits: Set<() => void>;
+  readonly timeoutCallbacks: Set<() => void>;
 }
 
 /** The open test runtimes. A reference that a test forgot to list has no other link to that test's clock. */
-const virtualTimes: Set<VirtualTime> = new Set();
+const testClocks: Set<TestClockRegistration> = new Set();
 
 /**
  * Makes references without a clock of their own also time out on `clock`, until a newer call replaces it.
  * @returns a function that ends this and fails the calls that still wait.
  */
 export function timeOutReferencesOn(clock: Clock): () => void {
-  const time: VirtualTime = { clock, waits: new Set() };
-  virtualTimes.add(time);
+  const time: TestClockRegistration = { clock, timeoutCallbacks: new Set() };
+  testClocks.add(time);
   return () => {
-    virtualTimes.delete(time);
-    for (const fail of time.waits) fail();
+    testClocks.delete(time);
+    for (const fail of time.timeoutCallbacks) fail();
   };
 }
 
 export class LateReference<T extends object> {
   readonly #name: string;
   readonly #clock: Clock | undefined;
-  readonly #waiting = new Set<(target: T | Promise<T>) => void>();
+  readonly #waiters = new Set<(target: T | Promise<T>) => void>();
   #target: T | undefined;
   /** In order of preference. */
   #sources: readonly ReferenceSource<T>[] = [];
@@ -53,14 +53,14 @@ export class LateReference<T extends object> {
   /** Sets the target and resumes the calls that wait for it. An application that is started from a config needs no call. */
   set(target: T): void {
     this.#target = target;
-    for (const resume of this.#waiting) resume(target);
+    for (const resume of this.#waiters) resume(target);
   }
 
   /** Follows the newest open source, unless `set` is called. Tests start one config many times. @internal */
   connect(source: ReferenceSource<T>): void {
     const open = this.#sources.filter((each) => !each.isClosed());
     this.#sources = source.isFallback ? [...open, source] : [source, ...open];
-    for (const resume of this.#waiting) resume(source.get());
+    for (const resume of this.#waiters) resume(source.get());
   }
 
   /** Returns the target. @throws PulseworkError ILLEGAL_STATE if there is none within 30 s. */
@@ -70,10 +70,10 @@ export class LateReference<T extends object> {
     return new Promise((resolve, reject) => {
       const source = this.#sources.find((each) => !each.isClosed()) ?? this.#sources[0];
       if (source !== undefined) return void source.get().then(resolve, reject);
-      const virtual = this.#clock === undefined ? [...virtualTimes].at(-1) : undefined;
+      const virtual = this.#clock === undefined ? [...testClocks].at(-1) : undefined;
       const stopWaiting = (): void => {
-        this.#waiting.delete(resume);
-        virtual?.waits.delete(fail);
+        this.#waiters.delete(resume);
+        virtual?.timeoutCallbacks.delete(fail);
         for (const timer of timers) timer?.cancel();
       };
       const resume = (target: T | Promise<T>): void => {
@@ -83,12 +83,14 @@ export class LateReference<T extends object> {
       };
       const fail = (): void => {
         stopWaiting();
-        const message = `${this.#name} was not set within ${WAIT_MS} ms; list it in "references" of the config or call set() after startup, and do not await it in a hook that startup waits for, such as onStart, @postConstruct or onModuleInit`;
+        const message = `${this.#name} was not set within ${RESOLVE_TIMEOUT_MS} ms; list it in "references" of the config or call set() after startup, and do not await it in a hook that startup waits for, such as onStart, @postConstruct or onModuleInit`;
         reject(new PulseworkError('ILLEGAL_STATE', message));
       };
-      const timers = [this.#clock ?? systemClock, virtual?.clock].map((clock) => clock?.setTimer(WAIT_MS, fail));
-      virtual?.waits.add(fail);
-      this.#waiting.add(resume);
+      const timers = [this.#clock ?? systemClock, virtual?.clock].map((clock) =>
+        clock?.setTimer(RESOLVE_TIMEOUT_MS, fail),
+      );
+      virtual?.timeoutCallbacks.add(fail);
+      this.#waiters.add(resume);
     });
   }
 }

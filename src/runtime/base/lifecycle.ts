@@ -4,7 +4,7 @@ import { PulseworkError, toError } from '../../core/base/errors.js';
 /** `failed` means that startup failed or a handler returned `fatal`. `closed` and `failed` are final. */
 export type RuntimeState = 'idle' | 'starting' | 'running' | 'draining' | 'closed' | 'failed';
 
-const NEXT: Readonly<Record<RuntimeState, readonly RuntimeState[]>> = {
+const ALLOWED_TRANSITIONS: Readonly<Record<RuntimeState, readonly RuntimeState[]>> = {
   idle: ['starting'],
   starting: ['running', 'failed'],
   running: ['draining'],
@@ -21,15 +21,15 @@ export class Lifecycle {
   }
 
   /** @throws PulseworkError ILLEGAL_STATE when the table does not allow it. */
-  move(to: RuntimeState): void {
-    if (!NEXT[this.#state].includes(to)) {
+  transitionTo(to: RuntimeState): void {
+    if (!ALLOWED_TRANSITIONS[this.#state].includes(to)) {
       throw new PulseworkError('ILLEGAL_STATE', `runtime is ${this.#state}; it cannot become ${to}`);
     }
     this.#state = to;
   }
 
   /** @throws PulseworkError ILLEGAL_STATE unless the current state is one of `needed`. */
-  require(call: string, ...needed: readonly RuntimeState[]): void {
+  requireState(call: string, ...needed: readonly RuntimeState[]): void {
     if (needed.includes(this.#state)) return;
     throw new PulseworkError(
       'ILLEGAL_STATE',

@@ -7,7 +7,7 @@ import { copyProperties, propertyProblems } from '../../core/message/properties.
 import type { Clock } from '../../ports/clock.js';
 import type { EncodedPayload } from '../../core/message/codec.js';
 import { SCHEMA_PROPERTY } from '../../core/message/schema-info.js';
-import { encodePayload, publishRefused, type Audience } from './payload-encoder.js';
+import { encodePayload, publishRefused, type EncodingContext } from './payload-encoder.js';
 
 const OPTION_NAMES = [
   'key',
@@ -33,7 +33,7 @@ export async function encodeMessage(
   outgoing: OutgoingMessage,
   clock: Clock,
   provenance: Provenance = {},
-  audience?: Audience,
+  audience?: EncodingContext,
 ): Promise<EncodedMessage> {
   return encodeMessageNow(outgoing, clock, provenance, audience);
 }
@@ -43,7 +43,7 @@ export function encodeMessageNow(
   outgoing: OutgoingMessage,
   clock: Clock,
   provenance: Provenance = {},
-  audience?: Audience,
+  audience?: EncodingContext,
 ): EncodedMessage | Promise<EncodedMessage> {
   const { topic, options } = outgoing;
   const problems = optionProblems(options);

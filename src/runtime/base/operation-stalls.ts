@@ -2,7 +2,7 @@
 import type { Clock, Timer } from '../../ports/clock.js';
 import type { RuntimeStall, StallReporter } from '../../ports/stall-slot.js';
 
-interface Operation {
+interface StalledOperation {
   readonly stall: { error: Error };
   readonly end: () => void;
   /** Calls that are overdue and still awaited. */
@@ -20,7 +20,7 @@ export interface OperationStallsOptions {
 
 export class OperationStalls {
   readonly #options: OperationStallsOptions;
-  readonly #operations = new Map<string, Operation>();
+  readonly #operations = new Map<string, StalledOperation>();
   #closed = false;
 
   constructor(options: OperationStallsOptions) {
@@ -63,14 +63,14 @@ export class OperationStalls {
     for (const [name, operation] of this.#operations) this.#end(name, operation);
   }
 
-  #start(name: string, error: Error, dependency: string | undefined): Operation {
+  #start(name: string, error: Error, dependency: string | undefined): StalledOperation {
     const stall = { ...this.#options.scope, dependency, error };
     const operation = { stall, end: this.#options.stalls.stalled(stall), hanging: 0, expiry: undefined };
     this.#operations.set(name, operation);
     return operation;
   }
 
-  #end(name: string, { expiry, end }: Operation): void {
+  #end(name: string, { expiry, end }: StalledOperation): void {
     this.#operations.delete(name);
     expiry?.cancel();
     end();

@@ -5,11 +5,11 @@ import { bytesCodec, encodePooled, textCodec, type EncodedPayload } from '../../
 import type { OutgoingMessage, Topic } from '../../core/message/topic.js';
 import { eventPayload, isWorkflowEvent, type WorkflowCodec } from '../../core/records/workflow-codec.js';
 import type { Logger } from '../../ports/logger.js';
-import { changeText, jsonChanges, type JsonChange } from './json-changes.js';
+import { describeConversion, findLossyConversions, type LossyJsonConversion } from './json-changes.js';
 import { Undecodable, andThen, isPromiseLike, issuesText, decodePayload, type PayloadReader } from './payload.js';
 
 /** The runtime on whose behalf a message is encoded. */
-export interface Audience {
+export interface EncodingContext {
   readonly logger: Logger;
   readonly workflowCodec?: WorkflowCodec | undefined;
   /** How each of its handlers reads the topic. @param topic the name that was passed to `topic()`. */
@@ -19,30 +19,30 @@ export interface Audience {
 }
 
 /** The runtime that relays each outbox, if it runs in this process. */
-export const outboxAudiences: WeakMap<object, Audience> = new WeakMap();
+export const outboxEncodingContexts: WeakMap<object, EncodingContext> = new WeakMap();
 
-type Encoding = EncodedPayload | Promise<EncodedPayload>;
+type EncodeResult = EncodedPayload | Promise<EncodedPayload>;
 
 const TOMBSTONE: EncodedPayload = { payload: null };
-const OUTPUT_CHANGED =
+const VALIDATOR_OUTPUT_INVALID_TEXT =
   'the output of the validator is not valid as its input; remove the transform or "encode: output"';
 const MAX_TOPICS_WARNED = 1_000;
-const warnedTopics: WeakMap<Audience, Set<string>> = new WeakMap();
+const warnedTopics: WeakMap<EncodingContext, Set<string>> = new WeakMap();
 
 /** Returns a promise only if a validator does. @throws PulseworkError PUBLISH_REFUSED */
-export function encodePayload(outgoing: OutgoingMessage, audience: Audience | undefined): Encoding {
+export function encodePayload(outgoing: OutgoingMessage, audience: EncodingContext | undefined): EncodeResult {
   const { topic, payload } = outgoing;
   if (payload === null && topic.tombstones === true) return TOMBSTONE;
   const result = topic.schema?.['~standard'].validate(payload) ?? { value: payload };
-  if (isPromiseLike(result)) return Promise.resolve(result).then((late) => encodeValid(outgoing, late, audience));
-  return encodeValid(outgoing, result, audience);
+  if (isPromiseLike(result)) return Promise.resolve(result).then((late) => encodeValidated(outgoing, late, audience));
+  return encodeValidated(outgoing, result, audience);
 }
 
-function encodeValid(
+function encodeValidated(
   outgoing: OutgoingMessage,
   result: StandardSchemaV1.Result<unknown>,
-  audience: Audience | undefined,
-): Encoding {
+  audience: EncodingContext | undefined,
+): EncodeResult {
   const { topic } = outgoing;
   if (result.issues !== undefined)
     throw publishRefused(topic.name, `payload does not match its schema: ${issuesText(result.issues)}`);
@@ -50,10 +50,10 @@ function encodeValid(
   if (audience?.workflowCodec !== undefined && isWorkflowEvent(topic.name, value))
     return { payload: eventPayload(value, audience.workflowCodec) };
   const encoded = encode(outgoing, value);
-  const changes = topic.codec.writesPlainJson === true ? jsonChanges(value) : undefined;
+  const changes = topic.codec.writesPlainJson === true ? findLossyConversions(value) : undefined;
   // Ignore changes to fields that the validator strips.
-  const lost = changes?.find(({ isLost, path }) => isLost && valueAt(result.value, path) !== undefined);
-  if (lost !== undefined) throw publishRefused(topic.name, changeText(lost));
+  const lost = changes?.find(({ dropsContent, path }) => dropsContent && valueAt(result.value, path) !== undefined);
+  if (lost !== undefined) throw publishRefused(topic.name, describeConversion(lost));
   const isTransformed = topic.encode === 'output' && topic.schema !== undefined;
   if (audience === undefined || (changes === undefined && !isTransformed)) return encoded;
   return checkReadable(topic, encoded, changes ?? [], audience);
@@ -75,18 +75,18 @@ function encode({ topic: { name, codec }, options }: OutgoingMessage, value: unk
 function checkReadable(
   topic: Topic<never>,
   encoded: EncodedPayload,
-  changes: readonly JsonChange[],
-  audience: Audience,
-): Encoding {
+  changes: readonly LossyJsonConversion[],
+  audience: EncodingContext,
+): EncodeResult {
   const message = { ...encoded, schema: topic.codec.pulsar?.schema };
   const readers = audience.readersOf(topic.name);
   const reading = [topic, ...readers].map((reader) => tryReading(message, reader));
   return andThen(reading.some(isPromiseLike) ? Promise.all(reading) : reading, ([own, ...handlers]) => {
     const problem = (): string =>
-      changes.length > 0 ? changes.slice(0, 3).map(changeText).join('; ') : OUTPUT_CHANGED;
+      changes.length > 0 ? changes.slice(0, 3).map(describeConversion).join('; ') : VALIDATOR_OUTPUT_INVALID_TEXT;
     // If the topic's own validator reads the payload back, a stricter handler rejects it for another reason.
     const isIntact = topic.schema !== undefined && !(own instanceof Undecodable);
-    if (isIntact && !changes.some(({ isLost }) => isLost)) return encoded;
+    if (isIntact && !changes.some(({ dropsContent }) => dropsContent)) return encoded;
     const [first] = handlers;
     if (!isIntact && first instanceof Undecodable && handlers.every((read) => read instanceof Undecodable))
       throw publishRefused(topic.name, `${problem()}. Its handler could not read it: ${first.error.message}`);
@@ -105,14 +105,14 @@ function tryReading(message: EncodedPayload, reader: PayloadReader): unknown {
   }
 }
 
-function warnOnce(audience: Audience, topic: string, problem: () => string): void {
+function warnOnce(audience: EncodingContext, topic: string, problem: () => string): void {
   const warned = warnedTopics.get(audience) ?? new Set();
   if (warned.has(topic) || warned.size >= MAX_TOPICS_WARNED) return;
   warnedTopics.set(audience, warned.add(topic));
   audience.logger.warn('consumers will not read back the value that was published', { topic, problem: problem() });
 }
 
-function valueAt(root: unknown, path: JsonChange['path']): unknown {
+function valueAt(root: unknown, path: LossyJsonConversion['path']): unknown {
   return path.reduce((value, key) => (value as Record<string, unknown> | null | undefined)?.[key], root);
 }
 

@@ -1,7 +1,7 @@
 // Decodes a payload and validates it against its schema. An invalid payload yields Undecodable. An exception from the
 // schema is a program error and propagates.
 import type { StandardSchemaV1 } from '@standard-schema/spec';
-import { PulseworkError, containRejection, toError } from '../../core/base/errors.js';
+import { PulseworkError, catchIfPromise, toError } from '../../core/base/errors.js';
 import { decodeMessage, jsonCodec, type Codec, type EncodedPayload } from '../../core/message/codec.js';
 import { RoundedPayload, roundedIntegers } from './rounded-integers.js';
 
@@ -31,7 +31,7 @@ export function decodePayload(message: EncodedPayload, { codec, schema, tombston
   try {
     value = decodeMessage(codec, message);
     if (isPromiseLike(value)) {
-      containRejection(value);
+      catchIfPromise(value);
       throw new TypeError('a codec must decode synchronously, but it returned a promise');
     }
   } catch (error) {
@@ -43,7 +43,10 @@ export function decodePayload(message: EncodedPayload, { codec, schema, tombston
   return andThen(validate(value, schema), (payload) =>
     payload instanceof Undecodable
       ? payload
-      : new RoundedPayload(payload, { ...rounded, altered: () => validNow(validate(rounded.altered(), schema)) }),
+      : new RoundedPayload(payload, {
+          ...rounded,
+          altered: () => syncValidationResult(validate(rounded.altered(), schema)),
+        }),
   );
 }
 
@@ -51,8 +54,8 @@ function validate(value: unknown, schema: StandardSchemaV1 | undefined): unknown
   return schema === undefined ? value : andThen(schema['~standard'].validate(value), validationResult);
 }
 
-function validNow(result: unknown): unknown {
-  containRejection(result);
+function syncValidationResult(result: unknown): unknown {
+  catchIfPromise(result);
   return result instanceof Undecodable || isPromiseLike(result) ? undefined : result;
 }
 

@@ -9,17 +9,17 @@ import { OperationStalls } from './operation-stalls.js';
 /** A call that takes longer is reported as a stall. */
 const SLOW_CALL_MS = 8_000;
 /** How long the stall of a timed-out call waits for a retry or a late answer. */
-const RETRY_WITHIN_MS = 60_000;
+const TIMED_OUT_STALL_TTL_MS = 60_000;
 /** A slow call that fails has not recovered. Its stall lasts until the caller's own stall, or the next slow call, is reported. */
-const STALL_HANDOVER_MS = 15_000;
+const FAILED_CALL_STALL_TTL_MS = 15_000;
 
-export class PortCalls {
+export class TimedCalls {
   /** Where callers report a port that keeps failing. */
   readonly stalls: StallReporter;
   /** The timeout has two stages, so that a fast call costs only one deadline. */
-  readonly #untilSlow: Deadlines;
-  readonly #untilTimeout: Deadlines;
-  readonly #slowCalls: OperationStalls;
+  readonly #slowCallDeadlines: Deadlines;
+  readonly #timeoutDeadlines: Deadlines;
+  readonly #slowCallStalls: OperationStalls;
   readonly #timeoutMs: number;
 
   #closed = false;
@@ -27,10 +27,10 @@ export class PortCalls {
   constructor(clock: Clock, timeoutMs: number, stalls: StallReporter<RuntimeStall>) {
     this.stalls = stalls;
     const slowMs = Math.min(SLOW_CALL_MS, timeoutMs);
-    this.#untilSlow = new Deadlines(clock, slowMs);
-    this.#untilTimeout = new Deadlines(clock, timeoutMs - slowMs);
+    this.#slowCallDeadlines = new Deadlines(clock, slowMs);
+    this.#timeoutDeadlines = new Deadlines(clock, timeoutMs - slowMs);
     const scope = { kind: 'slow-call', graceMs: SLOW_CALL_MS - slowMs } as const;
-    this.#slowCalls = new OperationStalls({ clock, stalls, scope, expiryMs: RETRY_WITHIN_MS });
+    this.#slowCallStalls = new OperationStalls({ clock, stalls, scope, expiryMs: TIMED_OUT_STALL_TTL_MS });
     this.#timeoutMs = timeoutMs;
   }
 
@@ -41,15 +41,17 @@ export class PortCalls {
   run<T>(what: string, call: () => Promise<T>, dependency = 'the broker'): Promise<T> {
     if (this.#closed) return Promise.reject(this.#closedError(what));
     return new Promise<T>((resolve, reject) => {
-      let deadline: Deadline = this.#untilSlow.add(() => (deadline = this.#awaitSlowCall(what, dependency, reject)));
+      let deadline: Deadline = this.#slowCallDeadlines.add(
+        () => (deadline = this.#awaitSlowCall(what, dependency, reject)),
+      );
       const succeeded = (value: T): void => {
         deadline.remove();
-        this.#slowCalls.clear(what);
+        this.#slowCallStalls.clear(what);
         resolve(value);
       };
       const failed = (error: unknown): void => {
         deadline.remove();
-        this.#slowCalls.clearAfter(what, STALL_HANDOVER_MS);
+        this.#slowCallStalls.clearAfter(what, FAILED_CALL_STALL_TTL_MS);
         reject(toError(error));
       };
       try {
@@ -68,23 +70,23 @@ export class PortCalls {
   /** Rejects pending and future calls. The broker redelivers unsettled messages. */
   close(): void {
     this.#closed = true;
-    this.#slowCalls.close();
-    this.#untilSlow.expireAll();
-    this.#untilTimeout.expireAll();
+    this.#slowCallStalls.close();
+    this.#slowCallDeadlines.expireAll();
+    this.#timeoutDeadlines.expireAll();
   }
 
   /** Reports the call as a stall and starts the rest of its timeout. */
   #awaitSlowCall(what: string, dependency: string, reject: (error: Error) => void): Deadline {
     const error = new Error(`${what} has not received a response from ${dependency}`);
-    let release: (() => void) | undefined = this.#slowCalls.hanging(what, error, dependency);
+    let release: (() => void) | undefined = this.#slowCallStalls.hanging(what, error, dependency);
     const remove = (): void => {
       timeout.remove();
       release?.();
       release = undefined;
     };
-    const timeout = this.#untilTimeout.add(() => {
+    const timeout = this.#timeoutDeadlines.add(() => {
       remove();
-      reject(this.#closed ? this.#closedError(what) : this.#timedOut(what));
+      reject(this.#closed ? this.#closedError(what) : this.#timeoutError(what));
     });
     return { remove };
   }
@@ -93,7 +95,7 @@ export class PortCalls {
     return new PulseworkError('ALREADY_CLOSED', `${what}: the runtime is closed`);
   }
 
-  #timedOut(what: string): PulseworkError {
+  #timeoutError(what: string): PulseworkError {
     return new PulseworkError(
       'CALL_TIMED_OUT',
       `${what} timed out after ${this.#timeoutMs} ms; it may still have succeeded`,

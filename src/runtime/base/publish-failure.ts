@@ -23,7 +23,7 @@ export interface PublishFailure {
   readonly topic?: string | undefined;
 }
 
-const DESTINATION_CODES: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
+const TOPIC_REJECTION_CODES: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'AUTHENTICATION_FAILED',
   'BROKER_ERROR',
   'CERTIFICATE_EXPIRED',
@@ -44,14 +44,14 @@ const DESTINATION_CODES: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
 const MAX_CAUSE_DEPTH = 8;
 
 /** Errors that were thrown to user code because of an outage. */
-const outages: WeakMap<Error, PublishFailure> = new WeakMap();
+const outageByError: WeakMap<Error, PublishFailure> = new WeakMap();
 
 /** Classifies an error from the transport. @param message omitted if the producer could not be opened. */
 export function publishFailure(thrown: unknown, topic: string | undefined, message?: EncodedMessage): PublishFailure {
   const error = toError(thrown);
   if (!isPermanentError(error)) return { kind: 'transient', error, topic };
   const isDestination =
-    error instanceof TransportError && DESTINATION_CODES.has(error.code) && !exceedsMaxDelay(error, message);
+    error instanceof TransportError && TOPIC_REJECTION_CODES.has(error.code) && !exceedsMaxDelay(error, message);
   return { kind: isDestination ? 'topic-rejected' : 'message-rejected', error, topic };
 }
 
@@ -65,17 +65,17 @@ export function isPermanent({ kind, error }: PublishFailure): boolean {
   return kind === 'message-rejected' || (error instanceof TransportError && error.code === 'TOPIC_TERMINATED');
 }
 
-/** Call before throwing a failure to user code, so that `outageBehind` recognises it if that code rethrows it. */
+/** Call before throwing a failure to user code, so that `findOutageCause` recognises it if that code rethrows it. */
 export function rememberOutage(failure: PublishFailure): void {
   // Any other error is unexpected and may come from the message itself.
-  if (isOutage(failure) && failure.error instanceof PulseworkError) outages.set(failure.error, failure);
+  if (isOutage(failure) && failure.error instanceof PulseworkError) outageByError.set(failure.error, failure);
 }
 
 /** The outage that caused an error from a handler or a workflow step, if any. */
-export function outageBehind(thrown: unknown): PublishFailure | undefined {
+export function findOutageCause(thrown: unknown): PublishFailure | undefined {
   let error = thrown;
   for (let depth = 0; depth < MAX_CAUSE_DEPTH && isError(error); depth++) {
-    const failure = outages.get(error);
+    const failure = outageByError.get(error);
     if (failure !== undefined) return failure;
     error = causeOf(error);
   }

@@ -2,7 +2,7 @@
 import type { Delivery } from '../../core/handler/delivery.js';
 import { PulseworkError } from '../../core/base/errors.js';
 
-export const LOSSLESS_ADVICE = 'use losslessJsonCodec from pulsework/schemas, which reads such integers as bigint';
+export const LOSSLESS_CODEC_HINT = 'use losslessJsonCodec from pulsework/schemas, which reads such integers as bigint';
 
 export interface RoundedIntegers {
   /** The path of the first integer that lost digits. */
@@ -13,16 +13,16 @@ export interface RoundedIntegers {
 }
 
 /** Matches strings too, so that digits inside them are skipped. */
-const TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
+const JSON_TOKEN_PATTERN = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
 const MAX_DEPTH = 200;
 /** 2^53 has this many digits. */
 const MIN_DIGITS = 16;
 
 /** @param value the result of parsing `bytes`. */
 export function roundedIntegers(value: unknown, bytes: Uint8Array): RoundedIntegers | undefined {
-  if (!hasLongNumber(bytes) || pathOf(value, isUnsafe, 0) === undefined) return undefined;
+  if (!hasLongNumber(bytes) || pathOf(value, isUnsafeInteger, 0) === undefined) return undefined;
   const values: number[] = [];
-  const altered = new TextDecoder().decode(bytes).replace(TOKEN, (token) => {
+  const altered = new TextDecoder().decode(bytes).replace(JSON_TOKEN_PATTERN, (token) => {
     if (!/^-?\d{16,}$/.test(token) || String(Number(token)) === token) return token;
     values.push(Number(token));
     return JSON.stringify(Math.round(Number(token) * 0.999_999_937));
@@ -50,7 +50,7 @@ function isDigitAt(bytes: Uint8Array, index: number): boolean {
   return byte >= 0x30 && byte <= 0x39;
 }
 
-function isUnsafe(number: number): boolean {
+function isUnsafeInteger(number: number): boolean {
   return Math.abs(number) > Number.MAX_SAFE_INTEGER;
 }
 
@@ -110,6 +110,6 @@ export const roundedDeliveries: WeakMap<object, RoundedIntegers> = new WeakMap()
 export class RoundedKeyError extends PulseworkError {
   constructor(maker: string, { field }: RoundedIntegers) {
     const problem = `the "key" function of ${maker} uses an integer that lost digits (see ${field})`;
-    super('IDEMPOTENCY_KEY_INVALID', `${problem}; ${LOSSLESS_ADVICE}`);
+    super('IDEMPOTENCY_KEY_INVALID', `${problem}; ${LOSSLESS_CODEC_HINT}`);
   }
 }

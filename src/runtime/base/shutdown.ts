@@ -13,11 +13,11 @@ export class Shutdown {
   readonly #logger: Logger;
   readonly #timers: Timer[] = [];
   /** The parts that are still closing, with their names. */
-  readonly #closing = new Map<Promise<void>, string>();
-  readonly #expiry = deferred();
+  readonly #closingComponents = new Map<Promise<void>, string>();
+  readonly #deadlineReached = deferred();
   #ended = false;
   /** Resolves at the deadline. */
-  readonly deadline: Promise<void> = this.#expiry.promise;
+  readonly deadline: Promise<void> = this.#deadlineReached.promise;
   /** Resolves when no part may wait for another any longer. */
   readonly forced: Promise<void> = this.#afterDeadline(FORCE_AFTER_MS);
   /** Resolves when the shutdown must return. */
@@ -27,12 +27,12 @@ export class Shutdown {
   constructor(clock: Clock, logger: Logger, deadlineMs: number) {
     this.#clock = clock;
     this.#logger = logger;
-    if (deadlineMs !== Infinity) this.#timers.push(clock.setTimer(deadlineMs, this.#expiry.resolve));
+    if (deadlineMs !== Infinity) this.#timers.push(clock.setTimer(deadlineMs, this.#deadlineReached.resolve));
   }
 
   /** Moves the deadline to now, unless it has passed. */
   hurry(): void {
-    this.#expiry.resolve();
+    this.#deadlineReached.resolve();
   }
 
   /** Closes one part and logs a failure. @returns whether the part closed before the shutdown was forced. */
@@ -44,16 +44,17 @@ export class Shutdown {
     };
     const closing: Promise<void> = run()
       .catch((error: unknown) => this.#warn(part, toError(error)))
-      .finally(() => this.#closing.delete(closing));
-    this.#closing.set(closing, part);
+      .finally(() => this.#closingComponents.delete(closing));
+    this.#closingComponents.set(closing, part);
     await Promise.race([closing, this.forced]);
     return closed;
   }
 
   /** Gives the remaining time to the parts that are still closing, and logs those that do not finish. */
   async end(): Promise<void> {
-    await Promise.race([Promise.all(this.#closing.keys()), this.abandoned]);
-    for (const part of this.#closing.values()) this.#warn(part, new Error('the shutdown deadline has passed'));
+    await Promise.race([Promise.all(this.#closingComponents.keys()), this.abandoned]);
+    for (const part of this.#closingComponents.values())
+      this.#warn(part, new Error('the shutdown deadline has passed'));
     this.#ended = true;
     for (const timer of this.#timers) timer.cancel();
   }

@@ -3,7 +3,7 @@ import { seconds } from '../../core/base/options.js';
 import { RemoteTime } from '../../core/base/remote-time.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import type { Logger } from '../../ports/logger.js';
-import { systemClock, timeOfDay } from '../../system/system-clock.js';
+import { systemClock, monotonicWallClock } from '../../system/system-clock.js';
 
 const SYNC_INTERVAL_MS = seconds(10);
 
@@ -22,52 +22,52 @@ export async function followStoreTime(store: TimeSource, clock: Clock, logger: L
 
 export class StoreClock implements Clock {
   readonly #store: Required<TimeSource>;
-  readonly #local: Clock;
+  readonly #localClock: Clock;
   readonly #logger: Logger;
-  readonly #time: RemoteTime;
+  readonly #storeTime: RemoteTime;
   readonly #now: () => number;
   #nextSyncMs = Infinity;
   #isSkewed = false;
 
   /** Call `sync` before `now`. */
-  constructor(store: Required<TimeSource>, local: Clock, logger: Logger) {
+  constructor(store: Required<TimeSource>, localClock: Clock, logger: Logger) {
     this.#store = store;
-    this.#local = local;
+    this.#localClock = localClock;
     this.#logger = logger;
-    this.#time = new RemoteTime(local);
-    this.#now = timeOfDay(
-      () => this.#time.now(),
-      () => local.elapsedMs(),
+    this.#storeTime = new RemoteTime(localClock);
+    this.#now = monotonicWallClock(
+      () => this.#storeTime.now(),
+      () => localClock.elapsedMs(),
     );
   }
 
   /** Refreshes the estimate in the background, so the clock has no timer to close. */
   now(): number {
     // The store's other calls report an outage, and the estimate stays good meanwhile.
-    if (this.#local.elapsedMs() >= this.#nextSyncMs) this.sync().catch(() => undefined);
+    if (this.#localClock.elapsedMs() >= this.#nextSyncMs) this.sync().catch(() => undefined);
     return this.#now();
   }
 
   elapsedMs(): number {
-    return this.#local.elapsedMs();
+    return this.#localClock.elapsedMs();
   }
 
   setTimer(delayMs: number, run: () => void): Timer {
-    return this.#local.setTimer(delayMs, run);
+    return this.#localClock.setTimer(delayMs, run);
   }
 
   nextTurn(run: () => void): void {
-    this.#local.nextTurn(run);
+    this.#localClock.nextTurn(run);
   }
 
   async sync(): Promise<void> {
     this.#nextSyncMs = Infinity;
     try {
-      await this.#time.sync(() => this.#store.now());
+      await this.#storeTime.sync(() => this.#store.now());
     } finally {
-      this.#nextSyncMs = this.#local.elapsedMs() + SYNC_INTERVAL_MS;
+      this.#nextSyncMs = this.#localClock.elapsedMs() + SYNC_INTERVAL_MS;
     }
-    const { skewMs } = this.#time;
+    const { skewMs } = this.#storeTime;
     if (this.#isSkewed === (skewMs !== 0)) return;
     this.#isSkewed = skewMs !== 0;
     const fields = { store: this.#store.name, skewMs };

@@ -9,21 +9,21 @@ export interface StallCause {
 }
 
 /** The affected handler. Empty if the stall concerns the whole runtime. */
-type Scope = Pick<RuntimeStall, 'handler' | 'subscription'>;
+type StallScope = Pick<RuntimeStall, 'handler' | 'subscription'>;
 
-interface Group {
+interface TopicStall {
   readonly topic: string | undefined;
   readonly slot: StallSlot;
-  waiters: number;
+  waiterCount: number;
 }
 
 export class TopicStalls<Waiter> {
   readonly #reporter: StallReporter;
-  readonly #scope: Scope;
-  readonly #byTopic: Map<string | undefined, Group> = new Map();
-  readonly #byWaiter: Map<Waiter, Group> = new Map();
+  readonly #scope: StallScope;
+  readonly #byTopic: Map<string | undefined, TopicStall> = new Map();
+  readonly #byWaiter: Map<Waiter, TopicStall> = new Map();
 
-  constructor(reporter: StallReporter, scope: Scope = {}) {
+  constructor(reporter: StallReporter, scope: StallScope = {}) {
     this.#reporter = reporter;
     this.#scope = scope;
   }
@@ -33,12 +33,12 @@ export class TopicStalls<Waiter> {
   }
 
   set(waiter: Waiter, { topic, error }: StallCause): void {
-    const group = this.#byTopic.get(topic) ?? this.#addGroup(topic);
+    const group = this.#byTopic.get(topic) ?? this.#addTopicStall(topic);
     group.slot.set(error);
     if (this.#byWaiter.get(waiter) === group) return;
     this.delete(waiter);
     this.#byWaiter.set(waiter, group);
-    group.waiters += 1;
+    group.waiterCount += 1;
   }
 
   /** The stall of a topic ends with its last waiter. */
@@ -46,8 +46,8 @@ export class TopicStalls<Waiter> {
     const group = this.#byWaiter.get(waiter);
     if (group === undefined) return;
     this.#byWaiter.delete(waiter);
-    group.waiters -= 1;
-    if (group.waiters > 0) return;
+    group.waiterCount -= 1;
+    if (group.waiterCount > 0) return;
     this.#byTopic.delete(group.topic);
     group.slot.clear();
   }
@@ -57,10 +57,10 @@ export class TopicStalls<Waiter> {
     for (const waiter of this.#byWaiter.keys()) if (!stillWaits(waiter)) this.delete(waiter);
   }
 
-  #addGroup(topic: string | undefined): Group {
+  #addTopicStall(topic: string | undefined): TopicStall {
     const kind = topic === undefined ? 'connection' : 'publish';
     const slot = new StallSlot(this.#reporter, { kind, topic, ...this.#scope });
-    const group: Group = { topic, slot, waiters: 0 };
+    const group: TopicStall = { topic, slot, waiterCount: 0 };
     this.#byTopic.set(topic, group);
     return group;
   }

@@ -92,7 +92,7 @@ export class Effects<Tx extends object = object, P = unknown> {
   readonly topics: readonly string[] | undefined;
   readonly #options: EffectsOptions<Tx, P>;
   readonly #lockedKeys: WeakMap<object, string> = new WeakMap();
-  #running = new WeakMap<object, Tx>();
+  #transactionByRun = new WeakMap<object, Tx>();
 
   constructor(options: EffectsOptions<Tx, P>, topics?: readonly string[]) {
     this.#options = options;
@@ -109,7 +109,7 @@ export class Effects<Tx extends object = object, P = unknown> {
     if (this.#options.scope !== undefined) return this;
     const copy = new Effects({ ...this.#options, store: stableEffectStore(this.#options.store, scope) }, this.topics);
     // The handler calls `transaction` on the original.
-    copy.#running = this.#running;
+    copy.#transactionByRun = this.#transactionByRun;
     return copy;
   }
 
@@ -119,7 +119,7 @@ export class Effects<Tx extends object = object, P = unknown> {
    * @throws PulseworkError ILLEGAL_STATE outside the handler run.
    */
   transaction(delivery: Delivery<P>): Tx {
-    const tx = this.#running.get(delivery);
+    const tx = this.#transactionByRun.get(delivery);
     if (tx !== undefined) return tx;
     throw new PulseworkError(
       'ILLEGAL_STATE',
@@ -188,9 +188,9 @@ export class Effects<Tx extends object = object, P = unknown> {
     const { store, ttlMs } = this.#options;
     let late: Promise<EffectAnswer<Tx>> | undefined;
     const begin = (): Promise<EffectAnswer<Tx>> => (late = store.begin(key, { ttlMs, waitMs: LOCK_WAIT_MS }));
-    return this.#call('beginning a transaction', begin, context).catch(async (error: unknown) => {
+    return this.#callStore('beginning a transaction', begin, context).catch(async (error: unknown) => {
       // Roll back a transaction that begins after the timeout.
-      void late?.then(rollBackIfBegun).catch(() => undefined);
+      void late?.then(rollBackIfStarted).catch(() => undefined);
       throw error;
     });
   }
@@ -206,13 +206,13 @@ export class Effects<Tx extends object = object, P = unknown> {
       audience: context.audience,
       provenanceOf: (message) => context.provenanceOf(message, messages++),
     });
-    this.#running.set(delivery, tx);
+    this.#transactionByRun.set(delivery, tx);
     try {
       // The run may have been interrupted while it waited for the transaction.
       delivery.signal.throwIfAborted();
       return await next();
     } finally {
-      this.#running.delete(delivery);
+      this.#transactionByRun.delete(delivery);
       clearTransactionOrigin(tx);
     }
   }
@@ -244,7 +244,11 @@ export class Effects<Tx extends object = object, P = unknown> {
   /** @throws PulseworkError STORE_*: nothing is committed. */
   async #commit(transaction: EffectTransaction<Tx>, outcome: Success | Skip, context: GuardContext): Promise<Outcome> {
     try {
-      await this.#call('committing', () => transaction.commit(recordedOutcome(outcome, [], context.redact)), context);
+      await this.#callStore(
+        'committing',
+        () => transaction.commit(recordedOutcome(outcome, [], context.redact)),
+        context,
+      );
       return outcome;
     } catch (error) {
       if (!(error instanceof PulseworkError && error.code === 'STORE_COMMIT_UNKNOWN')) throw error;
@@ -269,7 +273,7 @@ export class Effects<Tx extends object = object, P = unknown> {
   }
 
   /** @throws PulseworkError the store's STORE_* error, or else STORE_COMMIT_UNKNOWN or STORE_FAILED. */
-  async #call<T>(
+  async #callStore<T>(
     doing: 'beginning a transaction' | 'committing',
     call: () => Promise<T>,
     { calls, storeStalls }: GuardContext,
@@ -299,7 +303,7 @@ function hasTimedOut(interruption: Error | undefined): interruption is Pulsework
   return interruption instanceof PulseworkError && interruption.code === 'HANDLER_TIMED_OUT';
 }
 
-async function rollBackIfBegun(answer: EffectAnswer<object>): Promise<void> {
+async function rollBackIfStarted(answer: EffectAnswer<object>): Promise<void> {
   if (answer.kind === 'begun') await answer.transaction.rollback();
 }
 

@@ -17,7 +17,7 @@ import {
 } from '../../core/outcome/outcome.js';
 import { redrivesOf } from '../../core/outcome/redrive-count.js';
 import {
-  isFinal,
+  isFinalOutcome,
   outcomeOf,
   recordedOutcome,
   type FinalOutcome,
@@ -27,9 +27,9 @@ import type { Clock, Timer } from '../../ports/clock.js';
 import type { ClaimAnswer, IdempotencyStore } from '../../ports/idempotency-store.js';
 import type { Logger } from '../../ports/logger.js';
 import type { Provenance } from '../base/message-encoder.js';
-import type { Audience } from '../base/payload-encoder.js';
+import type { EncodingContext } from '../base/payload-encoder.js';
 import type { OperationStalls } from '../base/operation-stalls.js';
-import type { PortCalls } from '../base/port-calls.js';
+import type { TimedCalls } from '../base/port-calls.js';
 import { idempotencyKey } from './idempotency-key.js';
 import { stableIdempotencyStore } from './stable-scope.js';
 
@@ -63,13 +63,13 @@ export interface IdempotentOptions<P = unknown> {
 export interface IdempotencyContext {
   readonly clock: Clock;
   /** Applies a timeout to store calls. */
-  readonly calls: Pick<PortCalls, 'run'>;
+  readonly calls: Pick<TimedCalls, 'run'>;
   readonly storeStalls?: Pick<OperationStalls, 'failed' | 'clear'> | undefined;
   readonly logger: Logger;
   /** Applied to a failure before it is stored. */
   readonly redact?: Redact | undefined;
   /** The runtime of the handler. */
-  readonly audience?: Audience | undefined;
+  readonly audience?: EncodingContext | undefined;
   /** Names this process among others, e.g. host and process id. */
   readonly processName: string;
   /** A number in [0, 1). */
@@ -99,7 +99,7 @@ const DEFAULT_LEASE_MS = seconds(30);
 const MIN_LEASE_MS = 100;
 
 /** Keeps owner ids unique even with seeded randomness. */
-let claims = 0;
+let claimCounter = 0;
 
 /** The handler's source, used to infer the payload type. */
 type TopicSource = Topic<never> | readonly Topic<never>[];
@@ -208,7 +208,7 @@ export class Idempotency<P = unknown> {
       delivery.signal.throwIfAborted();
       const outcome = await next();
       // The caller reports invalid outcomes.
-      if (!isOutcome(outcome) || outcomeProblem(outcome) !== undefined || !isFinal(outcome)) {
+      if (!isOutcome(outcome) || outcomeProblem(outcome) !== undefined || !isFinalOutcome(outcome)) {
         await claim.release();
         return outcome;
       }
@@ -264,7 +264,7 @@ class ClaimedKey {
   readonly #delivery: Pick<Delivery, 'handler' | 'topic' | 'originId' | 'attempt' | 'signal'>;
   readonly #options: Pick<IdempotentOptions, 'store' | 'ttlMs' | 'leaseMs'>;
   readonly #context: IdempotencyContext;
-  #owner = '';
+  #ownerId = '';
   #timer: Timer | undefined;
   #ended = false;
   /** Stops renewal, so that a run that ignores its signal cannot hold the key or keep the process alive. */
@@ -284,8 +284,10 @@ class ClaimedKey {
 
   /** Uses a new owner id each time, so that late calls from an earlier claim have no effect. */
   async acquire(): Promise<ClaimAnswer> {
-    this.#owner = newOwner(this.#context);
-    const answer = await this.#call('claiming', () => this.#options.store.claim(this.#key, this.#owner, this.#lease()));
+    this.#ownerId = newOwnerId(this.#context);
+    const answer = await this.#callStore('claiming', () =>
+      this.#options.store.claim(this.#key, this.#ownerId, this.#leaseTimes()),
+    );
     if (answer.kind === 'claimed') this.#scheduleRenewal();
     return answer;
   }
@@ -295,14 +297,14 @@ class ClaimedKey {
     this.stopRenewing();
     const { store, ttlMs } = this.#options;
     const times = { nowMs: this.#context.clock.now(), ttlMs };
-    return this.#call('recording', () => store.record(this.#key, this.#owner, outcome, times));
+    return this.#callStore('recording', () => store.record(this.#key, this.#ownerId, outcome, times));
   }
 
   /** Never rejects: a claim that cannot be released ends with its lease. */
   async release(): Promise<void> {
     this.stopRenewing();
     const { store } = this.#options;
-    await this.#call('releasing', () => store.release(this.#key, this.#owner)).catch(() => undefined);
+    await this.#callStore('releasing', () => store.release(this.#key, this.#ownerId)).catch(() => undefined);
   }
 
   stopRenewing(): void {
@@ -316,16 +318,18 @@ class ClaimedKey {
     this.#ended = false;
     if (signal.aborted) return;
     signal.addEventListener('abort', this.#onAbort);
-    this.#timer = this.#context.clock.setTimer(this.#lease().leaseMs / 3, () => void this.#renew());
+    this.#timer = this.#context.clock.setTimer(this.#leaseTimes().leaseMs / 3, () => void this.#renew());
   }
 
   /** An interrupted run must not hold its key forever. */
   async #renew(): Promise<void> {
     if (this.#delivery.signal.aborted) return;
-    const owner = this.#owner;
+    const owner = this.#ownerId;
     const { store } = this.#options;
-    const held = await this.#call('renewing', () => store.renew(this.#key, owner, this.#lease())).catch(() => true);
-    if (this.#ended || owner !== this.#owner) return;
+    const held = await this.#callStore('renewing', () => store.renew(this.#key, owner, this.#leaseTimes())).catch(
+      () => true,
+    );
+    if (this.#ended || owner !== this.#ownerId) return;
     if (held) this.#scheduleRenewal();
     else
       this.#log(
@@ -334,12 +338,12 @@ class ClaimedKey {
       );
   }
 
-  #lease(): { readonly nowMs: number; readonly leaseMs: number } {
+  #leaseTimes(): { readonly nowMs: number; readonly leaseMs: number } {
     return { nowMs: this.#context.clock.now(), leaseMs: this.#options.leaseMs ?? DEFAULT_LEASE_MS };
   }
 
   /** @throws PulseworkError the store's STORE_* error, or else STORE_FAILED. */
-  async #call<T>(doing: string, call: () => Promise<T>): Promise<T> {
+  async #callStore<T>(doing: string, call: () => Promise<T>): Promise<T> {
     const { store } = this.#options;
     try {
       const answer = await this.#context.calls.run(`${doing} an idempotency key`, call, 'the idempotency store');
@@ -363,9 +367,9 @@ class ClaimedKey {
   }
 }
 
-function newOwner({ processName, clock, random }: IdempotencyContext): string {
-  claims += 1;
-  return `${processName}/${clock.now()}/${claims}/${random().toString(36).slice(2)}`;
+function newOwnerId({ processName, clock, random }: IdempotencyContext): string {
+  claimCounter += 1;
+  return `${processName}/${clock.now()}/${claimCounter}/${random().toString(36).slice(2)}`;
 }
 
 function topicsOf(source: TopicSource): readonly Topic<never>[] {

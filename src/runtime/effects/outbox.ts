@@ -1,6 +1,6 @@
 // The public outbox API. Validates and encodes messages, and stores them in the caller's database transaction. A
 // runtime relays them after the commit.
-import { ConfigurationError, PulseworkError, containRejection, describeValue } from '../../core/base/errors.js';
+import { ConfigurationError, PulseworkError, catchIfPromise, describeValue } from '../../core/base/errors.js';
 import { OptionChecker } from '../../core/base/options.js';
 import type { EncodedMessage } from '../../core/message/message.js';
 import type { MessageProperties } from '../../core/message/properties.js';
@@ -15,7 +15,7 @@ import { consoleLogger } from '../../system/console-logger.js';
 import { encodeMessageNow, type Provenance } from '../base/message-encoder.js';
 import { outboxObservers } from './outbox-observers.js';
 import { originOf } from './transaction-origins.js';
-import { outboxAudiences } from '../base/payload-encoder.js';
+import { outboxEncodingContexts } from '../base/payload-encoder.js';
 
 /** A permanently rejected outbox message. It blocks later messages with the same topic and key. */
 export interface RefusedMessage {
@@ -72,7 +72,7 @@ export abstract class Outbox<Tx = never> {
    */
   async prepare(message: OutgoingMessage): Promise<OutgoingMessage> {
     checkTopic(message);
-    const encoded = await encodeMessageNow(message, this.#clock, {}, outboxAudiences.get(this));
+    const encoded = await encodeMessageNow(message, this.#clock, {}, outboxEncodingContexts.get(this));
     return new PreparedMessage(message.topic.name, encoded, message.replyTo);
   }
 
@@ -109,15 +109,15 @@ export abstract class Outbox<Tx = never> {
       checkTopic(message);
       const { topic, replyTo } = message;
       const recordOf = (encoded: EncodedMessage): OutboxRecord =>
-        outboxRecord(topic.name, withContext(encoded, context), replyTo, this.#clock.now());
+        outboxRecord(topic.name, withTraceContext(encoded, context), replyTo, this.#clock.now());
       const provenance = origin?.provenanceOf(message) ?? {};
       if (message instanceof PreparedMessage) return recordOf(withProvenance(message.message, provenance));
       // A step's reply needs the handler's workflow codec, even if another process relays the outbox.
-      const audience = (replyTo === undefined ? undefined : origin?.audience) ?? outboxAudiences.get(this);
+      const audience = (replyTo === undefined ? undefined : origin?.audience) ?? outboxEncodingContexts.get(this);
       const encoded = encodeMessageNow(message, this.#clock, provenance, audience);
       if (!(encoded instanceof Promise)) return recordOf(encoded);
       // If a later message throws, this promise is never awaited.
-      containRejection(encoded);
+      catchIfPromise(encoded);
       return encoded.then(recordOf);
     });
   }
@@ -163,7 +163,7 @@ export class SyncOutbox<Tx> extends Outbox<Tx> {
   add(tx: Tx, ...messages: readonly OutgoingMessage[]): void {
     const records = this.recordsOf(tx, messages).map((record, index) => {
       if (!(record instanceof Promise)) return record;
-      containRejection(record);
+      catchIfPromise(record);
       const name = JSON.stringify(messages[index]?.topic.name);
       const rule = `message for topic ${name}: an asynchronous schema cannot be validated in a synchronous transaction`;
       throw new PulseworkError(
@@ -182,7 +182,7 @@ function isMessage(value: unknown): boolean {
 }
 
 /** A trace context that the caller put on the message is kept. */
-function withContext(message: EncodedMessage, context: MessageProperties | undefined): EncodedMessage {
+function withTraceContext(message: EncodedMessage, context: MessageProperties | undefined): EncodedMessage {
   if (context === undefined || Object.hasOwn(message.properties, 'traceparent')) return message;
   return { ...message, properties: { ...context, ...message.properties } };
 }

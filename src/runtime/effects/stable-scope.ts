@@ -5,7 +5,7 @@ import type { EffectStore } from '../../ports/effect-store.js';
 import type { IdempotencyStore } from '../../ports/idempotency-store.js';
 import { databaseOf, STORE_DATABASE } from '../../ports/store-database.js';
 
-function inScope(scope: string, key: string): string {
+function scopedKey(scope: string, key: string): string {
   return scope + key.slice(key.indexOf('\t'));
 }
 
@@ -17,11 +17,11 @@ export function stableIdempotencyStore(store: IdempotencyStore, scope: string): 
       const existing = await store.claim(key, owner, times);
       if (existing.kind !== 'claimed') return existing;
       await store.release(key, owner);
-      return store.claim(inScope(scope, key), owner, times);
+      return store.claim(scopedKey(scope, key), owner, times);
     },
-    renew: (key, ...rest) => store.renew(inScope(scope, key), ...rest),
-    record: (key, ...rest) => store.record(inScope(scope, key), ...rest),
-    release: (key, owner) => store.release(inScope(scope, key), owner),
+    renew: (key, ...rest) => store.renew(scopedKey(scope, key), ...rest),
+    record: (key, ...rest) => store.record(scopedKey(scope, key), ...rest),
+    release: (key, owner) => store.release(scopedKey(scope, key), owner),
   };
 }
 
@@ -34,7 +34,7 @@ export function stableEffectStore<Tx extends object>(store: EffectStore<Tx>, sco
       const existing = await store.begin(key, times);
       if (existing.kind === 'recorded' || existing.kind === 'busy') return existing;
       await existing.transaction.rollback();
-      return store.begin(inScope(scope, key), times);
+      return store.begin(scopedKey(scope, key), times);
     },
   };
 }

@@ -2,11 +2,11 @@
 // handlers.
 import type { OutgoingMessage } from '../../core/message/topic.js';
 import type { Provenance } from '../base/message-encoder.js';
-import type { Audience } from '../base/payload-encoder.js';
+import type { EncodingContext } from '../base/payload-encoder.js';
 
 export interface TransactionOrigin {
   /** The runtime of the handler. */
-  readonly audience?: Audience | undefined;
+  readonly audience?: EncodingContext | undefined;
   /**
    * Returns the ids for the next outgoing message. They are stable across retries.
    * @throws PulseworkError PUBLISH_REFUSED if the handler may not publish to the topic.

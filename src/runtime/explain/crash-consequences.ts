@@ -1,15 +1,15 @@
 // Describes the effect of a crash at each stage of the Settler's work. Persistent messages are never lost. The stages
 // differ in which work is repeated, how soon, and with which attempt number.
 import { durationText } from '../../core/base/duration-text.js';
-import { redeliversSingly } from '../../core/message/subscription-spec.js';
-import type { CrashConsequence, ExplanationFacts, WaitExplanation } from './explanation-types.js';
+import { supportsIndividualRedelivery } from '../../core/message/subscription-spec.js';
+import type { CrashConsequence, ExplanationSettings, WaitExplanation } from './explanation-types.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
 import { nonPersistentTopics } from '../state/non-persistent-messages.js';
 
 export function crashConsequences(
   plan: HandlerPlan,
   waits: readonly WaitExplanation[],
-  { recordsAttempts }: ExplanationFacts,
+  { recordsAttempts }: ExplanationSettings,
 ): readonly CrashConsequence[] {
   const nonPersistent = nonPersistentTopics(plan.spec);
   if (nonPersistent === 'all') return [LOST_MESSAGE];
@@ -46,7 +46,7 @@ function attemptCountConsequence(
   const letters = retry === undefined ? '' : 'read from the message if it came from the retry topic; otherwise ';
   if (brokerMayKeepOrder)
     return 'taken from the redelivery count if the broker supports ordered nacks and another consumer is connected, or else reset to 1';
-  if (!redeliversSingly(spec.type) || ordering !== 'none')
+  if (!supportsIndividualRedelivery(spec.type) || ordering !== 'none')
     return 'reset to 1, because failures were only counted in memory';
   return `${letters}taken from the redelivery count if another consumer is connected and the message is not batched, or else reset to 1`;
 }

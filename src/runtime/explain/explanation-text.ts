@@ -1,11 +1,11 @@
 // Formats the `explain` report and the log line for each handler at startup.
 import { durationText } from '../../core/base/duration-text.js';
 import type { RedeliveryStrategy } from '../../core/outcome/settlement.js';
-import { redeliversSingly } from '../../core/message/subscription-spec.js';
+import { supportsIndividualRedelivery } from '../../core/message/subscription-spec.js';
 import type { LogFields } from '../../ports/logger.js';
 import type { HandlerExplanation, WaitExplanation } from './explanation-types.js';
 
-type Explained = Omit<HandlerExplanation, 'text'>;
+type ExplanationData = Omit<HandlerExplanation, 'text'>;
 
 const STRATEGY_DESCRIPTIONS: Readonly<Record<RedeliveryStrategy, string>> = {
   hold: 'delayed nack',
@@ -17,11 +17,11 @@ const STRATEGY_DESCRIPTIONS: Readonly<Record<RedeliveryStrategy, string>> = {
  * Formats one handler as labelled sections.
  * @param crashesAs an earlier handler with the same crash section, to refer to instead of repeating it.
  */
-export function explanationText(explained: Explained, crashesAs?: string): string {
+export function explanationText(explained: ExplanationData, crashesAs?: string): string {
   const { handler, subscription, type } = explained;
   const sections: readonly (readonly [name: string, lines: readonly string[]])[] = [
     ['from', explained.from],
-    ['subscription', [`${subscription}, ${type}, ${runsText(explained)} at a time`]],
+    ['subscription', [`${subscription}, ${type}, ${concurrencyText(explained)} at a time`]],
     ['to', toLines(explained)],
     ['order', [explained.orderingPromise]],
     ['errors', errorLines(explained)],
@@ -39,7 +39,7 @@ export function explanationText(explained: Explained, crashesAs?: string): strin
   return [handler, ...body, ...crashLines(explained, crashesAs)].join('\n');
 }
 
-function toLines({ to, transactionTimeoutMs, groupsTransactions }: Explained): readonly string[] {
+function toLines({ to, transactionTimeoutMs, groupsTransactions }: ExplanationData): readonly string[] {
   const where = to === undefined ? ['anywhere'] : to.length === 0 ? ['nowhere'] : to;
   if (transactionTimeoutMs === undefined) return where;
   const limit = durationText(transactionTimeoutMs);
@@ -47,7 +47,7 @@ function toLines({ to, transactionTimeoutMs, groupsTransactions }: Explained): r
   return [...where, `in one transaction with the acknowledgement${shared} (transaction timeout ${limit})`];
 }
 
-function crashLines({ crashes }: Explained, crashesAs: string | undefined): readonly string[] {
+function crashLines({ crashes }: ExplanationData, crashesAs: string | undefined): readonly string[] {
   if (crashesAs !== undefined) return [`  if the process crashes: same as ${crashesAs} above`];
   return [
     '  if the process crashes',
@@ -56,7 +56,7 @@ function crashLines({ crashes }: Explained, crashesAs: string | undefined): read
 }
 
 /** The fields of the `handler started` log line. */
-export function startReport(explained: HandlerExplanation): LogFields {
+export function startupLogFields(explained: HandlerExplanation): LogFields {
   const { handler, subscription, type, ordering, from, maxDeliveries, delayedDelivery } = explained;
   return {
     handler,
@@ -72,13 +72,13 @@ export function startReport(explained: HandlerExplanation): LogFields {
   };
 }
 
-function runsText({ concurrency, batch }: Explained): string {
+function concurrencyText({ concurrency, batch }: ExplanationData): string {
   if (batch === undefined) return pluralize(concurrency, 'run');
   const { maxMessages, maxWaitMs } = batch;
   return `${pluralize(concurrency, 'batch', 'batches')} of up to ${pluralize(maxMessages, 'message')} (each waits up to ${durationText(maxWaitMs)} to fill)`;
 }
 
-function errorLines({ errorRules, outageRules }: Explained): readonly string[] {
+function errorLines({ errorRules, outageRules }: ExplanationData): readonly string[] {
   if (errorRules.length + outageRules.length === 0) return ['every error is retried'];
   return [
     ...(errorRules.length > 0 ? [`onError has rules for ${errorRules.join(', ')}`] : []),
@@ -91,7 +91,7 @@ function errorLines({ errorRules, outageRules }: Explained): readonly string[] {
   ];
 }
 
-function deliveriesLine({ maxDeliveries, timeoutMs, abandonAfterMs, ackTimeoutMs }: Explained): string {
+function deliveriesLine({ maxDeliveries, timeoutMs, abandonAfterMs, ackTimeoutMs }: ExplanationData): string {
   const most = `${maxDeliveries} at most`;
   const asked =
     ackTimeoutMs === undefined
@@ -102,7 +102,7 @@ function deliveriesLine({ maxDeliveries, timeoutMs, abandonAfterMs, ackTimeoutMs
 }
 
 /** Consecutive equal delays share a line. */
-function waitLines(explained: Explained): readonly string[] {
+function waitLines(explained: ExplanationData): readonly string[] {
   if (explained.waits.length === 0) return ['none: a message is delivered once'];
   const lines: string[] = [];
   let start = 0;
@@ -120,29 +120,36 @@ function waitLines(explained: Explained): readonly string[] {
 
 function isSameWait(a: WaitExplanation, b: WaitExplanation): boolean {
   const sameStrategies = a.strategies.join() === b.strategies.join();
-  return a.minMs === b.minMs && a.maxMs === b.maxMs && sameStrategies && failed(a) === failed(b);
+  return a.minMs === b.minMs && a.maxMs === b.maxMs && sameStrategies && hasBackoffFailed(a) === hasBackoffFailed(b);
 }
 
-function failed({ policyFailure }: WaitExplanation): boolean {
+function hasBackoffFailed({ policyFailure }: WaitExplanation): boolean {
   return policyFailure !== undefined;
 }
 
-function describeWait(wait: WaitExplanation, explained: Explained): string {
+function describeWait(wait: WaitExplanation, explained: ExplanationData): string {
   const words = wait.strategies.map((strategy) => describeStrategy(strategy, explained)).join(' or ');
-  const held = isLongHold(wait, explained) ? ' (consider "retryTopic" for a delay this long)' : '';
-  const failure = failed(wait) ? ` (default delay, because the policy failed: ${wait.policyFailure ?? ''})` : '';
+  const held = isLongNackDelay(wait, explained) ? ' (consider "retryTopic" for a delay this long)' : '';
+  const failure = hasBackoffFailed(wait)
+    ? ` (default delay, because the policy failed: ${wait.policyFailure ?? ''})`
+    : '';
   return words + held + failure;
 }
 
-function describeStrategy(strategy: RedeliveryStrategy, { ordering, orderedNegativeAck }: Explained): string {
+function describeStrategy(strategy: RedeliveryStrategy, { ordering, orderedNegativeAck }: ExplanationData): string {
   const words = STRATEGY_DESCRIPTIONS[strategy];
   if (strategy !== 'hold' || ordering === 'none' || orderedNegativeAck === 'required') return words;
   return `${words} if the broker supports ordered nacks, otherwise kept in memory`;
 }
 
 /** Whether a long delay uses a delayed nack only because there is no retry topic. */
-function isLongHold({ maxMs }: WaitExplanation, { type, ordering, retryLetters, longestHoldMs }: Explained): boolean {
-  return retryLetters.length === 0 && redeliversSingly(type) && ordering === 'none' && maxMs > longestHoldMs;
+function isLongNackDelay(
+  { maxMs }: WaitExplanation,
+  { type, ordering, retryLetters, longestHoldMs }: ExplanationData,
+): boolean {
+  return (
+    retryLetters.length === 0 && supportsIndividualRedelivery(type) && ordering === 'none' && maxMs > longestHoldMs
+  );
 }
 
 /** Groups delays by strategy: `delayed nack (1 s to 8 min 32 s), sent to the retry topic (17 min 4 s)`. */
@@ -158,17 +165,17 @@ function strategiesLine(explained: HandlerExplanation): string {
     const maxMs = Math.max(...waits.map((wait) => wait.maxMs));
     return `${words} (${rangeText({ minMs, maxMs })})`;
   });
-  const failure = explained.waits.find(failed)?.policyFailure;
+  const failure = explained.waits.find(hasBackoffFailed)?.policyFailure;
   return parts.join(', ') + (failure === undefined ? '' : `; using the default because the policy failed: ${failure}`);
 }
 
-function deferralsLine({ retryLetters, longestHoldMs }: Explained): string {
+function deferralsLine({ retryLetters, longestHoldMs }: ExplanationData): string {
   if (retryLetters.length === 0) return 'a deferred message waits in memory';
   return `a deferred message waits in memory; if its delay exceeds ${durationText(longestHoldMs)}, it is sent to ${retryLetters.join(', ')}`;
 }
 
-function delayLine({ delayedDelivery, type, ordering, keptByBroker }: Explained): string {
-  const single = redeliversSingly(type);
+function delayLine({ delayedDelivery, type, ordering, keptByBroker }: ExplanationData): string {
+  const single = supportsIndividualRedelivery(type);
   if (keptByBroker === 'none')
     return delayedDelivery === 'client'
       ? 'the worker keeps a delayed message in memory until it is due'
@@ -182,11 +189,11 @@ function delayLine({ delayedDelivery, type, ordering, keptByBroker }: Explained)
     : `the delivery time is ignored, because brokers do not delay messages on subscription type ${type}`;
 }
 
-function limitLine({ maxHeld }: Explained): string {
+function limitLine({ maxHeld }: ExplanationData): string {
   return `${pluralize(maxHeld, 'message')} may wait for a retry or delay in this worker; at that limit, the subscription pauses`;
 }
 
-function finalFailureLines(explained: Explained): string[] {
+function finalFailureLines(explained: ExplanationData): string[] {
   const lines = deadLetterLines(explained);
   return explained.onDeadLetter === 'continue'
     ? lines
@@ -201,7 +208,7 @@ function deadLetterLines({
   deadLetters,
   deadLetterSubscription,
   onDeadLetterRefused,
-}: Explained): string[] {
+}: ExplanationData): string[] {
   if (deadLetter === 'skip') return ['the message is acknowledged and dropped without a dead letter'];
   if (deadLetter === 'block')
     return ['the message is not dead-lettered and stays unacknowledged until the worker restarts'];
@@ -221,7 +228,7 @@ function deadLetterLines({
   ];
 }
 
-function worstCaseLine({ worstCaseMs, timeoutMs, maxDeliveries, waits }: Explained): string {
+function worstCaseLine({ worstCaseMs, timeoutMs, maxDeliveries, waits }: ExplanationData): string {
   if (worstCaseMs === undefined) return `the total time is not calculated for ${maxDeliveries} deliveries`;
   const parts = [
     ...(waits.length > 0 || worstCaseMs > 0 ? [durationText(worstCaseMs)] : []),

@@ -82,7 +82,7 @@ export interface HandlerExplanation extends TopologyEntry {
 }
 
 /** Runtime settings that affect the explanation. */
-export interface ExplanationFacts {
+export interface ExplanationSettings {
   /** Whether an AttemptStore is configured. */
   readonly recordsAttempts: boolean;
 }

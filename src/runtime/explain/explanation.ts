@@ -6,40 +6,40 @@ import {
   redeliveryDelayMs,
   type RedeliveryPolicy,
 } from '../../core/outcome/redelivery-policy.js';
-import { longestHoldMs, redeliveryStrategy, type StrategyFacts } from '../../core/outcome/settlement.js';
+import { maxNackDelayMs, redeliveryStrategy, type StrategyContext } from '../../core/outcome/settlement.js';
 import type { SubscriptionType } from '../../core/message/subscription-spec.js';
 import { crashConsequences } from './crash-consequences.js';
 import { explanationText } from './explanation-text.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
 import { nonPersistentTopics } from '../state/non-persistent-messages.js';
 import { topologyOf } from './topology.js';
-import type { ExplanationFacts, HandlerExplanation, WaitExplanation } from './explanation-types.js';
+import type { ExplanationSettings, HandlerExplanation, WaitExplanation } from './explanation-types.js';
 
 export interface PlannedHandlers {
   readonly plans: readonly HandlerPlan[];
-  readonly facts: ExplanationFacts;
+  readonly facts: ExplanationSettings;
 }
 
 /** Limits the listed delays, because `maxDeliveries` can be very large. */
-const MAX_WAITS = 1_000;
-const PERSISTED = { none: 'all', some: 'some', all: 'none' } as const;
+const MAX_LISTED_DELAYS = 1_000;
+const PERSISTENT_BY_NON_PERSISTENT = { none: 'all', some: 'some', all: 'none' } as const;
 /** Whether the broker can redeliver, for each kind of topic. */
 const CAN_REDELIVER = { none: [true], some: [true, false], all: [false] } as const;
 /** The extremes of the random number range. */
-const LOWEST = (): number => 0;
-const HIGHEST = (): number => 1 - Number.EPSILON / 2;
+const LOWEST_RANDOM = (): number => 0;
+const HIGHEST_RANDOM = (): number => 1 - Number.EPSILON / 2;
 
 /** Asks the plan's backoff for every wait, twice: once with the lowest and once with the highest random number. */
-export function explainHandler(plan: HandlerPlan, facts: ExplanationFacts): HandlerExplanation {
+export function explainHandler(plan: HandlerPlan, facts: ExplanationSettings): HandlerExplanation {
   const [topology] = topologyOf([plan]);
   if (topology === undefined) throw new Error(`handler ${plan.name} has no topology`);
-  const waits = waitsOf(plan);
+  const waits = retryDelaysOf(plan);
   const values = {
     ...topology,
     concurrency: plan.concurrency,
     batch: plan.batch,
     ordering: plan.ordering,
-    orderingPromise: orderingPromise(plan),
+    orderingPromise: describeOrderingGuarantee(plan),
     transactionTimeoutMs: plan.transactional?.timeoutMs,
     ...(plan.transactional?.group === true && { groupsTransactions: true }),
     errorRules: plan.onError.map(({ errorClass }) => errorClass.name),
@@ -49,33 +49,39 @@ export function explainHandler(plan: HandlerPlan, facts: ExplanationFacts): Hand
     abandonAfterMs: plan.abandonAfterMs,
     ackTimeoutMs: plan.ackTimeoutMs,
     delayedDelivery: plan.delaysInClient ? ('client' as const) : ('broker' as const),
-    keptByBroker: PERSISTED[nonPersistentTopics(plan.spec)],
+    keptByBroker: PERSISTENT_BY_NON_PERSISTENT[nonPersistentTopics(plan.spec)],
     waits,
-    longestHoldMs: longestHoldMs(plan.spec.type),
+    longestHoldMs: maxNackDelayMs(plan.spec.type),
     maxHeld: plan.maxHeld,
     worstCaseMs: worstCaseMs(plan, waits),
     deadLetter: plan.deadLetter,
     onDeadLetter: plan.keyBlocks ? ('block-key' as const) : ('continue' as const),
     orderedNegativeAck: plan.spec.orderedNegativeAck ?? 'disabled',
     deadLetterSubscription: plan.deadLetterSubscription,
-    onDeadLetterRefused: refusalRule(plan.onDeadLetterRefused),
+    onDeadLetterRefused: deadLetterRejectionRule(plan.onDeadLetterRefused),
     crashes: crashConsequences(plan, waits, facts),
   };
   return { ...values, text: explanationText(values) };
 }
 
-function waitsOf({ policy, spec, ordering, retry, brokerMayKeepOrder }: HandlerPlan): readonly WaitExplanation[] {
+function retryDelaysOf({ policy, spec, ordering, retry, brokerMayKeepOrder }: HandlerPlan): readonly WaitExplanation[] {
   const where = { type: spec.type, ordering, brokerKeepsOrder: brokerMayKeepOrder };
   const facts = { ...where, republishes: retry !== undefined };
   const kinds = CAN_REDELIVER[nonPersistentTopics(spec)].map((canRedeliver) => ({ ...facts, canRedeliver }));
-  const count = Math.min(policy.maxDeliveries - 1, MAX_WAITS);
-  return Array.from({ length: count }, (_, i) => waitAfter(i + 1, policy, kinds));
+  const count = Math.min(policy.maxDeliveries - 1, MAX_LISTED_DELAYS);
+  return Array.from({ length: count }, (_, i) => retryDelayAfter(i + 1, policy, kinds));
 }
 
 /** A backoff that fails is replaced for this wait only, as the Settler does. */
-function waitAfter(afterDelivery: number, policy: RedeliveryPolicy, kinds: readonly StrategyFacts[]): WaitExplanation {
+function retryDelayAfter(
+  afterDelivery: number,
+  policy: RedeliveryPolicy,
+  kinds: readonly StrategyContext[],
+): WaitExplanation {
   const between = ({ backoff }: Pick<RedeliveryPolicy, 'backoff'>, policyFailure?: string): WaitExplanation => {
-    const ends = [LOWEST, HIGHEST].map((random) => redeliveryDelayMs({ ...policy, backoff }, afterDelivery, random));
+    const ends = [LOWEST_RANDOM, HIGHEST_RANDOM].map((random) =>
+      redeliveryDelayMs({ ...policy, backoff }, afterDelivery, random),
+    );
     const strategies = [...new Set(kinds.map(redeliveryStrategy))];
     return { afterDelivery, minMs: Math.min(...ends), maxMs: Math.max(...ends), strategies, policyFailure };
   };
@@ -96,14 +102,14 @@ function worstCaseMs(
   return waits.reduce((sum, { maxMs }) => sum + maxMs, policy.maxDeliveries * deliveryMs);
 }
 
-function refusalRule(
+function deadLetterRejectionRule(
   rule: NonNullable<HandlerOptions['onDeadLetterRefused']>,
 ): HandlerExplanation['onDeadLetterRefused'] {
   return typeof rule === 'function' ? 'function' : rule;
 }
 
-function orderingPromise({ spec, ordering, concurrency, batch, deadLetter, keyBlocks }: HandlerPlan): string {
-  if (ordering === 'none') return unordered(spec.type, concurrency, batch !== undefined);
+function describeOrderingGuarantee({ spec, ordering, concurrency, batch, deadLetter, keyBlocks }: HandlerPlan): string {
+  if (ordering === 'none') return describeUnordered(spec.type, concurrency, batch !== undefined);
   const lane = ordering === 'key' ? 'key' : 'partition';
   const given = deadLetter === 'publish' ? 'dead-lettered' : 'dropped';
   const end = keyBlocks
@@ -114,7 +120,7 @@ function orderingPromise({ spec, ordering, concurrency, batch, deadLetter, keyBl
   return `messages of one ${lane} run in publish order: each starts only after the previous one ${end}; ${others}`;
 }
 
-function unordered(type: SubscriptionType, concurrency: number, inBatches: boolean): string {
+function describeUnordered(type: SubscriptionType, concurrency: number, inBatches: boolean): string {
   const [one, many] = inBatches ? ['one batch', ' batches'] : ['one', ''];
   const runs = concurrency === 1 ? `${one} runs at a time` : `up to ${concurrency}${many} run at a time`;
   switch (type) {

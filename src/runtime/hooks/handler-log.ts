@@ -1,9 +1,9 @@
 // A handler's logger. Redacts and truncates text in the same way as dead letters, and suppresses repeated lines.
-import { cutText, redactorFor, shownError } from '../../core/outcome/failure-report.js';
+import { truncateText, redactorFor, errorLogFields } from '../../core/outcome/failure-report.js';
 import { isError } from '../../core/base/errors.js';
 import type { Redact } from '../../core/outcome/redaction.js';
 import type { Clock } from '../../ports/clock.js';
-import type { LineLevel, LogFields, Logger } from '../../ports/logger.js';
+import type { LogLineLevel, LogFields, Logger } from '../../ports/logger.js';
 import { LimitedLogger } from '../../system/limited-logger.js';
 
 export interface HandlerLogOptions {
@@ -32,28 +32,28 @@ export class RedactingLogger implements Logger {
     this.#redact = redact;
   }
 
-  isEnabled(level: LineLevel): boolean {
+  isEnabled(level: LogLineLevel): boolean {
     return this.#logger.isEnabled?.(level) ?? true;
   }
 
   debug(message: string, fields?: LogFields): void {
-    this.#logger.debug(message, this.#redacted(fields));
+    this.#logger.debug(message, this.#redactFields(fields));
   }
 
   info(message: string, fields?: LogFields): void {
-    this.#logger.info(message, this.#redacted(fields));
+    this.#logger.info(message, this.#redactFields(fields));
   }
 
   warn(message: string, fields?: LogFields): void {
-    this.#logger.warn(message, this.#redacted(fields));
+    this.#logger.warn(message, this.#redactFields(fields));
   }
 
   error(message: string, fields?: LogFields): void {
-    this.#logger.error(message, this.#redacted(fields));
+    this.#logger.error(message, this.#redactFields(fields));
   }
 
   /** Cleans user-supplied reasons and errors. An error that needs no redaction stays an Error object. */
-  #redacted(fields: LogFields | undefined): LogFields | undefined {
+  #redactFields(fields: LogFields | undefined): LogFields | undefined {
     const redact = this.#redact;
     if (fields === undefined) return fields;
     const { reason, error } = fields;
@@ -62,8 +62,8 @@ export class RedactingLogger implements Logger {
     const shown = redactorFor(error, redact);
     return {
       ...fields,
-      ...(hasReason ? { reason: cutText(shown(reason)) } : {}),
-      ...(redact !== undefined && isError(error) ? { error: shownError(error, redact) } : {}),
+      ...(hasReason ? { reason: truncateText(shown(reason)) } : {}),
+      ...(redact !== undefined && isError(error) ? { error: errorLogFields(error, redact) } : {}),
     };
   }
 }

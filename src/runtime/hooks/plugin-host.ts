@@ -1,7 +1,7 @@
 // Runs plugin hooks in order. Observer errors are logged. A hanging shutdown hook is reported and does not block other
 // plugins.
 import { deferred, endsWithin } from '../../core/base/waits.js';
-import { PulseworkError, containRejection, toError } from '../../core/base/errors.js';
+import { PulseworkError, catchIfPromise, toError } from '../../core/base/errors.js';
 import { seconds } from '../../core/base/options.js';
 import type { Delivery } from '../../core/handler/delivery.js';
 import type { Outcome } from '../../core/outcome/outcome.js';
@@ -13,9 +13,9 @@ import type { SettlementReport } from '../../ports/telemetry.js';
 import { startFailed } from '../base/lifecycle.js';
 import type { Shutdown } from '../base/shutdown.js';
 
-type Run = (delivery: Delivery) => Outcome | Promise<Outcome>;
+type RunHandler = (delivery: Delivery) => Outcome | Promise<Outcome>;
 type RunStep = (step: StepCall, run: () => unknown) => unknown;
-type Publish = (request: PublishRequest) => Promise<void>;
+type PublishMessage = (request: PublishRequest) => Promise<void>;
 
 /**
  * Warn about a slow `onStart` after one default Kubernetes probe period, well before three failed probes restart the
@@ -34,13 +34,13 @@ export class PluginHost {
   readonly #plugins: readonly Plugin[];
   readonly #logger: Logger;
   readonly #clock: Clock;
-  readonly #closeLimitMs: number;
+  readonly #closeTimeoutMs: number;
   /** Plugins whose `onStart` succeeded. Only these receive shutdown hooks. */
-  readonly #started: Plugin[] = [];
+  readonly #startedPlugins: Plugin[] = [];
   /** Rejects pending `aroundPublish` calls on close, so that a hanging plugin cannot block publishers forever. */
-  readonly #publishing = new Set<(error: Error) => void>();
+  readonly #pendingPublishRejecters = new Set<(error: Error) => void>();
   /** Plugins whose `onDrain` is still running. */
-  readonly #draining = new Set<Plugin>();
+  readonly #drainingPlugins = new Set<Plugin>();
   readonly #settledObservers: readonly Plugin[];
   readonly #deadLetterObservers: readonly Plugin[];
 
@@ -49,7 +49,7 @@ export class PluginHost {
     this.#plugins = plugins;
     this.#logger = logger;
     this.#clock = clock;
-    this.#closeLimitMs = closeLimitMs;
+    this.#closeTimeoutMs = closeLimitMs;
     this.#settledObservers = plugins.filter((plugin) => plugin.onSettled !== undefined);
     this.#deadLetterObservers = plugins.filter((plugin) => plugin.onDeadLettered !== undefined);
   }
@@ -63,8 +63,8 @@ export class PluginHost {
   }
 
   /** `run` inside every `aroundHandler`, the first plugin outermost. Without such plugins it is `run` itself. */
-  wrapHandler(run: Run, attached: readonly Plugin[] = []): Run {
-    return [...this.#plugins, ...attached].reduceRight<Run>((inner, plugin) => {
+  wrapHandler(run: RunHandler, attached: readonly Plugin[] = []): RunHandler {
+    return [...this.#plugins, ...attached].reduceRight<RunHandler>((inner, plugin) => {
       const around = plugin.aroundHandler?.bind(plugin);
       if (around === undefined) return inner;
       return async (delivery) => {
@@ -73,7 +73,7 @@ export class PluginHost {
           return await around(delivery, () => {
             const outcome = next.run();
             // Prevents an unhandled rejection if the plugin does not await `next`.
-            containRejection(outcome);
+            catchIfPromise(outcome);
             return outcome;
           });
         } finally {
@@ -93,7 +93,7 @@ export class PluginHost {
         try {
           return await around(step, () => {
             const result = next.run();
-            containRejection(result);
+            catchIfPromise(result);
             return result;
           });
         } finally {
@@ -103,18 +103,18 @@ export class PluginHost {
     }, undefined);
   }
 
-  wrapPublish(publish: Publish): Publish {
-    return this.#plugins.reduceRight<Publish>((inner, plugin) => {
+  wrapPublish(publish: PublishMessage): PublishMessage {
+    return this.#plugins.reduceRight<PublishMessage>((inner, plugin) => {
       const around = plugin.aroundPublish?.bind(plugin);
       if (around === undefined) return inner;
       return async (request) => {
         const next = new NextCall(plugin, 'aroundPublish', inner);
         const closed = deferred<never>();
-        this.#publishing.add(closed.reject);
+        this.#pendingPublishRejecters.add(closed.reject);
         try {
           await Promise.race([around(request, (passed) => next.run(passed)), closed.promise]);
         } finally {
-          this.#publishing.delete(closed.reject);
+          this.#pendingPublishRejecters.delete(closed.reject);
           next.end();
         }
       };
@@ -129,31 +129,32 @@ export class PluginHost {
       } catch (error) {
         throw startFailed(`plugin ${JSON.stringify(plugin.name)}`, error);
       }
-      this.#started.push(plugin);
+      this.#startedPlugins.push(plugin);
     }
   }
 
   settled(report: SettlementReport): void {
-    for (const plugin of this.#settledObservers) this.#contain(plugin, 'onSettled', () => plugin.onSettled?.(report));
+    for (const plugin of this.#settledObservers)
+      this.#callHookSafely(plugin, 'onSettled', () => plugin.onSettled?.(report));
     if (report.settlement !== 'dead-letter') return;
     for (const plugin of this.#deadLetterObservers)
-      this.#contain(plugin, 'onDeadLettered', () => plugin.onDeadLettered?.(report));
+      this.#callHookSafely(plugin, 'onDeadLettered', () => plugin.onDeadLettered?.(report));
   }
 
   /** Calls every `onDrain` in order before awaiting any, so that a slow plugin does not delay the others. */
   async drain(): Promise<void> {
     await Promise.all(
-      this.#started.map(async (plugin) => {
-        this.#draining.add(plugin);
-        await this.#containAsync(plugin, 'onDrain', () => plugin.onDrain?.());
-        this.#draining.delete(plugin);
+      this.#startedPlugins.map(async (plugin) => {
+        this.#drainingPlugins.add(plugin);
+        await this.#awaitHookSafely(plugin, 'onDrain', () => plugin.onDrain?.());
+        this.#drainingPlugins.delete(plugin);
       }),
     );
   }
 
   /** Logs the plugins whose `onDrain` is still running. */
   warnOfDraining(): void {
-    for (const plugin of this.#draining) this.#warnStillRunning(plugin, 'onDrain');
+    for (const plugin of this.#drainingPlugins) this.#warnStillRunning(plugin, 'onDrain');
   }
 
   /**
@@ -161,22 +162,22 @@ export class PluginHost {
    * of them until the timeout.
    */
   async close(shutdown: Shutdown): Promise<void> {
-    await this.#closeHooks(shutdown);
+    await this.#runCloseHooks(shutdown);
     const message =
       'the runtime closed while an aroundPublish hook was running; the message may or may not have been sent';
-    for (const reject of this.#publishing) reject(new PulseworkError('ALREADY_CLOSED', message));
+    for (const reject of this.#pendingPublishRejecters) reject(new PulseworkError('ALREADY_CLOSED', message));
   }
 
-  async #closeHooks({ forced, abandoned }: Shutdown): Promise<void> {
+  async #runCloseHooks({ forced, abandoned }: Shutdown): Promise<void> {
     const startMs = this.#clock.now();
-    const endMs = startMs + this.#closeLimitMs;
+    const endMs = startMs + this.#closeTimeoutMs;
     const timeout = new AbortController();
     const open = new Map<Plugin, Promise<void>>();
-    for (const [i, plugin] of this.#started.toReversed().entries()) {
-      const closing = this.#containAsync(plugin, 'onClose', () => plugin.onClose?.(timeout.signal));
+    for (const [i, plugin] of this.#startedPlugins.toReversed().entries()) {
+      const closing = this.#awaitHookSafely(plugin, 'onClose', () => plugin.onClose?.(timeout.signal));
       open.set(plugin, closing);
       void closing.then(() => open.delete(plugin));
-      await endsWithin(this.#clock, closing, (endMs - this.#clock.now()) / (this.#started.length - i), forced);
+      await endsWithin(this.#clock, closing, (endMs - this.#clock.now()) / (this.#startedPlugins.length - i), forced);
     }
     if (await endsWithin(this.#clock, Promise.all(open.values()), endMs - this.#clock.now(), abandoned)) return;
     for (const plugin of open.keys()) this.#warnStillRunning(plugin, 'onClose');
@@ -201,23 +202,23 @@ export class PluginHost {
   }
 
   /** Observers are not awaited. Errors and rejections are logged. */
-  #contain(plugin: Plugin, hook: string, call: () => unknown): void {
+  #callHookSafely(plugin: Plugin, hook: string, call: () => unknown): void {
     try {
-      containRejection(call(), (error) => this.#report(plugin, hook, error));
+      catchIfPromise(call(), (error) => this.#logHookError(plugin, hook, error));
     } catch (error) {
-      this.#report(plugin, hook, error);
+      this.#logHookError(plugin, hook, error);
     }
   }
 
-  async #containAsync(plugin: Plugin, hook: string, call: () => void | Promise<void>): Promise<void> {
+  async #awaitHookSafely(plugin: Plugin, hook: string, call: () => void | Promise<void>): Promise<void> {
     try {
       await call();
     } catch (error) {
-      this.#report(plugin, hook, error);
+      this.#logHookError(plugin, hook, error);
     }
   }
 
-  #report(plugin: Plugin, hook: string, error: unknown): void {
+  #logHookError(plugin: Plugin, hook: string, error: unknown): void {
     this.#logger.error('plugin hook failed', { plugin: plugin.name, hook, error: toError(error) });
   }
 }
@@ -227,7 +228,7 @@ class NextCall<A extends unknown[], T> {
   readonly #plugin: Plugin;
   readonly #hook: string;
   readonly #next: (...args: A) => T;
-  #misuse: 'called twice' | 'called after its hook had ended' | undefined;
+  #misuseReason: 'called twice' | 'called after its hook had ended' | undefined;
 
   constructor(plugin: Plugin, hook: string, next: (...args: A) => T) {
     this.#plugin = plugin;
@@ -236,13 +237,13 @@ class NextCall<A extends unknown[], T> {
   }
 
   run(...args: A): T {
-    if (this.#misuse !== undefined)
-      throw new Error(`plugin "${this.#plugin.name}": next() of ${this.#hook} was ${this.#misuse}`);
-    this.#misuse = 'called twice';
+    if (this.#misuseReason !== undefined)
+      throw new Error(`plugin "${this.#plugin.name}": next() of ${this.#hook} was ${this.#misuseReason}`);
+    this.#misuseReason = 'called twice';
     return this.#next(...args);
   }
 
   end(): void {
-    this.#misuse = 'called after its hook had ended';
+    this.#misuseReason = 'called after its hook had ended';
   }
 }

@@ -27,13 +27,13 @@ export class RunMeter {
   }
 
   settled(record: DeliveryRecord, pending: PendingSettlement): void {
-    const counted = countedAs(pending);
+    const counted = toCountedOutcome(pending);
     this.#counts[counted] += 1;
     this.listener?.settled(record, pending.outcome, counted);
   }
 }
 
-function countedAs({ outcome, settlement }: PendingSettlement): CountedOutcome {
+function toCountedOutcome({ outcome, settlement }: PendingSettlement): CountedOutcome {
   if (settlement.kind === 'acknowledge') return outcome.kind === 'skip' ? 'skipped' : 'succeeded';
   if (settlement.kind === 'redeliver') return settlement.spendsAttempt ? 'retried' : 'deferred';
   return settlement.kind === 'leave' ? 'deferred' : 'failed';

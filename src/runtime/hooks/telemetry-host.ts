@@ -1,8 +1,8 @@
 // Calls telemetry hooks and logs their errors. Without telemetry, every hook is a no-op.
 import { redactedError } from '../../core/outcome/redacted-error.js';
-import { containRejection, describeValue, toError } from '../../core/base/errors.js';
+import { catchIfPromise, describeValue, toError } from '../../core/base/errors.js';
 import type { MessageId } from '../../core/message/message-id.js';
-import { areProperties, copyProperties, type MessageProperties } from '../../core/message/properties.js';
+import { isValidProperties, copyProperties, type MessageProperties } from '../../core/message/properties.js';
 import type { LogFields, Logger } from '../../ports/logger.js';
 import type { RuntimeView } from '../../ports/runtime-view.js';
 import type {
@@ -76,12 +76,12 @@ export class TelemetryHost {
   /** Calls `run` exactly once in the observer's context. The observer cannot change its result or error. */
   within<T>(observer: Pick<RunObserver, 'within'> | undefined, run: () => T): T {
     if (observer === undefined) return run();
-    const once = new Once(run);
+    const once = new MemoizedCall(run);
     try {
       observer.within(() => once.result());
-      if (!once.hasRun) this.#failed('within', new Error('within() did not call its callback'));
+      if (!once.hasRun) this.#logHookError('within', new Error('within() did not call its callback'));
     } catch (error) {
-      if (!once.threw(error)) this.#failed('within', error);
+      if (!once.threw(error)) this.#logHookError('within', error);
     }
     return once.result();
   }
@@ -95,7 +95,7 @@ export class TelemetryHost {
     const batch = this.contain('startBatch', () => this.#hooks.startBatch?.(start));
     if (batch === undefined) return run();
     for (const [i, record] of records.entries()) record.observe(this.contain('startBatch', () => batch.runs[i]));
-    return this.#observed(batch, run, plan);
+    return this.#runObserved(batch, run, plan);
   }
 
   settled(observer: RunObserver | undefined, report: SettlementReport): void {
@@ -143,7 +143,7 @@ export class TelemetryHost {
 
   #hooksOf(telemetry: Telemetry): Telemetry {
     const hook = <K extends keyof Telemetry>(name: K): { readonly [name in K]?: NonNullable<Telemetry[K]> } => {
-      const found = this.contain(name, () => callable(telemetry, name));
+      const found = this.contain(name, () => boundHook(telemetry, name));
       return found === undefined ? {} : ({ [name]: found } as { readonly [name in K]: NonNullable<Telemetry[K]> });
     };
     return {
@@ -161,7 +161,7 @@ export class TelemetryHost {
     };
   }
 
-  async #observed(batch: BatchObserver, run: () => Promise<unknown>, { redact }: HandlerPlan): Promise<unknown> {
+  async #runObserved(batch: BatchObserver, run: () => Promise<unknown>, { redact }: HandlerPlan): Promise<unknown> {
     let error: Error | undefined;
     try {
       return await this.within(batch, run);
@@ -177,20 +177,20 @@ export class TelemetryHost {
   contain<T>(hook: string, call: () => T): T | undefined {
     try {
       const result = call();
-      containRejection(result, (error) => this.#failed(hook, error));
+      catchIfPromise(result, (error) => this.#logHookError(hook, error));
       return result;
     } catch (error) {
-      this.#failed(hook, error);
+      this.#logHookError(hook, error);
       return undefined;
     }
   }
 
-  #failed(hook: string, error: unknown): void {
+  #logHookError(hook: string, error: unknown): void {
     this.#logger.error('telemetry failed', { hook, error: toError(error) });
   }
 }
 
-function callable<K extends keyof Telemetry>(telemetry: Telemetry, name: K): NonNullable<Telemetry[K]> | undefined {
+function boundHook<K extends keyof Telemetry>(telemetry: Telemetry, name: K): NonNullable<Telemetry[K]> | undefined {
   const found: unknown = telemetry[name];
   if (found === undefined) return undefined;
   if (typeof found === 'function') return found.bind(telemetry) as NonNullable<Telemetry[K]>;
@@ -202,7 +202,7 @@ function readProperties(observer: PublishObserver): MessageProperties {
   const { properties } = observer;
   if (typeof properties === 'object' && (properties as unknown) !== null) {
     const copy = copyProperties(properties);
-    if (areProperties(copy)) return copy;
+    if (isValidProperties(copy)) return copy;
   }
   throw new TypeError('the properties from startPublish() must be an object with string values');
 }
@@ -224,27 +224,27 @@ function runStart(plan: HandlerPlan, record: DeliveryRecord): RunStart {
 }
 
 /** Calls a function at most once and caches its result or error. */
-class Once<T> {
+class MemoizedCall<T> {
   readonly #call: () => T;
-  #ended: { readonly value: T } | { readonly error: unknown } | undefined;
+  #result: { readonly value: T } | { readonly error: unknown } | undefined;
 
   constructor(call: () => T) {
     this.#call = call;
   }
 
   get hasRun(): boolean {
-    return this.#ended !== undefined;
+    return this.#result !== undefined;
   }
 
   threw(error: unknown): boolean {
-    return this.#ended !== undefined && 'error' in this.#ended && this.#ended.error === error;
+    return this.#result !== undefined && 'error' in this.#result && this.#result.error === error;
   }
 
   /** @throws what the call threw. */
   result(): T {
-    this.#ended ??= this.#invoke();
-    if ('error' in this.#ended) throw this.#ended.error;
-    return this.#ended.value;
+    this.#result ??= this.#invoke();
+    if ('error' in this.#result) throw this.#result.error;
+    return this.#result.value;
   }
 
   #invoke(): { readonly value: T } | { readonly error: unknown } {

@@ -4,7 +4,7 @@ import { PulseworkError, toError } from '../../core/base/errors.js';
 import { retryAfter } from '../../core/outcome/outcome.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import type { Logger } from '../../ports/logger.js';
-import { dueAfter } from '../../redelivery/negative-ack-tracker.js';
+import { dueTimeAfter } from '../../redelivery/negative-ack-tracker.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
 import type { ArrivedMessage } from '../state/arrived-message.js';
 import type { DeliveryRecord } from '../state/delivery-record.js';
@@ -29,7 +29,7 @@ interface WatchedRun {
   /** The attempt that the next timeout ends. */
   attempt: number;
   /** The copy that was last offered to other workers. The message is back once the record has a newer copy. */
-  offered: ArrivedMessage | undefined;
+  nackedMessage: ArrivedMessage | undefined;
 }
 
 export class AckTimeouts {
@@ -43,9 +43,9 @@ export class AckTimeouts {
   /** Time spent waiting for a handler's batch to fill does not count. */
   limit(record: DeliveryRecord, run: HandlerRun, running: Promise<RunResult>): Promise<RunResult> {
     return new Promise((resolve, reject) => {
-      const watch: WatchedRun = { record, run, resolve, attempt: record.attempt, offered: undefined };
-      run.onCollectingChange((collecting) => (collecting ? this.#stop(watch) : this.#start(watch)));
-      if (!run.collecting) this.#start(watch);
+      const watch: WatchedRun = { record, run, resolve, attempt: record.attempt, nackedMessage: undefined };
+      run.onBatchWaitChange((collecting) => (collecting ? this.#stop(watch) : this.#start(watch)));
+      if (!run.isAwaitingBatch) this.#start(watch);
       running.finally(() => this.#stop(watch)).then(resolve, reject);
     });
   }
@@ -56,7 +56,7 @@ export class AckTimeouts {
 
   #start(watch: WatchedRun): void {
     this.#stop(watch);
-    const timer = this.#options.clock.setTimer(this.#timeoutMs(watch.attempt), () => this.#expired(watch));
+    const timer = this.#options.clock.setTimer(this.#timeoutMs(watch.attempt), () => this.#onTimeout(watch));
     this.#timers.set(watch, timer);
   }
 
@@ -65,12 +65,12 @@ export class AckTimeouts {
     this.#timers.delete(watch);
   }
 
-  #expired(watch: WatchedRun): void {
+  #onTimeout(watch: WatchedRun): void {
     const { plan, timeoutMs: ackTimeoutMs, registry, logger } = this.#options;
     const { record, run } = watch;
     this.#timers.delete(watch);
     if (run.isInterruptedBy('DRAIN_DEADLINE_PASSED')) return;
-    const ownsMessage = record.message !== watch.offered;
+    const ownsMessage = record.message !== watch.nackedMessage;
     if (ownsMessage) {
       record.restoreAttempts(watch.attempt - 1);
       watch.attempt = record.attempt;
@@ -86,7 +86,7 @@ export class AckTimeouts {
     });
     // Redelivering a producer batch would repeat its other messages.
     if (record.message.id.batchSize > 1 || isNonPersistent(record.message.id)) return;
-    watch.offered = record.message;
+    watch.nackedMessage = record.message;
     registry.recordAckTimeout(record.message.id);
     registry.requestRedelivery(record);
   }
@@ -114,7 +114,7 @@ export class AckTimeouts {
     try {
       return plan.ackTimeoutBackoff === undefined
         ? timeoutMs
-        : dueAfter(timeoutMs, plan.ackTimeoutBackoff(attempt - 1, random));
+        : dueTimeAfter(timeoutMs, plan.ackTimeoutBackoff(attempt - 1, random));
     } catch (error) {
       const fields = { handler: plan.name, error: toError(error) };
       logger.error('"ackTimeoutBackoff" failed; using "ackTimeoutMs" without backoff', fields);

@@ -1,33 +1,33 @@
 // Records each attempt in the AttemptStore before it starts, so that the count survives a crash. A message that may
 // have caused a crash runs alone.
 import { toError } from '../../core/base/errors.js';
-import { processDied, type Outcome } from '../../core/outcome/outcome.js';
+import { processCrashed, type Outcome } from '../../core/outcome/outcome.js';
 import { attemptKey } from '../../core/records/attempt-records.js';
 import type { AttemptRecord, AttemptStore } from '../../ports/attempt-store.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Logger } from '../../ports/logger.js';
 import type { OperationStalls } from '../base/operation-stalls.js';
-import type { PortCalls } from '../base/port-calls.js';
+import type { TimedCalls } from '../base/port-calls.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
 import type { DeliveryRecord } from '../state/delivery-record.js';
 import { POSTPONED, type Disposition } from '../state/disposition.js';
 import { gateOf, type RunPermit, type SuspectGate } from './crash-suspects.js';
 
-const STORE = 'the attempt store';
+const STORE_DESCRIPTION = 'the attempt store';
 /** Retry interval for a failing store. Handlers cannot run until it recovers. */
 export const STORE_RETRY_MS = 5_000;
 
 export interface AttemptRecorderOptions {
   readonly store: AttemptStore;
   readonly plan: HandlerPlan;
-  readonly calls: PortCalls;
+  readonly calls: TimedCalls;
   readonly stalls: OperationStalls;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly gate: { mayStart(record: DeliveryRecord): boolean };
 }
 
-export interface Attempt {
+export interface AttemptDecision {
   /** Set if the handler must not run now. */
   readonly postponed?: Disposition | undefined;
   /** Settled instead of running the handler, because the message has crashed the worker and has no attempts left. */
@@ -38,25 +38,27 @@ export interface Attempt {
 
 export class AttemptRecorder {
   readonly #options: AttemptRecorderOptions;
-  readonly #suspects: SuspectGate;
+  readonly #crashSuspectGate: SuspectGate;
 
   constructor(options: AttemptRecorderOptions) {
     this.#options = options;
-    this.#suspects = gateOf(options.store);
+    this.#crashSuspectGate = gateOf(options.store);
   }
 
   /** Resolves once no suspect is running and the attempt is recorded. */
-  async begin(record: DeliveryRecord): Promise<Attempt> {
+  async begin(record: DeliveryRecord): Promise<AttemptDecision> {
     const { store, plan, clock } = this.#options;
     const key = this.#keyOf(record);
     let known: AttemptRecord | undefined;
     try {
       const found = store.find(key);
       known =
-        found instanceof Promise ? await this.#options.calls.run('reading an attempt', () => found, STORE) : found;
+        found instanceof Promise
+          ? await this.#options.calls.run('reading an attempt', () => found, STORE_DESCRIPTION)
+          : found;
       this.#options.stalls.clear('find');
     } catch (error) {
-      return this.#storeFailed(record, 'find', error);
+      return this.#onStoreFailed(record, 'find', error);
     }
     if (known !== undefined) {
       const { attempts, notBeforeMs = 0, deaths } = known;
@@ -65,7 +67,7 @@ export class AttemptRecorder {
       if (waitMs > 0) return { postponed: { kind: 'delayed', delayMs: waitMs, outage: undefined } };
       if (deaths > 0 && attempts >= plan.policy.maxDeliveries)
         return {
-          outcome: processDied(attempts, deaths),
+          outcome: processCrashed(attempts, deaths),
           end: (disposition) => void this.recordEnd(record, disposition),
         };
     }
@@ -73,23 +75,27 @@ export class AttemptRecorder {
   }
 
   /** Resets the attempt count of a message that an operator released. */
-  forget(record: DeliveryRecord): Promise<void> {
+  resetAttempts(record: DeliveryRecord): Promise<void> {
     return this.recordEnd(record, { kind: 'settled' });
   }
 
-  async #recordStart(record: DeliveryRecord, key: string, alone: boolean): Promise<Attempt> {
+  async #recordStart(record: DeliveryRecord, key: string, alone: boolean): Promise<AttemptDecision> {
     const { store, calls, stalls, gate, clock } = this.#options;
-    const permit = await new Promise<RunPermit>((admitted) => this.#suspects.admit(key, alone, admitted));
+    const permit = await new Promise<RunPermit>((admitted) => this.#crashSuspectGate.admit(key, alone, admitted));
     if (!gate.mayStart(record)) {
       permit.release();
       return { postponed: POSTPONED };
     }
     try {
-      await calls.run('recording an attempt', () => store.begin(key, { attempt: record.attempt, alone }), STORE);
+      await calls.run(
+        'recording an attempt',
+        () => store.begin(key, { attempt: record.attempt, alone }),
+        STORE_DESCRIPTION,
+      );
       stalls.clear('begin');
     } catch (error) {
       permit.release();
-      return this.#storeFailed(record, 'begin', error);
+      return this.#onStoreFailed(record, 'begin', error);
     }
     record.resetStartTime(clock.now());
     return {
@@ -108,7 +114,7 @@ export class AttemptRecorder {
   }
 
   /** The handler must not run unrecorded, because a crash would not be counted. */
-  #storeFailed(record: DeliveryRecord, call: 'find' | 'begin', error: unknown): Attempt {
+  #onStoreFailed(record: DeliveryRecord, call: 'find' | 'begin', error: unknown): AttemptDecision {
     const { logger, plan, store, stalls } = this.#options;
     stalls.failed(call, toError(error));
     const fields = { ...record.lineFields(plan.name), store: store.name, againInMs: STORE_RETRY_MS };
@@ -131,7 +137,7 @@ export class AttemptRecorder {
       await calls.run(
         'recording the end of an attempt',
         () => (disposition.kind === 'settled' ? store.delete(key) : store.end(key, end)),
-        STORE,
+        STORE_DESCRIPTION,
       );
     } catch (error) {
       // The record stays open. After a crash, the message is suspected and runs alone once.

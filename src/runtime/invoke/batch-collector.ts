@@ -4,11 +4,11 @@ import type { GroupPosition } from '../state/group-position.js';
 import { SplitBackoff, type SplitProgress } from './split-backoff.js';
 import type { BatchHandlerFunction, BatchLimits } from '../../core/handler/batch-handler.js';
 import type { Delivery } from '../../core/handler/delivery.js';
-import { PulseworkError, containRejection, describeValue, toError } from '../../core/base/errors.js';
+import { PulseworkError, catchIfPromise, describeValue, toError } from '../../core/base/errors.js';
 import { defer, isOutcome, retry, type Outcome } from '../../core/outcome/outcome.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import type { Logger } from '../../ports/logger.js';
-import type { BusySlots } from './busy-slots.js';
+import type { StuckSlotDetector } from './busy-slots.js';
 import type { BatchRun, HandlerRun } from './handler-run.js';
 
 export interface BatchCollectorOptions {
@@ -21,14 +21,14 @@ export interface BatchCollectorOptions {
   /** False if the delivery's connection is lost or its subscription is paused. */
   readonly mayStart: (delivery: Delivery) => boolean;
   /** Calls the batch handler for these deliveries. */
-  readonly around: (deliveries: readonly Delivery[], run: () => Promise<unknown>) => Promise<unknown>;
+  readonly wrapBatchCall: (deliveries: readonly Delivery[], run: () => Promise<unknown>) => Promise<unknown>;
   /** Applies the handler's error rules. Without it, no batch is split. */
   readonly outcomeOf?: (error: unknown) => Outcome;
   /** Whether the delivery's batch should start without waiting for `maxWaitMs`. */
   readonly cannotWait?: ((delivery: Delivery) => boolean) | undefined;
   /** Called for each delivery of a batch that is split. */
   readonly onSplit?: (delivery: Delivery) => void;
-  readonly busySlots?: BusySlots | undefined;
+  readonly busySlots?: StuckSlotDetector | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -46,7 +46,7 @@ export interface BatchMember {
 interface WaitingMember extends BatchMember {
   readonly joinedMs: number;
   /** It has waited for `maxWaitMs`. */
-  due: boolean;
+  isDue: boolean;
   /** Shared by the members of a batch that was split. */
   split?: SplitProgress;
   readonly resolve: (outcome: Outcome) => void;
@@ -54,22 +54,22 @@ interface WaitingMember extends BatchMember {
 }
 
 /** The parts of one batch, which run one after the other. */
-type Parts = readonly (readonly WaitingMember[])[];
+type SubBatches = readonly (readonly WaitingMember[])[];
 
 /** These outcomes say that no single message caused the error. */
-const NEVER_SPLIT: readonly Outcome['kind'][] = ['dependency-down', 'defer', 'fatal'];
+const UNSPLITTABLE_OUTCOMES: readonly Outcome['kind'][] = ['dependency-down', 'defer', 'fatal'];
 
 export class BatchCollector {
   readonly #options: BatchCollectorOptions;
   /** Oldest first. */
-  readonly #waiting: WaitingMember[] = [];
+  readonly #waitingMembers: WaitingMember[] = [];
   /** The remaining parts of batches that threw. They run before new batches. */
-  readonly #splits: Parts[] = [];
+  readonly #pendingSplits: SubBatches[] = [];
   #waitingBytes = 0;
-  #running = 0;
-  #flushing = false;
+  #runningBatches = 0;
+  #isFlushing = false;
   #timer: Timer | undefined;
-  #reviewTimer: Timer | undefined;
+  #recheckTimer: Timer | undefined;
   readonly #backoff: SplitBackoff;
 
   constructor(options: BatchCollectorOptions) {
@@ -78,9 +78,9 @@ export class BatchCollector {
   }
 
   /** How many more deliveries fit into batches that could start now. */
-  get room(): number {
+  get freeCapacity(): number {
     const { concurrency, limits } = this.#options;
-    return Math.max(0, (concurrency - this.#running) * limits.maxMessages - this.#waiting.length);
+    return Math.max(0, (concurrency - this.#runningBatches) * limits.maxMessages - this.#waitingMembers.length);
   }
 
   /** Resolves with the delivery's outcome. Rejects if the batch handler throws or does not start. */
@@ -88,109 +88,110 @@ export class BatchCollector {
     const { run } = member;
     if (run.interruption !== undefined) return Promise.reject(run.interruption);
     return new Promise((resolve, reject) => {
-      run.collect();
-      this.#waiting.push({ ...member, joinedMs: this.#options.clock.now(), due: false, resolve, reject });
+      run.markAwaitingBatch();
+      this.#waitingMembers.push({ ...member, joinedMs: this.#options.clock.now(), isDue: false, resolve, reject });
       this.#waitingBytes += member.payloadBytes;
-      this.#startDue();
-      this.reviewWait();
+      this.#startDueBatches();
+      this.recheckWait();
     });
   }
 
   /** Ends the wait if `cannotWait` says so, after the deliveries that are ready now have joined. */
-  reviewWait(): void {
+  recheckWait(): void {
     const { cannotWait, clock } = this.#options;
-    if (cannotWait === undefined || this.#waiting.length === 0) return;
-    this.#reviewTimer ??= clock.setTimer(0, () => {
-      this.#reviewTimer = undefined;
-      if (!this.#waiting.some(({ delivery }) => cannotWait(delivery))) return;
-      for (const member of this.#waiting) member.due = true;
-      this.#startDue();
+    if (cannotWait === undefined || this.#waitingMembers.length === 0) return;
+    this.#recheckTimer ??= clock.setTimer(0, () => {
+      this.#recheckTimer = undefined;
+      if (!this.#waitingMembers.some(({ delivery }) => cannotWait(delivery))) return;
+      for (const member of this.#waitingMembers) member.isDue = true;
+      this.#startDueBatches();
     });
   }
 
   /** Stops waiting for full batches, now and for later deliveries. */
   flush(): void {
-    this.#flushing = true;
-    this.#startDue();
+    this.#isFlushing = true;
+    this.#startDueBatches();
   }
 
   /** Rejects every delivery that has not started. */
   interrupt(reason: Error): void {
     this.#waitingBytes = 0;
-    for (const { reject } of [...this.#splits.splice(0).flat(2), ...this.#waiting.splice(0)]) reject(reason);
+    for (const { reject } of [...this.#pendingSplits.splice(0).flat(2), ...this.#waitingMembers.splice(0)])
+      reject(reason);
   }
 
   close(): void {
     this.#timer?.cancel();
-    this.#reviewTimer?.cancel();
-    this.#waiting.length = 0;
-    this.#splits.length = 0;
+    this.#recheckTimer?.cancel();
+    this.#waitingMembers.length = 0;
+    this.#pendingSplits.length = 0;
   }
 
-  #startDue(): void {
-    while (this.#running < this.#options.concurrency && (this.#splits.length > 0 || this.#isDue()))
-      void this.#start(this.#splits.shift() ?? [this.#take()]);
+  #startDueBatches(): void {
+    while (this.#runningBatches < this.#options.concurrency && (this.#pendingSplits.length > 0 || this.#isDue()))
+      void this.#start(this.#pendingSplits.shift() ?? [this.#takeBatch()]);
     this.#setTimer();
   }
 
   #isDue(): boolean {
-    const [first] = this.#waiting;
+    const [first] = this.#waitingMembers;
     if (first === undefined) return false;
     const { maxMessages, maxBytes } = this.#options.limits;
-    const full = this.#waiting.length >= (first.maxMessages ?? maxMessages) || this.#waitingBytes >= maxBytes;
-    return full || first.due || this.#flushing;
+    const full = this.#waitingMembers.length >= (first.maxMessages ?? maxMessages) || this.#waitingBytes >= maxBytes;
+    return full || first.isDue || this.#isFlushing;
   }
 
   /** Removes the oldest deliveries that fit. An oversized message forms its own batch. */
-  #take(): readonly WaitingMember[] {
+  #takeBatch(): readonly WaitingMember[] {
     const { maxBytes } = this.#options.limits;
     let limit = this.#options.limits.maxMessages;
     let count = 0;
     let bytes = 0;
-    for (const { payloadBytes, maxMessages = Infinity } of this.#waiting) {
+    for (const { payloadBytes, maxMessages = Infinity } of this.#waitingMembers) {
       limit = Math.min(limit, maxMessages);
       if (count >= limit || (count > 0 && bytes + payloadBytes > maxBytes)) break;
       count++;
       bytes += payloadBytes;
     }
     this.#waitingBytes -= bytes;
-    return this.#waiting.splice(0, count);
+    return this.#waitingMembers.splice(0, count);
   }
 
   /** One timer tracks the oldest delivery, which may have changed by the time it fires. */
   #setTimer(): void {
-    const [first] = this.#waiting;
-    if (first === undefined || first.due || this.#timer !== undefined) return;
+    const [first] = this.#waitingMembers;
+    if (first === undefined || first.isDue || this.#timer !== undefined) return;
     const { clock, limits } = this.#options;
     const waitMs = Math.max(0, first.joinedMs + limits.maxWaitMs - clock.now());
     this.#timer = clock.setTimer(waitMs, () => {
       this.#timer = undefined;
       this.#markDue();
-      this.#startDue();
+      this.#startDueBatches();
     });
   }
 
   #markDue(): void {
     const { clock, limits } = this.#options;
     const dueIfJoinedMs = clock.now() - limits.maxWaitMs;
-    for (const member of this.#waiting) {
+    for (const member of this.#waitingMembers) {
       if (member.joinedMs > dueIfJoinedMs) return;
-      member.due = true;
+      member.isDue = true;
     }
   }
 
-  async #start([taken = [], ...rest]: Parts): Promise<void> {
+  async #start([taken = [], ...rest]: SubBatches): Promise<void> {
     // A plugin can end a run early by returning an outcome without awaiting the handler.
-    const collecting = taken.filter(({ run }) => run.collecting);
+    const collecting = taken.filter(({ run }) => run.isAwaitingBatch);
     const call = {};
     const members = inKeyOrder(collecting).filter((member) => this.#mayStart(member, call));
     if (members.length === 0) return rest.length === 0 ? undefined : this.#start(rest);
-    this.#running++;
-    this.#options.busySlots?.started();
+    this.#runningBatches++;
+    this.#options.busySlots?.onRunStarted();
     const batch = new RunningBatch(members.length, () => {
-      this.#running--;
-      this.#options.busySlots?.ended();
-      this.#continueWith(rest.splice(0));
+      this.#runningBatches--;
+      this.#options.busySlots?.onRunEnded();
+      this.#queueSubBatches(rest.splice(0));
     });
     for (const { run } of members) run.begin(batch);
     try {
@@ -202,28 +203,31 @@ export class BatchCollector {
     }
     batch.end();
     // The batch was abandoned for one member before it threw, so its slot is already free.
-    if (rest.length > 0) this.#continueWith(rest);
+    if (rest.length > 0) this.#queueSubBatches(rest);
   }
 
-  #continueWith(parts: Parts): void {
-    if (parts.length > 0) this.#splits.unshift(parts);
-    this.#startDue();
+  #queueSubBatches(parts: SubBatches): void {
+    if (parts.length > 0) this.#pendingSplits.unshift(parts);
+    this.#startDueBatches();
   }
 
   /** The halves run within the same attempt. An interrupted run cannot continue, because its signal has aborted. */
-  #splitOrReject(members: readonly WaitingMember[], error: unknown, outcome: Outcome | undefined): Parts {
+  #splitOrReject(members: readonly WaitingMember[], error: unknown, outcome: Outcome | undefined): SubBatches {
     const { onSplit } = this.#options;
     const mayContinue = ({ run }: WaitingMember): boolean => run.hasStarted && run.interruption === undefined;
     const splits =
-      members.length > 1 && members.some(mayContinue) && outcome !== undefined && !NEVER_SPLIT.includes(outcome.kind);
+      members.length > 1 &&
+      members.some(mayContinue) &&
+      outcome !== undefined &&
+      !UNSPLITTABLE_OUTCOMES.includes(outcome.kind);
     for (const member of members) if (!splits || !mayContinue(member)) member.reject(error);
     if (!splits) return [];
     const remaining = members.filter(mayContinue);
-    const split = remaining[0]?.split ?? this.#backoff.begin();
+    const split = remaining[0]?.split ?? this.#backoff.startSplit();
     for (const member of remaining) {
       member.split = split;
       onSplit?.(member.delivery);
-      member.run.collect();
+      member.run.markAwaitingBatch();
     }
     if (this.#backoff.isActive) {
       // The messages that began the backoff came first, and their neighbours may be bad too.
@@ -237,13 +241,17 @@ export class BatchCollector {
   /** Call when a message has failed alone. Defers the other parts of its batch if the failures look like an outage. */
   #backOffIfDue(rest: (readonly WaitingMember[])[], error: unknown): void {
     const split = rest.flat()[0]?.split;
-    const delayMs = split && this.#backoff.singleFailed(split);
+    const delayMs = split && this.#backoff.recordIsolatedFailure(split);
     if (delayMs !== undefined) for (const { resolve } of rest.splice(0).flat()) resolve(defer(delayMs, toError(error)));
   }
 
   /** A pause, disconnect or interruption may have occurred since the delivery joined. */
   #mayStart({ delivery, run, position, reject }: WaitingMember, call: object): boolean {
-    if (run.interruption === undefined && this.#options.mayStart(delivery) && position?.joinCall(call) !== false)
+    if (
+      run.interruption === undefined &&
+      this.#options.mayStart(delivery) &&
+      position?.tryJoinBatchCall(call) !== false
+    )
       return true;
     reject(run.interruption ?? run.postpone());
     return false;
@@ -252,7 +260,7 @@ export class BatchCollector {
   /** Async, so that a throw is a rejection and never comes before the batch has started. */
   async #handle(members: readonly WaitingMember[]): Promise<unknown> {
     const deliveries = members.map(({ delivery }) => delivery);
-    return this.#options.around(deliveries, async () =>
+    return this.#options.wrapBatchCall(deliveries, async () =>
       this.#options.handle(deliveries.map((delivery) => delivery as never)),
     );
   }
@@ -261,12 +269,12 @@ export class BatchCollector {
     if (Array.isArray(result)) return this.#resolveEach(members, result);
     const problem = sharedOutcomeProblem(result);
     for (const member of members)
-      this.#resolve(member, problem === undefined ? (result as Outcome) : this.#failed(problem));
+      this.#resolve(member, problem === undefined ? (result as Outcome) : this.#invalidResultOutcome(problem));
   }
 
   #resolve({ position, resolve }: WaitingMember, outcome: Outcome): void {
     const isHandled = outcome.kind === 'success' || outcome.kind === 'skip';
-    if (isHandled) this.#backoff.succeeded();
+    if (isHandled) this.#backoff.recordSuccess();
     if (position !== undefined) position.isHandled = isHandled;
     resolve(outcome);
   }
@@ -284,20 +292,21 @@ export class BatchCollector {
         outcomes: outcomes.length,
       });
     }
-    for (const outcome of outcomes) containRejection(outcome);
+    for (const outcome of outcomes) catchIfPromise(outcome);
     const returned = `it returned ${outcomes.length} outcomes for ${deliveries} deliveries`;
     const rule = 'return a single outcome or one per delivery';
     for (const [i, member] of members.entries()) {
       const { resolve } = member;
       const outcome = outcomes[i];
       if (outcomes.length > deliveries)
-        resolve(this.#failed(`${returned}, so they cannot be matched to messages; ${rule}`));
-      else if (i >= outcomes.length) resolve(this.#failed(`${returned} and none for this one; ${rule}`));
-      else this.#resolve(member, isOutcome(outcome) ? outcome : this.#failed(notAnOutcome(outcome)));
+        resolve(this.#invalidResultOutcome(`${returned}, so they cannot be matched to messages; ${rule}`));
+      else if (i >= outcomes.length) resolve(this.#invalidResultOutcome(`${returned} and none for this one; ${rule}`));
+      else
+        this.#resolve(member, isOutcome(outcome) ? outcome : this.#invalidResultOutcome(describeNonOutcome(outcome)));
     }
   }
 
-  #failed(problem: string): Outcome {
+  #invalidResultOutcome(problem: string): Outcome {
     const message = `handler ${JSON.stringify(this.#options.name)}: ${problem}`;
     return retry(new PulseworkError('HANDLER_RETURNED_NO_OUTCOME', message));
   }
@@ -344,7 +353,7 @@ function sharedOutcomeProblem(result: unknown): string | undefined {
   return 'a single success(message) would publish the message once per delivery; return one outcome per delivery and add the message to one of them';
 }
 
-function notAnOutcome(value: unknown): string {
+function describeNonOutcome(value: unknown): string {
   const hint = value instanceof Promise ? ' (await the list: Promise.all(...))' : '';
   return `each element that a batch handler returns must be an outcome such as success(), got ${describeValue(value)}${hint}`;
 }

@@ -6,36 +6,36 @@ import type { Logger } from '../../ports/logger.js';
 const CHECK_INTERVAL_MS = 5_000;
 const WARN_AFTER_MS = 60_000;
 
-export interface BusySlotsOptions {
+export interface StuckSlotDetectorOptions {
   readonly handler: string;
   /** How many runs or batches may be in progress now. */
-  readonly limit: () => number;
+  readonly concurrencyLimit: () => number;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
-export class BusySlots {
-  readonly #options: BusySlotsOptions;
-  #running = 0;
+export class StuckSlotDetector {
+  readonly #options: StuckSlotDetectorOptions;
+  #runningCount = 0;
   /** The checks so far in which no run finished, as a duration. */
   #noProgressMs = 0;
   #timer: Timer | undefined;
   #hasWarned = false;
   #isClosed = false;
 
-  constructor(options: BusySlotsOptions) {
+  constructor(options: StuckSlotDetectorOptions) {
     this.#options = options;
   }
 
-  started(): void {
-    this.#running++;
-    if (this.#timer !== undefined || this.#hasWarned || this.#running < this.#options.limit()) return;
+  onRunStarted(): void {
+    this.#runningCount++;
+    if (this.#timer !== undefined || this.#hasWarned || this.#runningCount < this.#options.concurrencyLimit()) return;
     this.#noProgressMs = 0;
-    this.#schedule();
+    this.#scheduleCheck();
   }
 
-  ended(): void {
-    this.#running--;
+  onRunEnded(): void {
+    this.#runningCount--;
     // The current interval does not count.
     this.#noProgressMs = -CHECK_INTERVAL_MS;
     if (!this.#hasWarned) return;
@@ -49,20 +49,20 @@ export class BusySlots {
     this.#timer?.cancel();
   }
 
-  #schedule(): void {
-    if (!this.#isClosed) this.#timer = this.#options.clock.setTimer(CHECK_INTERVAL_MS, () => this.#check());
+  #scheduleCheck(): void {
+    if (!this.#isClosed) this.#timer = this.#options.clock.setTimer(CHECK_INTERVAL_MS, () => this.#checkProgress());
   }
 
-  #check(): void {
-    const { handler, limit, logger } = this.#options;
+  #checkProgress(): void {
+    const { handler, concurrencyLimit, logger } = this.#options;
     this.#timer = undefined;
-    if (this.#running < limit()) return;
+    if (this.#runningCount < concurrencyLimit()) return;
     this.#noProgressMs += CHECK_INTERVAL_MS;
-    if (this.#noProgressMs < WARN_AFTER_MS) return this.#schedule();
+    if (this.#noProgressMs < WARN_AFTER_MS) return this.#scheduleCheck();
     this.#hasWarned = true;
     logger.warn('all handler slots are busy and no run has finished for a minute; set "timeoutMs" to limit runs', {
       handler,
-      running: this.#running,
+      running: this.#runningCount,
     });
   }
 }

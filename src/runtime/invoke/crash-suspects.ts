@@ -11,20 +11,20 @@ export interface RunPermit {
 /** One gate per process and AttemptStore. It cannot hold back runtimes that do not use the store. */
 export class SuspectGate {
   /** Places that run now: any number of ordinary ones, or one suspect. */
-  readonly #running = new Set<QueuedPermit>();
+  readonly #runningPermits = new Set<QueuedPermit>();
   /** Waiting passes and their callbacks, oldest first. */
-  readonly #waiting = new Map<QueuedPermit, (permit: RunPermit) => void>();
-  #alone: QueuedPermit | undefined;
+  readonly #waitingPermits = new Map<QueuedPermit, (permit: RunPermit) => void>();
+  #isolatedPermit: QueuedPermit | undefined;
   #isAdmitting = false;
 
   /** The key of the suspect that runs alone now; undefined when none does. */
-  get alone(): string | undefined {
-    return this.#alone?.key;
+  get isolatedKey(): string | undefined {
+    return this.#isolatedPermit?.key;
   }
 
   /** Number of waiting passes. */
-  get waiting(): number {
-    return this.#waiting.size;
+  get waitingCount(): number {
+    return this.#waitingPermits.size;
   }
 
   /**
@@ -35,32 +35,32 @@ export class SuspectGate {
    */
   admit(key: string, suspect: boolean, start: (permit: RunPermit) => void): RunPermit {
     const permit = new QueuedPermit(this, key, suspect);
-    if (this.#waiting.size === 0 && this.#mayRun(permit)) {
-      this.#take(permit);
+    if (this.#waitingPermits.size === 0 && this.#mayRun(permit)) {
+      this.#markRunning(permit);
       start(permit);
     } else {
-      this.#waiting.set(permit, start);
+      this.#waitingPermits.set(permit, start);
     }
     return permit;
   }
 
   /** @internal */
-  released(permit: QueuedPermit): void {
-    if (this.#running.delete(permit)) {
-      if (this.#alone === permit) this.#alone = undefined;
+  onPermitReleased(permit: QueuedPermit): void {
+    if (this.#runningPermits.delete(permit)) {
+      if (this.#isolatedPermit === permit) this.#isolatedPermit = undefined;
     } else {
-      this.#waiting.delete(permit);
+      this.#waitingPermits.delete(permit);
     }
     this.#admitWaiting();
   }
 
-  #mayRun({ suspect }: QueuedPermit): boolean {
-    return this.#alone === undefined && (!suspect || this.#running.size === 0);
+  #mayRun({ isSuspect }: QueuedPermit): boolean {
+    return this.#isolatedPermit === undefined && (!isSuspect || this.#runningPermits.size === 0);
   }
 
-  #take(permit: QueuedPermit): void {
-    this.#running.add(permit);
-    if (permit.suspect) this.#alone = permit;
+  #markRunning(permit: QueuedPermit): void {
+    this.#runningPermits.add(permit);
+    if (permit.isSuspect) this.#isolatedPermit = permit;
   }
 
   /** A callback may re-enter this method. The outer call then does the work. */
@@ -68,10 +68,10 @@ export class SuspectGate {
     if (this.#isAdmitting) return;
     this.#isAdmitting = true;
     // Map iteration includes entries added during the loop.
-    for (const [permit, start] of this.#waiting) {
+    for (const [permit, start] of this.#waitingPermits) {
       if (!this.#mayRun(permit)) break;
-      this.#waiting.delete(permit);
-      this.#take(permit);
+      this.#waitingPermits.delete(permit);
+      this.#markRunning(permit);
       start(permit);
     }
     this.#isAdmitting = false;
@@ -80,28 +80,28 @@ export class SuspectGate {
 
 class QueuedPermit implements RunPermit {
   readonly key: string;
-  readonly suspect: boolean;
+  readonly isSuspect: boolean;
   readonly #gate: SuspectGate;
   #isReleased = false;
 
   constructor(gate: SuspectGate, key: string, suspect: boolean) {
     this.#gate = gate;
     this.key = key;
-    this.suspect = suspect;
+    this.isSuspect = suspect;
   }
 
   release(): void {
     if (this.#isReleased) return;
     this.#isReleased = true;
-    this.#gate.released(this);
+    this.#gate.onPermitReleased(this);
   }
 }
 
-const gates = new WeakMap<AttemptStore, SuspectGate>();
+const gatesByStore = new WeakMap<AttemptStore, SuspectGate>();
 
 /** The gate of all runtimes of this process that write their attempts to `store`. */
 export function gateOf(store: AttemptStore): SuspectGate {
-  let gate = gates.get(store);
-  if (gate === undefined) gates.set(store, (gate = new SuspectGate()));
+  let gate = gatesByStore.get(store);
+  if (gate === undefined) gatesByStore.set(store, (gate = new SuspectGate()));
   return gate;
 }

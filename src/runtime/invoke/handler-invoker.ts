@@ -19,19 +19,19 @@ import type { DeliveryRecord } from '../state/delivery-record.js';
 import type { RunResult } from '../state/disposition.js';
 import type { AckTimeouts } from './ack-timeouts.js';
 import { BatchCollector } from './batch-collector.js';
-import type { BusySlots } from './busy-slots.js';
+import type { StuckSlotDetector } from './busy-slots.js';
 import { HandlerRun, RunDelivery } from './handler-run.js';
 import { OutcomeRules } from './outcome-rules.js';
 import type { RunTimeouts } from './run-timeouts.js';
 import { PayloadDecoder } from './payload-decoder.js';
 
 /** Returns a promise only if the schema, a plugin or the handler does. */
-export type Invoke = (record: DeliveryRecord) => RunResult | Promise<RunResult>;
+export type InvokeHandler = (record: DeliveryRecord) => RunResult | Promise<RunResult>;
 
 /** Calls user code, which may return or throw anything. */
-type Handle = (delivery: Delivery) => unknown;
-type Call = (record: DeliveryRecord, run: HandlerRun) => unknown;
-type Step = (record: DeliveryRecord, run: HandlerRun) => RunResult | Promise<RunResult>;
+type HandleDelivery = (delivery: Delivery) => unknown;
+type HandlerCall = (record: DeliveryRecord, run: HandlerRun) => unknown;
+type InvocationStage = (record: DeliveryRecord, run: HandlerRun) => RunResult | Promise<RunResult>;
 
 export interface HandlerInvokerOptions {
   readonly plan: HandlerPlan;
@@ -42,7 +42,7 @@ export interface HandlerInvokerOptions {
   /** Undefined without `ackTimeoutMs`. */
   readonly ackTimeouts: AckTimeouts | undefined;
   /** Undefined if a timeout limits the runs, or for an internal handler. */
-  readonly busySlots: BusySlots | undefined;
+  readonly stuckSlotDetector: StuckSlotDetector | undefined;
   /** Whether `currentDelivery()` works inside handlers. */
   readonly currentDelivery: boolean;
   readonly clock: Clock;
@@ -63,15 +63,15 @@ interface BatchOrder {
 }
 
 export class HandlerInvoker {
-  readonly invoke: Invoke;
+  readonly invoke: InvokeHandler;
   readonly #options: HandlerInvokerOptions;
   readonly #rules: OutcomeRules;
   readonly #batches: BatchCollector | undefined;
   /** Undefined for a batch handler, whose slots are occupied by whole batches. */
-  readonly #busySlots: BusySlots | undefined;
+  readonly #stuckSlotDetector: StuckSlotDetector | undefined;
   /** Asynchronous runs in progress. Reusing array positions is much cheaper than adding to and deleting from a Set. */
-  readonly #running: (HandlerRun | undefined)[] = [];
-  readonly #freePositions: number[] = [];
+  readonly #activeRuns: (HandlerRun | undefined)[] = [];
+  readonly #freeRunIndexes: number[] = [];
   #lastRunMs: number | undefined;
 
   constructor(options: HandlerInvokerOptions) {
@@ -79,16 +79,16 @@ export class HandlerInvoker {
     const guard = plan.idempotent ?? plan.effects;
     this.#options = options;
     this.#rules = new OutcomeRules(plan);
-    this.#batches = plan.batch && newCollector(plan.batch, this.#rules, options);
-    this.#busySlots = plan.batch === undefined ? options.busySlots : undefined;
+    this.#batches = plan.batch && createBatchCollector(plan.batch, this.#rules, options);
+    this.#stuckSlotDetector = plan.batch === undefined ? options.stuckSlotDetector : undefined;
 
     // From the innermost layer to the outermost.
-    let handle: Handle = plugins.wrapHandler(handlerOf(options, this.#batches), plan.plugins);
-    if (options.currentDelivery) handle = withContext(handle);
+    let handle: HandleDelivery = plugins.wrapHandler(handlerOf(options, this.#batches), plan.plugins);
+    if (options.currentDelivery) handle = withDeliveryContext(handle);
     if (guard !== undefined) handle = this.#withIdempotency(handle, guard);
-    let call: Call = withDecoding(handle, new PayloadDecoder(plan, options.logger));
+    let call: HandlerCall = withDecoding(handle, new PayloadDecoder(plan, options.logger));
     if (telemetry.observesRuns && plan.batch === undefined) call = withTracing(call, options);
-    let step: Step = this.#withOutcomeRules(call);
+    let step: InvocationStage = this.#withOutcomeRules(call);
     if (timeouts !== undefined) step = withTimeout(step, timeouts);
     if (ackTimeouts !== undefined) step = withTimeout(step, ackTimeouts);
     if (plan.batch !== undefined)
@@ -107,7 +107,7 @@ export class HandlerInvoker {
 
   /** How many more messages fit into batches that could start now. Infinity unless this is a batch handler. */
   get roomInBatches(): number {
-    return this.#batches?.room ?? Infinity;
+    return this.#batches?.freeCapacity ?? Infinity;
   }
 
   /** Starts partial batches without waiting for more messages. */
@@ -117,7 +117,7 @@ export class HandlerInvoker {
 
   /** Aborts the signal of every running handler with `reason`. */
   interruptAll(reason: Error): void {
-    for (const run of this.#running) run?.interrupt(reason);
+    for (const run of this.#activeRuns) run?.interrupt(reason);
     this.#batches?.interrupt(reason);
   }
 
@@ -125,14 +125,14 @@ export class HandlerInvoker {
     this.#batches?.close();
     this.#options.timeouts?.close();
     this.#options.ackTimeouts?.close();
-    this.#options.busySlots?.close();
+    this.#options.stuckSlotDetector?.close();
   }
 
   /** Outcomes from error rules are recorded too. A run that is interrupted before completing its work is not. */
-  #withIdempotency(handle: Handle, guard: Idempotency | Effects): Handle {
+  #withIdempotency(handle: HandleDelivery, guard: Idempotency | Effects): HandleDelivery {
     const ruled = (error: Error): Outcome | undefined => this.#rules.matchRule(error);
     return (delivery) => {
-      const { record, run } = RunDelivery.partsOf(delivery);
+      const { record, run } = RunDelivery.internalsOf(delivery);
       const work = async (): Promise<Outcome> => {
         let outcome: Outcome;
         try {
@@ -140,14 +140,14 @@ export class HandlerInvoker {
         } catch (error) {
           outcome = this.#outcomeOfError(run, error);
         }
-        if (run.interruption !== undefined && !isDone(run, outcome)) throw run.interruption;
+        if (run.interruption !== undefined && !isWorkCompleted(run, outcome)) throw run.interruption;
         return outcome;
       };
       return guard.around(delivery, work, { ...this.#options.idempotency(record), run, ruled });
     };
   }
 
-  #withOutcomeRules(call: Call): Step {
+  #withOutcomeRules(call: HandlerCall): InvocationStage {
     return (record, run) => {
       try {
         const result = call(record, run);
@@ -160,9 +160,9 @@ export class HandlerInvoker {
 
   /** Not `async`, which would create a second promise. Each one is costly once a tracing SDK tracks async context. */
   #awaitOutcome(run: HandlerRun, result: PromiseLike<unknown>): Promise<RunResult> {
-    const position = this.#freePositions.pop() ?? this.#running.length;
-    this.#running[position] = run;
-    this.#busySlots?.started();
+    const position = this.#freeRunIndexes.pop() ?? this.#activeRuns.length;
+    this.#activeRuns[position] = run;
+    this.#stuckSlotDetector?.onRunStarted();
     return Promise.resolve(result).then(
       (value) => this.#ended(run, position, this.#outcomeOfResult(run, value)),
       (error: unknown) => this.#ended(run, position, this.#outcomeOfError(run, error)),
@@ -170,10 +170,10 @@ export class HandlerInvoker {
   }
 
   #ended(run: HandlerRun, position: number, outcome: Outcome): RunResult {
-    this.#running[position] = undefined;
-    this.#freePositions.push(position);
-    this.#busySlots?.ended();
-    const done = isDone(run, outcome);
+    this.#activeRuns[position] = undefined;
+    this.#freeRunIndexes.push(position);
+    this.#stuckSlotDetector?.onRunEnded();
+    const done = isWorkCompleted(run, outcome);
     run.end();
     if (run.isInterruptedBy('DELIVERY_PUT_OFF')) return 'postponed';
     return run.isInterruptedBy('DRAIN_DEADLINE_PASSED') && !done ? 'interrupted' : outcome;
@@ -194,17 +194,17 @@ export class HandlerInvoker {
   }
 }
 
-function withContext(handle: Handle): Handle {
+function withDeliveryContext(handle: HandleDelivery): HandleDelivery {
   return (delivery) => withCurrentDelivery(delivery, () => handle(delivery));
 }
 
-function withDecoding(handle: Handle, decoder: PayloadDecoder): Call {
+function withDecoding(handle: HandleDelivery, decoder: PayloadDecoder): HandlerCall {
   const decoded = (record: DeliveryRecord, run: HandlerRun, payload: unknown): unknown => {
     if (payload instanceof Undecodable) return undecodable(payload.error);
     // The run was interrupted during decoding, so the handler must not start.
     if (run.interruption !== undefined) throw run.interruption;
     run.begin();
-    return handle(decoder.delivery(record, payload, run));
+    return handle(decoder.createDelivery(record, payload, run));
   };
   return (record, run) => {
     const payload = decoder.decode(record);
@@ -213,14 +213,14 @@ function withDecoding(handle: Handle, decoder: PayloadDecoder): Call {
   };
 }
 
-function withTracing(call: Call, { plan, telemetry }: HandlerInvokerOptions): Call {
+function withTracing(call: HandlerCall, { plan, telemetry }: HandlerInvokerOptions): HandlerCall {
   return (record, run) => {
     record.observe(telemetry.startRun(plan, record));
     return telemetry.within(record.observer, () => call(record, run));
   };
 }
 
-function withTimeout(step: Step, timeouts: RunTimeouts | AckTimeouts): Step {
+function withTimeout(step: InvocationStage, timeouts: RunTimeouts | AckTimeouts): InvocationStage {
   return (record, run) => {
     const result = step(record, run);
     return result instanceof Promise ? timeouts.limit(record, run, result) : result;
@@ -231,7 +231,7 @@ function withTimeout(step: Step, timeouts: RunTimeouts | AckTimeouts): Step {
  * A message is dead-lettered for a timeout only if it ran alone. Earlier attempts are not split, because each part can
  * take the full timeout. The signals have aborted, so the halves need new runs.
  */
-function withTimeoutSplit(step: Step, { maxDeliveries }: HandlerPlan['policy']): Step {
+function withTimeoutSplit(step: InvocationStage, { maxDeliveries }: HandlerPlan['policy']): InvocationStage {
   return (record, run) => {
     const split = (result: RunResult): RunResult => {
       if (run.batchSize === 1 || !run.isInterruptedBy('HANDLER_TIMED_OUT') || typeof result === 'string') return result;
@@ -245,10 +245,10 @@ function withTimeoutSplit(step: Step, { maxDeliveries }: HandlerPlan['policy']):
 }
 
 /** A batched delivery is timed and traced from the start of its batch, or alone if it has an outcome before that. */
-function withBatchTiming(step: Step, { plan, telemetry, clock }: HandlerInvokerOptions): Step {
+function withBatchTiming(step: InvocationStage, { plan, telemetry, clock }: HandlerInvokerOptions): InvocationStage {
   return (record, run) => {
     let hasBatchStarted = false;
-    run.onCollectingChange((collecting) => {
+    run.onBatchWaitChange((collecting) => {
       record.resetStartTime(clock.now());
       hasBatchStarted = !collecting;
     });
@@ -261,36 +261,40 @@ function withBatchTiming(step: Step, { plan, telemetry, clock }: HandlerInvokerO
   };
 }
 
-function withKeyOrder(step: Step, { orderedBatches }: HandlerInvokerOptions): Step {
+function withKeyOrder(step: InvocationStage, { orderedBatches }: HandlerInvokerOptions): InvocationStage {
   return orderedBatches === undefined ? step : (record, run) => orderedBatches.inOrder(record, step(record, run));
 }
 
-function newCollector(limits: BatchLimits, rules: OutcomeRules, options: HandlerInvokerOptions): BatchCollector {
-  const { plan, telemetry, gate, orderedBatches, busySlots, clock, logger } = options;
+function createBatchCollector(
+  limits: BatchLimits,
+  rules: OutcomeRules,
+  options: HandlerInvokerOptions,
+): BatchCollector {
+  const { plan, telemetry, gate, orderedBatches, stuckSlotDetector, clock, logger } = options;
   const collector = new BatchCollector({
     name: plan.name,
     handle: plan.handle as BatchHandlerFunction<never>,
     limits,
     concurrency: plan.concurrency,
-    mayStart: (delivery) => gate.mayJoinBatch(RunDelivery.partsOf(delivery).record),
-    cannotWait: orderedBatches && ((delivery) => orderedBatches.cannotWait(RunDelivery.partsOf(delivery).record)),
+    mayStart: (delivery) => gate.mayJoinBatch(RunDelivery.internalsOf(delivery).record),
+    cannotWait: orderedBatches && ((delivery) => orderedBatches.cannotWait(RunDelivery.internalsOf(delivery).record)),
     outcomeOf: (error) => rules.fromError(error),
     onSplit: (delivery) => {
-      const { record } = RunDelivery.partsOf(delivery);
+      const { record } = RunDelivery.internalsOf(delivery);
       telemetry.dropped(record.observer);
       record.observe(undefined);
     },
-    around: (deliveries, run) => {
-      const records = deliveries.map((delivery) => RunDelivery.partsOf(delivery).record);
+    wrapBatchCall: (deliveries, run) => {
+      const records = deliveries.map((delivery) => RunDelivery.internalsOf(delivery).record);
       const runs = (): Promise<unknown> => telemetry.aroundBatch(plan, records, run);
       // A batch must not inherit the context of the delivery that triggered it.
       return options.currentDelivery ? withCurrentDelivery(undefined, runs) : runs();
     },
-    busySlots,
+    busySlots: stuckSlotDetector,
     clock,
     logger,
   });
-  if (orderedBatches !== undefined) orderedBatches.onBacklog = () => collector.reviewWait();
+  if (orderedBatches !== undefined) orderedBatches.onBacklog = () => collector.recheckWait();
   return collector;
 }
 
@@ -301,7 +305,7 @@ function handlerOf(
 ): HandlerFunction<unknown> {
   if (batches === undefined) return plan.handle as HandlerFunction<unknown>;
   return (delivery) => {
-    const { record, run } = RunDelivery.partsOf(delivery);
+    const { record, run } = RunDelivery.internalsOf(delivery);
     return batches.join({
       delivery,
       run,
@@ -313,6 +317,6 @@ function handlerOf(
 }
 
 /** Completed work counts even if the run was interrupted. */
-function isDone(run: HandlerRun, { kind }: Outcome): boolean {
+function isWorkCompleted(run: HandlerRun, { kind }: Outcome): boolean {
   return run.hasStarted && (kind === 'success' || kind === 'skip');
 }

@@ -2,8 +2,8 @@
 // handlers read `signal` and it costs more than the rest of a run.
 import { PulseworkError, type ErrorCode } from '../../core/base/errors.js';
 import type { Delivery } from '../../core/handler/delivery.js';
-import { positionText, type MessageId } from '../../core/message/message-id.js';
-import { shownKey } from '../../core/message/message-key.js';
+import { sortablePosition, type MessageId } from '../../core/message/message-id.js';
+import { keyAsString } from '../../core/message/message-key.js';
 import type { MessageProperties } from '../../core/message/properties.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
 import type { DeliveryRecord } from '../state/delivery-record.js';
@@ -22,7 +22,7 @@ export class HandlerRun {
   #batch: BatchRun | undefined;
   #isTimeoutActive = true;
   #onTimeoutChange: ((isTimeoutActive: boolean) => void) | undefined;
-  #onCollecting: ((collecting: boolean) => void) | undefined;
+  #onBatchWaitChange: ((collecting: boolean) => void) | undefined;
 
   get signal(): AbortSignal {
     this.#controller ??= new AbortController();
@@ -40,7 +40,7 @@ export class HandlerRun {
   }
 
   /** Whether it waits for its batch to start. */
-  get collecting(): boolean {
+  get isAwaitingBatch(): boolean {
     return this.#phase === 'collecting';
   }
 
@@ -60,9 +60,9 @@ export class HandlerRun {
   }
 
   /** Calls `changed` when the wait for a batch begins and when it is over. */
-  onCollectingChange(changed: (collecting: boolean) => void): void {
-    const earlier = this.#onCollecting;
-    this.#onCollecting = (collecting) => {
+  onBatchWaitChange(changed: (collecting: boolean) => void): void {
+    const earlier = this.#onBatchWaitChange;
+    this.#onBatchWaitChange = (collecting) => {
       earlier?.(collecting);
       changed(collecting);
     };
@@ -80,10 +80,10 @@ export class HandlerRun {
   }
 
   /** Marks the run as waiting for its batch. */
-  collect(): void {
+  markAwaitingBatch(): void {
     this.#phase = 'collecting';
     this.limit(false);
-    this.#onCollecting?.(true);
+    this.#onBatchWaitChange?.(true);
   }
 
   /** Marks the start of the handler call. */
@@ -92,7 +92,7 @@ export class HandlerRun {
     this.#batch = batch;
     if (batch === undefined) return;
     this.limit(true);
-    this.#onCollecting?.(false);
+    this.#onBatchWaitChange?.(false);
   }
 
   /** Postpones the run. @returns the error that plugins receive. */
@@ -152,7 +152,7 @@ export class RunDelivery implements Delivery {
     this.topic = record.originTopic;
     this.subscription = plan.spec.subscription;
     this.handler = plan.name;
-    this.key = shownKey(key);
+    this.key = keyAsString(key);
     this.orderingKey = orderingKey;
     this.properties = properties;
     this.publishTimeMs = publishTimeMs;
@@ -172,14 +172,14 @@ export class RunDelivery implements Delivery {
   }
 
   /** Returns the internal state behind a delivery. */
-  static partsOf(delivery: Delivery): { readonly record: DeliveryRecord; readonly run: HandlerRun } {
+  static internalsOf(delivery: Delivery): { readonly record: DeliveryRecord; readonly run: HandlerRun } {
     if (!(#record in delivery))
       throw new Error('this delivery was not created by the runtime; pass the original delivery object');
     return { record: delivery.#record, run: delivery.#run };
   }
 
   get position(): string {
-    return positionText(this.id);
+    return sortablePosition(this.id);
   }
 
   get originId(): string {

@@ -1,6 +1,6 @@
 // Converts a handler's result or error to an Outcome. Errors are matched against `onError`, then `outage`, and are
 // otherwise retried. An invalid outcome fails the run.
-import { PulseworkError, containRejection, describeValue, toError } from '../../core/base/errors.js';
+import { PulseworkError, catchIfPromise, describeValue, toError } from '../../core/base/errors.js';
 import {
   dependencyDown,
   isOutcome,
@@ -10,7 +10,7 @@ import {
   type Outcome,
 } from '../../core/outcome/outcome.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
-import { outageBehind } from '../base/publish-failure.js';
+import { findOutageCause } from '../base/publish-failure.js';
 import { hasErrorClass } from '../../core/base/error-class.js';
 import { RoundedKeyError } from '../base/rounded-integers.js';
 
@@ -44,11 +44,11 @@ export class OutcomeRules {
       if (rule === undefined) return this.#outageOf(error);
       const outcome: unknown = rule.outcome(error as never);
       if (this.#problemOf(outcome) === undefined) return outcome as Outcome;
-      containRejection(outcome);
+      catchIfPromise(outcome);
       const message = `the onError rule for ${rule.errorClass.name} must return an outcome, got ${describeValue(outcome)}`;
-      return ruleFailed(message, error);
+      return ruleErrorOutcome(message, error);
     } catch (ruleError) {
-      return ruleFailed(`an onError rule threw: ${toError(ruleError).message}`, error);
+      return ruleErrorOutcome(`an onError rule threw: ${toError(ruleError).message}`, error);
     }
   }
 
@@ -74,10 +74,10 @@ export class OutcomeRules {
 
 /** Only this delivery waits. `StalledDeliveries` decides when the whole subscription pauses. */
 function publishOutageOf(error: Error): Outcome | undefined {
-  const outage = outageBehind(error);
+  const outage = findOutageCause(error);
   return outage && dependencyDown(outage.topic ?? 'broker', { scope: 'key', reason: error });
 }
 
-function ruleFailed(message: string, cause: Error): Outcome {
+function ruleErrorOutcome(message: string, cause: Error): Outcome {
   return retry(new PulseworkError('POLICY_FAILED', message, { cause }));
 }

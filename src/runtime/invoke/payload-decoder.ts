@@ -2,7 +2,7 @@
 import type { Delivery } from '../../core/handler/delivery.js';
 import type { Logger } from '../../ports/logger.js';
 import { Undecodable, decodePayload, type PayloadReader } from '../base/payload.js';
-import { LOSSLESS_ADVICE, RoundedPayload, roundedDeliveries } from '../base/rounded-integers.js';
+import { LOSSLESS_CODEC_HINT, RoundedPayload, roundedDeliveries } from '../base/rounded-integers.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
 import type { DeliveryRecord } from '../state/delivery-record.js';
 import { RunDelivery, type HandlerRun } from './handler-run.js';
@@ -28,14 +28,14 @@ export class PayloadDecoder {
     return decodePayload(message, this.#readerFor(record));
   }
 
-  delivery(record: DeliveryRecord, decoded: unknown, run: HandlerRun): Delivery {
+  createDelivery(record: DeliveryRecord, decoded: unknown, run: HandlerRun): Delivery {
     if (!(decoded instanceof RoundedPayload)) return new RunDelivery(record, this.#plan, decoded, run);
     const delivery = new RunDelivery(record, this.#plan, decoded.payload, run);
     roundedDeliveries.set(delivery, decoded.integers);
     if (!this.#hasWarned) {
       this.#hasWarned = true;
       const fields = { ...record.lineFields(this.#plan.name), field: decoded.integers.field };
-      this.#logger.warn(`an integer above 2^53 lost digits; ${LOSSLESS_ADVICE}`, fields);
+      this.#logger.warn(`an integer above 2^53 lost digits; ${LOSSLESS_CODEC_HINT}`, fields);
     }
     return delivery;
   }

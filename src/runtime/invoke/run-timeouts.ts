@@ -23,13 +23,13 @@ export interface RunTimeoutsOptions {
 export class RunTimeouts {
   readonly #options: RunTimeoutsOptions;
   readonly #timeouts: Deadlines;
-  readonly #abandonments: Deadlines;
-  #abandoned = 0;
+  readonly #abandonDeadlines: Deadlines;
+  #abandonedCount = 0;
 
   constructor(options: RunTimeoutsOptions) {
     this.#options = options;
     this.#timeouts = new Deadlines(options.clock, options.timeoutMs);
-    this.#abandonments = new Deadlines(options.clock, options.plan.abandonAfterMs);
+    this.#abandonDeadlines = new Deadlines(options.clock, options.plan.abandonAfterMs);
   }
 
   /**
@@ -50,7 +50,7 @@ export class RunTimeouts {
         // A run interrupted by shutdown does not time out.
         if (run.interruption !== undefined) return;
         run.interrupt(this.#timeoutError());
-        deadline = this.#abandonments.add(abandon);
+        deadline = this.#abandonDeadlines.add(abandon);
       };
       run.onTimeoutChange((isActive) => {
         deadline?.remove();
@@ -59,7 +59,7 @@ export class RunTimeouts {
       if (run.isTimeoutActive) deadline = this.#timeouts.add(expired);
       void running.then((result) => {
         deadline?.remove();
-        if (isCounted) this.#options.onAbandoned(--this.#abandoned);
+        if (isCounted) this.#options.onAbandoned(--this.#abandonedCount);
         const isLate = run.isInterruptedBy('HANDLER_TIMED_OUT') && !hasOwnTimeoutError(result);
         resolve(isLate ? retry(this.#timeoutError()) : result);
       });
@@ -68,17 +68,17 @@ export class RunTimeouts {
 
   close(): void {
     this.#timeouts.clear();
-    this.#abandonments.clear();
+    this.#abandonDeadlines.clear();
   }
 
   #reportAbandoned(record: DeliveryRecord): void {
     const { plan, timeoutMs, telemetry, logger, onAbandoned } = this.#options;
-    onAbandoned(++this.#abandoned);
+    onAbandoned(++this.#abandonedCount);
     logger.error('abandoned a handler that kept running after its timeout; make it stop when delivery.signal aborts', {
       ...record.lineFields(plan.name),
       ...telemetry.logFields(record.observer),
       timeoutMs,
-      abandoned: this.#abandoned,
+      abandoned: this.#abandonedCount,
     });
   }
 

@@ -1,11 +1,11 @@
 // Tells the payload encoder how the handlers of a runtime read each topic.
 import { subscribesTo } from '../../core/message/topic-pattern.js';
-import { outboxAudiences, type Audience } from '../base/payload-encoder.js';
+import { outboxEncodingContexts, type EncodingContext } from '../base/payload-encoder.js';
 import type { StartPlan } from './start-checks.js';
 
 /** Also attaches the result to the runtime's outbox, which encodes messages by itself. */
-export function audienceOf({ plans, fullName, options }: StartPlan): Audience {
-  const audience: Audience = {
+export function createEncodingContext({ plans, fullName, options }: StartPlan): EncodingContext {
+  const audience: EncodingContext = {
     logger: options.logger,
     workflowCodec: options.workflowCodec,
     readersOf(name) {
@@ -15,6 +15,6 @@ export function audienceOf({ plans, fullName, options }: StartPlan): Audience {
         .flatMap(({ readers, patternReader }) => patternReader ?? readers.get(topic) ?? []);
     },
   };
-  if (options.outbox !== undefined) outboxAudiences.set(options.outbox, audience);
+  if (options.outbox !== undefined) outboxEncodingContexts.set(options.outbox, audience);
   return audience;
 }

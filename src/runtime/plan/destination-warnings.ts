@@ -2,7 +2,7 @@
 // keeps the broker from deleting dead letter topics.
 import { retryTopicName } from '../../core/message/topic-name.js';
 import { subscribesTo } from '../../core/message/topic-pattern.js';
-import { containRejection } from '../../core/base/errors.js';
+import { catchIfPromise } from '../../core/base/errors.js';
 import type { HandlerPlan } from './handler-plan.js';
 import type { ResolvedRuntimeOptions } from './runtime-options.js';
 
@@ -26,8 +26,8 @@ export function warnAboutDestinations(
       topic,
     });
   };
-  for (const topic of plan.publishes ?? []) containRejection(check(topic, 'output'));
-  for (const topic of letterTopics) containRejection(check(topic, 'dead letter'));
+  for (const topic of plan.publishes ?? []) catchIfPromise(check(topic, 'output'));
+  for (const topic of letterTopics) catchIfPromise(check(topic, 'dead letter'));
 
   const checkUnread = async (topic: string): Promise<void> => {
     const isRead = (plan.peers ?? []).some(({ spec }) => subscribesTo(spec, topic));
@@ -40,7 +40,7 @@ export function warnAboutDestinations(
   };
   for (const source of plan.spec.topics) {
     const topic = retryTopicName(source, plan.spec.subscription);
-    if (plan.retry?.spec.topics.includes(topic) !== true) containRejection(checkUnread(topic));
+    if (plan.retry?.spec.topics.includes(topic) !== true) catchIfPromise(checkUnread(topic));
   }
 
   // The broker deletes an idle topic that has no subscription, and without automatic creation it stays deleted.
@@ -50,7 +50,7 @@ export function warnAboutDestinations(
   };
   const { deadLetterSubscription } = plan;
   if (deadLetterSubscription === undefined) return;
-  for (const topic of letterTopics) containRejection(retain(topic, deadLetterSubscription));
+  for (const topic of letterTopics) catchIfPromise(retain(topic, deadLetterSubscription));
 }
 
 /** The dead letter topics for messages of `sources`, including a fallback topic. */

@@ -4,7 +4,7 @@ import { checkValues, option, optionNames } from '../../core/base/option-table.j
 import { OptionChecker } from '../../core/base/options.js';
 import { BATCH_OPTIONS } from '../../core/handler/batch-handler.js';
 import type { HandlerDefinition, HandlerOptions } from '../../core/handler/handler-definition.js';
-import { redeliversSingly } from '../../core/message/subscription-spec.js';
+import { supportsIndividualRedelivery } from '../../core/message/subscription-spec.js';
 import { isTopic } from '../../core/message/topic.js';
 import { qualifiedPattern, topicPattern } from '../../core/message/topic-pattern.js';
 import type { Transport } from '../../ports/transport.js';
@@ -29,12 +29,12 @@ const HANDLER_OPTION_NAMES = optionNames(HANDLER_OPTIONS);
 const batchOption = option.nested(BATCH_OPTIONS, '{} (all defaults)');
 
 /** The option names to suggest for a misspelling. */
-const NAMES: Readonly<Record<HandlerStyle, readonly string[]>> = {
+const OPTION_NAMES_BY_STYLE: Readonly<Record<HandlerStyle, readonly string[]>> = {
   function: ['name', 'source', 'subscription', 'handle', 'batch', 'payload', 'codec', ...HANDLER_OPTION_NAMES],
   method: ['subscription', 'batch', 'payload', 'codec', ...HANDLER_OPTION_NAMES],
 };
 
-const SOURCES = 'a topic(), an array of topics, a topic name or { pattern }';
+const VALID_SOURCES_TEXT = 'a topic(), an array of topics, a topic name or { pattern }';
 
 /** All problems of `definition`, as sentences that start with the handler's name. */
 export function handlerProblems(
@@ -69,7 +69,10 @@ function handlerLabel(name: unknown): string {
 
 function checkRequired(definition: HandlerDefinition, style: HandlerStyle, check: OptionChecker): void {
   const own = { name: 'a non-empty string', handle: 'a function', subscription: "the subscription's name" };
-  check.required(definition, style === 'method' ? { source: SOURCES } : { source: SOURCES, ...own });
+  check.required(
+    definition,
+    style === 'method' ? { source: VALID_SOURCES_TEXT } : { source: VALID_SOURCES_TEXT, ...own },
+  );
   if (style === 'function') return check.nonEmptyString('subscription', definition.subscription);
   if (typeof definition.subscription !== 'string' || definition.subscription.trim() === '')
     check.problem('the subscription name is missing; set "subscription" in @Handler or @Subscribe');
@@ -100,8 +103,8 @@ function checkSource(
   if (pattern !== undefined)
     return check.problem(`its pattern must be a RegExp such as /orders-.+/, got ${describeValue(pattern)}`);
   if (source instanceof RegExp)
-    return check.problem(`its source must be ${SOURCES}; write { pattern: ${String(source)} }`);
-  check.problem(`its source must be ${SOURCES}, got ${describeValue(source)}`);
+    return check.problem(`its source must be ${VALID_SOURCES_TEXT}; write { pattern: ${String(source)} }`);
+  check.problem(`its source must be ${VALID_SOURCES_TEXT}, got ${describeValue(source)}`);
 }
 
 /** A pattern that matches its own retry or dead letter topic would loop forever. */
@@ -146,7 +149,12 @@ function checkTopicName(name: string, fullName: (name: string) => string, check:
 
 function checkOptions(options: HandlerOptions, style: HandlerStyle, check: OptionChecker): void {
   // The last three names get specific messages below.
-  check.unknownOptions(options, [...HANDLER_OPTION_NAMES, 'batch', 'maxDeliveries', 'backoff'], '', NAMES[style]);
+  check.unknownOptions(
+    options,
+    [...HANDLER_OPTION_NAMES, 'batch', 'maxDeliveries', 'backoff'],
+    '',
+    OPTION_NAMES_BY_STYLE[style],
+  );
   for (const name of ['maxDeliveries', 'backoff'].filter((own) => own in options))
     check.problem(`${JSON.stringify(name)} belongs to "redelivery"; write redelivery: { ${name} }`);
   if ('batch' in options) check.problem('"batch" is an option of a method; move it from @Handler to its @Subscribe');
@@ -156,7 +164,7 @@ function checkOptions(options: HandlerOptions, style: HandlerStyle, check: Optio
 /** Rejects incompatible options instead of silently weakening them. */
 function checkCombinations(options: HandlerOptions, check: OptionChecker): void {
   const { type = 'shared', ordering = 'none', timeoutMs, abandonAfterMs, retryTopic = false } = options;
-  if (retryTopic !== false && (!redeliversSingly(type) || ordering !== 'none')) {
+  if (retryTopic !== false && (!supportsIndividualRedelivery(type) || ordering !== 'none')) {
     check.problem(
       '"retryTopic" reorders messages, so it cannot be used with "ordering" or with exclusive or failover subscriptions; remove it, or use type "shared" without "ordering"',
     );
@@ -174,7 +182,7 @@ function checkAckTimeout(options: HandlerOptions, check: OptionChecker): void {
     if (ackTimeoutBackoff !== undefined) check.problem('"ackTimeoutBackoff" requires "ackTimeoutMs"');
     return;
   }
-  if (!redeliversSingly(type) || ordering !== 'none') {
+  if (!supportsIndividualRedelivery(type) || ordering !== 'none') {
     check.problem(
       '"ackTimeoutMs" cannot be used with "ordering" or with exclusive or failover subscriptions; use "timeoutMs"',
     );

@@ -8,7 +8,7 @@ import {
   type HandlerMethod,
 } from '../../core/handler/handler-definition.js';
 import { PulseworkError, describeValue } from '../../core/base/errors.js';
-import { withoutAbsent, OptionChecker } from '../../core/base/options.js';
+import { withoutUndefined, OptionChecker } from '../../core/base/options.js';
 import { isTopic } from '../../core/message/topic.js';
 import type { Logger } from '../../ports/logger.js';
 import type { Plugin } from '../../ports/plugin.js';
@@ -77,16 +77,16 @@ export function readHandlerClass(
 } {
   if (typeof handlerClass !== 'function') {
     const hint = typeof handlerClass === 'object' ? '; pass the class and create its instance in "resolve"' : '';
-    return failed(
+    return invalidClassResult(
       `"handlers" must contain handler classes or results of defineHandler(), item ${at} is ${describeValue(handlerClass)}${hint}`,
     );
   }
   const name = handlerClass.name;
   const metadata = (handlerClass as { [HANDLER_CLASS]?: HandlerClassDefinition })[HANDLER_CLASS];
   if (metadata === undefined)
-    return failed(`class ${name}: it has no decorators; put @Handler on it and @Subscribe on its methods`);
+    return invalidClassResult(`class ${name}: it has no decorators; put @Handler on it and @Subscribe on its methods`);
   if (metadata.defaults === undefined || !Object.hasOwn(handlerClass, HANDLER_CLASS)) {
-    return failed(
+    return invalidClassResult(
       `class ${name}: its methods have @Subscribe but the class has no @Handler; put @Handler({ subscription }) on the class`,
     );
   }
@@ -94,14 +94,16 @@ export function readHandlerClass(
     ({ options }) => typeof (options as unknown) !== 'object' || (options as unknown) === null,
   );
   if (invalid !== undefined)
-    return failed(`class ${name}: the options of @Subscribe on ${String(invalid.method)} must be an object`);
+    return invalidClassResult(
+      `class ${name}: the options of @Subscribe on ${String(invalid.method)} must be an object`,
+    );
   if (handlerClass.length > 0 && !hasResolver) {
-    return failed(
-      `class ${name}: its constructor takes ${argumentsText(handlerClass.length)}; create the instance with the "resolve" option, e.g. (C) => new C(...) or inversifyResolver(container)`,
+    return invalidClassResult(
+      `class ${name}: its constructor takes ${describeArgumentCount(handlerClass.length)}; create the instance with the "resolve" option, e.g. (C) => new C(...) or inversifyResolver(container)`,
     );
   }
   if (metadata.methods.length === 0)
-    return failed(`class ${name}: no method has @Subscribe; add it to at least one method`);
+    return invalidClassResult(`class ${name}: no method has @Subscribe; add it to at least one method`);
   const options: ClassOptions = { ...metadata.defaults };
   const check = new OptionChecker(`class ${name}`);
   check.nonEmptyString('name', options.name);
@@ -127,11 +129,11 @@ export function resolverOf(given: HandlerResolver = (handlerClass) => new handle
   };
 }
 
-function argumentsText(count: number): string {
+function describeArgumentCount(count: number): string {
   return count === 1 ? '1 argument' : `${count} arguments`;
 }
 
-function failed(problem: string): { readonly handlers: undefined; readonly problems: readonly string[] } {
+function invalidClassResult(problem: string): { readonly handlers: undefined; readonly problems: readonly string[] } {
   return { handlers: undefined, problems: [problem] };
 }
 
@@ -154,7 +156,7 @@ function classHandlers(
     return isMinified ? withStableKeys(definition, method) : definition;
   });
   const bind = (resolved: object): void => {
-    instance = checkedInstance(handlerClass, resolved, methods);
+    instance = validateInstance(handlerClass, resolved, methods);
   };
   const resolve = async (resolver: Resolver, logger: Logger): Promise<void> => {
     if (scope === 'singleton' || !(await resolver.isScoped(handlerClass, scope === 'message'))) {
@@ -165,7 +167,7 @@ function classHandlers(
       const run = new RunScope(input);
       try {
         const resolved = run.use(await resolver.resolveScoped(handlerClass, run));
-        return await checkedInstance(handlerClass, resolved, methods)[method]?.(input);
+        return await validateInstance(handlerClass, resolved, methods)[method]?.(input);
       } finally {
         await run.dispose(logger);
       }
@@ -174,7 +176,7 @@ function classHandlers(
   return { handlerClass, definitions, bind, resolve };
 }
 
-function checkedInstance(handlerClass: HandlerClass, resolved: unknown, methods: readonly HandlerMethod[]): Instance {
+function validateInstance(handlerClass: HandlerClass, resolved: unknown, methods: readonly HandlerMethod[]): Instance {
   if (typeof resolved !== 'object' || resolved === null) {
     throw new PulseworkError(
       'START_FAILED',
@@ -220,7 +222,7 @@ function methodDefinition(
     batch,
     options: {
       ...shared,
-      ...withoutAbsent(own),
+      ...withoutUndefined(own),
       ...mergedPlugins(shared, own),
       redelivery: mergedOptions(shared.redelivery, own.redelivery),
     },
@@ -243,5 +245,5 @@ function mergedPlugins(
 function mergedOptions<T extends object>(shared: T | undefined, own: T | undefined): T | undefined {
   if (shared === undefined || own === undefined) return own ?? shared;
   if (typeof shared !== 'object' || typeof own !== 'object') return typeof own === 'object' ? shared : own;
-  return { ...shared, ...withoutAbsent(own) };
+  return { ...shared, ...withoutUndefined(own) };
 }

@@ -1,7 +1,7 @@
 // Resolves a validated handler definition into a plan with full topic names and defaults.
 import { evictOldest } from '../../core/base/bounded.js';
 import { withDefaults } from '../../core/base/option-table.js';
-import { withoutAbsent } from '../../core/base/options.js';
+import { withoutUndefined } from '../../core/base/options.js';
 import { BATCH_OPTIONS, type BatchHandlerFunction, type BatchLimits } from '../../core/handler/batch-handler.js';
 import { resolveDeliveryPause, type DeliveryPausePolicy } from '../../core/handler/delivery-pause.js';
 import {
@@ -13,7 +13,7 @@ import {
 } from '../../core/handler/handler-definition.js';
 import { resolveTransactional, type TransactionalPlan } from '../../core/handler/transactional-options.js';
 import { jsonCodec, type Codec } from '../../core/message/codec.js';
-import { redeliversSingly, type SubscriptionSpec } from '../../core/message/subscription-spec.js';
+import { supportsIndividualRedelivery, type SubscriptionSpec } from '../../core/message/subscription-spec.js';
 import { deadLetterTopicName, fullTopicOrSegmentName, retryTopicName } from '../../core/message/topic-name.js';
 import { qualifiedPattern } from '../../core/message/topic-pattern.js';
 import { isTopic } from '../../core/message/topic.js';
@@ -30,7 +30,7 @@ import type { Idempotency } from '../effects/idempotent.js';
 import { HANDLER_OPTIONS, type ResolvedHandlerOptions } from './handler-options.js';
 
 /** `errors` is empty where the rule has none. */
-export type PlannedOutage = OutageRule & { readonly errors: NonNullable<OutageRule['errors']> };
+export type ResolvedOutageRule = OutageRule & { readonly errors: NonNullable<OutageRule['errors']> };
 
 /** The options that a plan holds in another form. It holds all others unchanged, with their defaults. */
 type ConvertedOption =
@@ -68,7 +68,7 @@ export interface HandlerPlan extends Omit<ResolvedHandlerOptions, ConvertedOptio
   readonly brokerMayKeepOrder: boolean;
   readonly policy: RedeliveryPolicy;
   readonly abandonAfterMs: number;
-  readonly outage: readonly PlannedOutage[];
+  readonly outage: readonly ResolvedOutageRule[];
   readonly idempotent: Idempotency | undefined;
   /** Mutually exclusive with `idempotent`. */
   readonly effects: Effects | undefined;
@@ -118,10 +118,10 @@ export function planHandler(definition: HandlerDefinition, context: PlanContext)
   const { fullName } = context;
   const options = withDefaults(HANDLER_OPTIONS, definition.options);
   const { type, transactional, publishes, deadLetterSubscription = subscription } = options;
-  const concurrency = redeliversSingly(type) ? options.concurrency : (definition.options.concurrency ?? 1);
+  const concurrency = supportsIndividualRedelivery(type) ? options.concurrency : (definition.options.concurrency ?? 1);
   const batch = definition.batch && withDefaults(BATCH_OPTIONS, definition.batch);
   const maxInFlight = concurrency * (batch?.maxMessages ?? 1);
-  const readers = readersOf(definition, fullName);
+  const readers = payloadReadersOf(definition, fullName);
   const spec = subscriptionSpec(definition, options, { topics: [...readers.keys()], maxInFlight }, context);
   return {
     ...options,
@@ -190,7 +190,7 @@ function brokerMayKeepOrder(
   return mode !== 'disabled' && capabilities.has('ordered-negative-ack');
 }
 
-function readersOf(
+function payloadReadersOf(
   { source, codec, payload }: HandlerDefinition,
   fullName: PlanContext['fullName'],
 ): Map<string, PayloadReader> {
@@ -235,7 +235,7 @@ function retryPlan(
   const topics = named === undefined ? [...new Set(spec.topics.map(topicFor))] : [named];
   const { subscription, prefetch, adaptivePrefetch, consumerName } = spec;
   const { priorityLevel, replicateSubscriptionState } = spec;
-  const inherited = withoutAbsent({ priorityLevel, replicateSubscriptionState });
+  const inherited = withoutUndefined({ priorityLevel, replicateSubscriptionState });
   const shared = { ...inherited, type: 'shared', initialPosition: 'earliest' } as const;
   return { spec: { topics, subscription, prefetch, adaptivePrefetch, consumerName, ...shared }, topicFor };
 }

@@ -1,7 +1,7 @@
 // Validates the ordering options against the subscription type, the transport and each other.
 import type { HandlerOptions } from '../../core/handler/handler-definition.js';
 import type { OptionChecker } from '../../core/base/options.js';
-import { redeliversSingly } from '../../core/message/subscription-spec.js';
+import { supportsIndividualRedelivery } from '../../core/message/subscription-spec.js';
 import type { Transport } from '../../ports/transport.js';
 
 export function checkOrdering(
@@ -15,7 +15,7 @@ export function checkOrdering(
       '"ordering: key" cannot be guaranteed on a shared subscription, which spreads a key over consumers; use type "key-shared"',
     );
   }
-  if (ordering === 'partition' && redeliversSingly(type)) {
+  if (ordering === 'partition' && supportsIndividualRedelivery(type)) {
     check.problem(
       `"ordering: partition" cannot be guaranteed on a ${type} subscription, which spreads a partition over consumers; use type "failover"`,
     );

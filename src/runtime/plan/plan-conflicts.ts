@@ -1,6 +1,6 @@
 // Detects duplicate handler names, accidentally shared subscriptions, and retry or dead letter loops.
 import type { OptionChecker } from '../../core/base/options.js';
-import { sourceText } from '../../core/message/subscription-spec.js';
+import { describeTopics } from '../../core/message/subscription-spec.js';
 import { subscribesTo } from '../../core/message/topic-pattern.js';
 import type { HandlerPlan } from './handler-plan.js';
 
@@ -29,7 +29,7 @@ export function checkConflicts(plans: readonly HandlerPlan[], check: OptionCheck
       const key = `${topic} ${spec.subscription}`;
       const other = subscribers.get(key);
       if (other === undefined) subscribers.set(key, name);
-      else check.problem(sharedSubscription(other, name, spec.subscription, topic));
+      else check.problem(describeSharedSubscription(other, name, spec.subscription, topic));
     }
   }
 }
@@ -42,13 +42,14 @@ export function checkPatternConflicts(plans: readonly HandlerPlan[], check: Opti
       if (other.spec.subscription !== spec.subscription) continue;
       const samePattern = otherAt < at && String(other.spec.pattern) === String(spec.pattern);
       const shared =
-        other.spec.topics.find((topic) => subscribesTo(spec, topic)) ?? (samePattern ? sourceText(spec) : undefined);
-      if (shared !== undefined) check.problem(sharedSubscription(other.name, name, spec.subscription, shared));
+        other.spec.topics.find((topic) => subscribesTo(spec, topic)) ??
+        (samePattern ? describeTopics(spec) : undefined);
+      if (shared !== undefined) check.problem(describeSharedSubscription(other.name, name, spec.subscription, shared));
     }
   }
 }
 
-function sharedSubscription(one: string, other: string, subscription: string, source: string): string {
+function describeSharedSubscription(one: string, other: string, subscription: string, source: string): string {
   const subject = `handlers ${JSON.stringify(one)} and ${JSON.stringify(other)}`;
   return `${subject} both use subscription ${JSON.stringify(subscription)} on ${source}; give one of them another subscription name`;
 }

@@ -3,7 +3,7 @@ import { describeValue } from '../../core/base/errors.js';
 import { OptionChecker } from '../../core/base/options.js';
 import type { Plugin } from '../../ports/plugin.js';
 
-const HOOKS = [
+const HOOK_NAMES = [
   'aroundHandler',
   'aroundStep',
   'aroundPublish',
@@ -59,8 +59,8 @@ function shapeProblems(plugin: unknown, at: number): readonly string[] {
   if (typeof name !== 'string' || name === '') return [`item ${at} of "plugins" needs a "name"`];
   const check = new OptionChecker(`plugin ${JSON.stringify(name)}`);
   const hookLike = Object.keys(rest).filter((key) => /^(on|around)[A-Z]/.test(key));
-  check.unknownOptions(Object.fromEntries(hookLike.map((key) => [key, true])), HOOKS);
-  for (const hook of HOOKS) check.function(hook, (plugin as Partial<Plugin>)[hook]);
+  check.unknownOptions(Object.fromEntries(hookLike.map((key) => [key, true])), HOOK_NAMES);
+  for (const hook of HOOK_NAMES) check.function(hook, (plugin as Partial<Plugin>)[hook]);
   if (after !== undefined && !Array.isArray(after)) check.problem('"after" must be an array of plugin names');
   return check.problems;
 }

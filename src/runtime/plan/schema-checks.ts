@@ -2,19 +2,19 @@
 import { endsWithin } from '../../core/base/waits.js';
 import { PulseworkError, TransportError, toError } from '../../core/base/errors.js';
 import { jsonCodec, textCodec, type Codec } from '../../core/message/codec.js';
-import { keyValueParts } from '../../core/message/key-value-schema.js';
+import { splitKeyValueSchema } from '../../core/message/key-value-schema.js';
 import { schemaIdentity, type SchemaInfo } from '../../core/message/schema-info.js';
 import type { Subscription, Transport } from '../../ports/transport.js';
 import type { HandlerPlan } from './handler-plan.js';
 import type { ResolvedRuntimeOptions } from './runtime-options.js';
 
-type Services = Pick<ResolvedRuntimeOptions, 'transport' | 'logger' | 'clock' | 'callTimeoutMs'>;
+type SchemaCheckDependencies = Pick<ResolvedRuntimeOptions, 'transport' | 'logger' | 'clock' | 'callTimeoutMs'>;
 
 /** An unavailable output topic or registry must not prevent the start. */
 const CHECK_TIMEOUT_MS = 5_000;
-const EVOLVE =
+const SCHEMA_EVOLUTION_HINT =
   'declare the schema that "pulsar-admin schemas get" shows, and give every added or removed field a default';
-const CODECS: Readonly<Record<string, string>> = {
+const CODEC_HINTS_BY_TYPE: Readonly<Record<string, string>> = {
   avro: 'avroCodec() from pulsework/avro',
   json: 'jsonSchemaCodec() from pulsework/schemas',
   protobuf: 'protobufCodec() from pulsework/protobuf',
@@ -29,7 +29,7 @@ const CODECS: Readonly<Record<string, string>> = {
  */
 export async function subscribeWithSchema(
   plan: HandlerPlan,
-  services: Services,
+  services: SchemaCheckDependencies,
   subscribe: (schema: SchemaInfo | undefined) => Promise<Subscription>,
 ): Promise<Subscription> {
   checkSupport(plan, services.transport);
@@ -40,7 +40,7 @@ export async function subscribeWithSchema(
     // These checks can name the field or the right codec.
     await checkTopics(plan, services);
     const upload = 'if the topic is in use without a schema, add one with "pulsar-admin schemas upload"';
-    throw incompatible(`${error.message}; ${EVOLVE}; ${upload}`, error);
+    throw incompatibleSchemaError(`${error.message}; ${SCHEMA_EVOLUTION_HINT}; ${upload}`, error);
   });
   try {
     await checkTopics(plan, services);
@@ -65,7 +65,7 @@ function checkSupport({ readers, patternReader, outputCodecs }: HandlerPlan, tra
       throw unsupported(`cannot fetch the writer's schema, which the ${name} codec needs`);
 }
 
-async function checkTopics({ readers, outputCodecs }: HandlerPlan, services: Services): Promise<void> {
+async function checkTopics({ readers, outputCodecs }: HandlerPlan, services: SchemaCheckDependencies): Promise<void> {
   const problems: string[] = [];
   const checks = [
     ...[...readers].map(([topic, { codec }]) => sourceProblem(topic, codec, services)),
@@ -75,15 +75,15 @@ async function checkTopics({ readers, outputCodecs }: HandlerPlan, services: Ser
     if (problem !== undefined) problems.push(problem);
   });
   await endsWithin(services.clock, Promise.allSettled(checks), Math.min(CHECK_TIMEOUT_MS, services.callTimeoutMs / 4));
-  if (problems.length > 0) throw incompatible(problems.join('; '));
+  if (problems.length > 0) throw incompatibleSchemaError(problems.join('; '));
 }
 
 async function sourceProblem(
   topic: string,
   codec: Codec,
-  { transport, logger }: Services,
+  { transport, logger }: SchemaCheckDependencies,
 ): Promise<string | undefined> {
-  if (isCustom(codec)) return undefined;
+  if (isCustomCodec(codec)) return undefined;
   const schema = await transport.schemaOf?.(topic);
   if (schema === undefined) return undefined;
   if (codec === jsonCodec && schema.type === 'string')
@@ -91,18 +91,18 @@ async function sourceProblem(
       topic,
     });
   const problem = readProblem(topic, codec, schema);
-  return problem && `${problem}; ${remedy(codec, schema)}`;
+  return problem && `${problem}; ${schemaMismatchHint(codec, schema)}`;
 }
 
 /** A custom codec may understand any format. */
-function isCustom(codec: Codec): boolean {
+function isCustomCodec(codec: Codec): boolean {
   return codec.pulsar === undefined && codec !== jsonCodec && codec !== textCodec;
 }
 
 /** Why the codec cannot read payloads of this schema, or undefined if it can. */
 export function readProblem(topic: string, codec: Codec, schema: SchemaInfo): string | undefined {
   const problem = `the ${codec.name} codec cannot read the ${schema.type} schema of ${topic}`;
-  if (codec.pulsar === undefined) return isCustom(codec) || mayBeText(schema) ? undefined : problem;
+  if (codec.pulsar === undefined) return isCustomCodec(codec) || mayBeText(schema) ? undefined : problem;
   try {
     codec.pulsar.decoderFor(schema);
     return undefined;
@@ -121,27 +121,27 @@ async function outputProblem(topic: string, codec: Codec, transport: Transport):
     return undefined;
   } catch (error) {
     if (!isIncompatible(error)) return undefined;
-    return `cannot publish to ${topic} with the ${codec.name} codec: ${error.message}; ${remedy(codec, registered)}`;
+    return `cannot publish to ${topic} with the ${codec.name} codec: ${error.message}; ${schemaMismatchHint(codec, registered)}`;
   }
 }
 
 function mayBeText(schema: SchemaInfo): boolean {
   if (schema.type !== 'key-value') return ['json', 'string', 'bytes', 'external'].includes(schema.type);
-  const { value, isSeparated } = keyValueParts(schema);
+  const { value, isSeparated } = splitKeyValueSchema(schema);
   return isSeparated && mayBeText(value);
 }
 
-export function remedy(codec: Codec, registered: SchemaInfo | undefined): string {
-  if (registered === undefined || registered.type === codec.pulsar?.schema?.type) return EVOLVE;
+export function schemaMismatchHint(codec: Codec, registered: SchemaInfo | undefined): string {
+  if (registered === undefined || registered.type === codec.pulsar?.schema?.type) return SCHEMA_EVOLUTION_HINT;
   const { type } = registered;
   const other = /^(string|boolean|int\d+|float|double)$/.test(type) ? `${type}Codec` : 'autoCodec()';
-  return `set the topic's "codec" to ${CODECS[type] ?? `${other} from pulsework/schemas`}`;
+  return `set the topic's "codec" to ${CODEC_HINTS_BY_TYPE[type] ?? `${other} from pulsework/schemas`}`;
 }
 
 function isIncompatible(error: unknown): error is PulseworkError {
   return error instanceof PulseworkError && error.code === 'SCHEMA_INCOMPATIBLE';
 }
 
-function incompatible(message: string, cause?: unknown): TransportError {
+function incompatibleSchemaError(message: string, cause?: unknown): TransportError {
   return new TransportError('SCHEMA_INCOMPATIBLE', message, { retriable: false, cause });
 }

@@ -63,7 +63,7 @@ export function planStart(given: RuntimeOptions): StartPlan {
  * Adds handlers from `defineHandler` to a plan.
  * @throws ConfigurationError listing their problems, including conflicts with existing handlers.
  */
-export function planMore(
+export function planAdditionalHandlers(
   plan: StartPlan,
   handlers: RuntimeOptions['handlers'],
 ): { readonly plan: StartPlan; readonly added: readonly HandlerPlan[] } {

@@ -3,7 +3,7 @@
 import { exponentialBackoff } from '../../core/outcome/backoff.js';
 import { toError } from '../../core/base/errors.js';
 import { seconds } from '../../core/base/options.js';
-import { BACKLOG_SLOTS, backlogSlot } from '../../core/records/outbox-record.js';
+import { EXTRA_BACKLOG_PRODUCERS, backlogProducerIndex } from '../../core/records/outbox-record.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import type { ClaimedRow } from '../../ports/outbox-store.js';
 import { RowRejected } from './outbox-sender.js';
@@ -11,41 +11,41 @@ import { RowRejected } from './outbox-sender.js';
 /** Starts short because most failures are topic moves. Grows to avoid flooding a broker that is down. */
 const backoff = exponentialBackoff({ minMs: 100, maxMs: seconds(30), jitter: 'equal' });
 
-export interface OutboxLaneParts {
+export interface OutboxLaneDependencies {
   readonly clock: Clock;
   readonly random: () => number;
   readonly send: (row: ClaimedRow, slot: number | undefined) => Promise<void>;
-  readonly published: (row: ClaimedRow) => void;
-  /** Blocks the row's producer until `drop` or `stop`. No later row with the key may be sent before the rejection is stored. */
-  readonly rejected: (row: ClaimedRow, reason: string) => void;
-  readonly failed: (row: ClaimedRow, error: Error, againInMs: number) => void;
+  readonly onPublished: (row: ClaimedRow) => void;
+  /** Blocks the row's producer until `dropRejected` or `stop`. No later row with the key may be sent before the rejection is stored. */
+  readonly onRejected: (row: ClaimedRow, reason: string) => void;
+  readonly onFailed: (row: ClaimedRow, error: Error, againInMs: number) => void;
 }
 
 interface QueuedRow {
   readonly row: ClaimedRow;
-  readonly slot: number | undefined;
+  readonly producerSlot: number | undefined;
   /** The latest attempt to publish the row. */
   sending?: Promise<void>;
   retry?: Timer;
 }
 
 export class OutboxLane {
-  readonly #parts: OutboxLaneParts;
+  readonly #deps: OutboxLaneDependencies;
   #queue: QueuedRow[] = [];
   #stopped = false;
 
-  constructor(parts: OutboxLaneParts) {
-    this.#parts = parts;
+  constructor(deps: OutboxLaneDependencies) {
+    this.#deps = deps;
   }
 
   /** Rows must be added in sequence order. */
   add(row: ClaimedRow): void {
-    this.#queue.push({ row, slot: backlogSlot(row) });
+    this.#queue.push({ row, producerSlot: backlogProducerIndex(row) });
     this.#sendNext();
   }
 
   /** Removes a rejected row and later rows with its key, whose numbers are void. @returns the removed rows. */
-  drop(refused: ClaimedRow): readonly ClaimedRow[] {
+  dropRejected(refused: ClaimedRow): readonly ClaimedRow[] {
     const { orderedBy, topic } = refused;
     const isVoid = ({ row }: QueuedRow): boolean =>
       row === refused || (orderedBy !== undefined && row.orderedBy === orderedBy && row.topic === topic);
@@ -70,33 +70,33 @@ export class OutboxLane {
     if (this.#stopped) return;
     const busy: number[] = [];
     for (const queued of this.#queue) {
-      if (queued.slot === undefined) {
+      if (queued.producerSlot === undefined) {
         if (busy.length === 0) queued.sending ??= this.#send(queued, 0);
         return;
       }
-      if (busy.includes(queued.slot)) continue;
+      if (busy.includes(queued.producerSlot)) continue;
       queued.sending ??= this.#send(queued, 0);
-      if (busy.push(queued.slot) === BACKLOG_SLOTS) return;
+      if (busy.push(queued.producerSlot) === EXTRA_BACKLOG_PRODUCERS) return;
     }
   }
 
   async #send(queued: QueuedRow, failures: number): Promise<void> {
     try {
-      await this.#parts.send(queued.row, queued.slot);
+      await this.#deps.send(queued.row, queued.producerSlot);
     } catch (error) {
-      if (!this.#stopped) this.#failed(queued, toError(error), failures);
+      if (!this.#stopped) this.#onSendFailed(queued, toError(error), failures);
       return;
     }
     this.#queue.splice(this.#queue.indexOf(queued), 1);
-    this.#parts.published(queued.row);
+    this.#deps.onPublished(queued.row);
     this.#sendNext();
   }
 
-  #failed(queued: QueuedRow, error: Error, failures: number): void {
-    const { clock, random, failed, rejected: refused } = this.#parts;
+  #onSendFailed(queued: QueuedRow, error: Error, failures: number): void {
+    const { clock, random, onFailed, onRejected: refused } = this.#deps;
     if (error instanceof RowRejected) return refused(queued.row, error.message);
     const delayMs = backoff(failures, random);
-    failed(queued.row, error, delayMs);
+    onFailed(queued.row, error, delayMs);
     queued.retry = clock.setTimer(delayMs, () => void (queued.sending = this.#send(queued, failures + 1)));
   }
 }

@@ -4,7 +4,7 @@ import { outboxBytes } from '../../core/records/outbox-size.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Logger } from '../../ports/logger.js';
 import type { ClaimedRow } from '../../ports/outbox-store.js';
-import type { PortCalls } from '../base/port-calls.js';
+import type { TimedCalls } from '../base/port-calls.js';
 import { TopicStalls } from '../base/topic-stalls.js';
 import { OutboxLane } from './outbox-lane.js';
 import type { OutboxSender } from './outbox-sender.js';
@@ -14,7 +14,7 @@ const MAX_ROWS_PER_TOPIC = 1_024;
 const MAX_BYTES_PER_TOPIC = 16 * 1024 * 1024;
 /** Above this total, a topic may claim only one row at a time, so stalled topics still cannot block the others. */
 const MAX_BYTES = 64 * 1024 * 1024;
-const CLAIM_BYTES = 4 * 1024 * 1024;
+const MAX_CLAIM_BYTES = 4 * 1024 * 1024;
 /** During a backlog, published rows are deleted in groups of this size. */
 const DELETE_BATCH_SIZE = 256;
 
@@ -24,15 +24,15 @@ interface TopicBacklog {
   bytes: number;
 }
 
-export interface OutboxLanesParts {
+export interface OutboxLanesDependencies {
   readonly clock: Clock;
   readonly random: () => number;
   readonly logger: Logger;
-  readonly calls: Pick<PortCalls, 'stalls'>;
+  readonly calls: Pick<TimedCalls, 'stalls'>;
   readonly sender: OutboxSender;
   readonly store: { readonly name: string };
   /** Called when there are results to store. */
-  readonly wake: () => void;
+  readonly wakeRelay: () => void;
 }
 
 export interface Rejection {
@@ -43,19 +43,19 @@ export interface Rejection {
 }
 
 export class OutboxLanes {
-  readonly #parts: OutboxLanesParts;
+  readonly #deps: OutboxLanesDependencies;
   readonly #lanes = new Map<string, OutboxLane>();
   readonly #backlogs = new Map<string, TopicBacklog>();
-  #bytes = 0;
+  #pendingBytes = 0;
   /** By row id. */
   readonly #stalls: TopicStalls<number>;
-  #published: number[] = [];
+  #publishedRowIds: number[] = [];
   #rejections: Rejection[] = [];
-  #failure: { readonly topic: string; readonly message: string } | undefined;
+  #lastFailure: { readonly topic: string; readonly message: string } | undefined;
 
-  constructor(parts: OutboxLanesParts) {
-    this.#parts = parts;
-    this.#stalls = new TopicStalls(parts.calls.stalls);
+  constructor(deps: OutboxLanesDependencies) {
+    this.#deps = deps;
+    this.#stalls = new TopicStalls(deps.calls.stalls);
   }
 
   /** Rows that are not published yet. */
@@ -69,19 +69,19 @@ export class OutboxLanes {
   }
 
   /** The byte limit for the next claim. */
-  get claimBytes(): number {
-    return this.#bytes >= MAX_BYTES ? 1 : CLAIM_BYTES;
+  get nextClaimByteLimit(): number {
+    return this.#pendingBytes >= MAX_BYTES ? 1 : MAX_CLAIM_BYTES;
   }
 
   isFull(topic: string): boolean {
     const load = this.#backlogs.get(topic);
     if (load === undefined) return false;
-    return load.rows >= MAX_ROWS_PER_TOPIC || load.bytes >= MAX_BYTES_PER_TOPIC || this.#bytes >= MAX_BYTES;
+    return load.rows >= MAX_ROWS_PER_TOPIC || load.bytes >= MAX_BYTES_PER_TOPIC || this.#pendingBytes >= MAX_BYTES;
   }
 
   /** The last failure of a publish, while nothing was published to that topic since. */
-  get failure(): string | undefined {
-    return this.#failure?.message;
+  get lastFailure(): string | undefined {
+    return this.#lastFailure?.message;
   }
 
   add(rows: readonly ClaimedRow[]): void {
@@ -93,8 +93,8 @@ export class OutboxLanes {
 
   /** Returns and clears the ids of the rows to delete. */
   takePublished(): readonly number[] {
-    const published = this.#published;
-    this.#published = [];
+    const published = this.#publishedRowIds;
+    this.#publishedRowIds = [];
     return published;
   }
 
@@ -112,17 +112,17 @@ export class OutboxLanes {
 
   #laneOf(row: ClaimedRow): OutboxLane {
     // Two names of one topic share a producer, so they must share a lane.
-    const key = `${outboxLane(row)} ${this.#parts.sender.destinationOf(row)}`;
+    const key = `${outboxLane(row)} ${this.#deps.sender.destinationOf(row)}`;
     const known = this.#lanes.get(key);
     if (known !== undefined) return known;
-    const { clock, random, sender } = this.#parts;
+    const { clock, random, sender } = this.#deps;
     const lane: OutboxLane = new OutboxLane({
       clock,
       random,
       send: (sent, slot) => sender.send(sent, slot),
-      published: (done) => this.#onPublished(done),
-      rejected: (refused, reason) => this.#onRejected(lane, refused, reason),
-      failed: (failed, error, againInMs) => this.#onFailed(failed, error, againInMs),
+      onPublished: (done) => this.#onPublished(done),
+      onRejected: (refused, reason) => this.#onRejected(lane, refused, reason),
+      onFailed: (failed, error, againInMs) => this.#onFailed(failed, error, againInMs),
     });
     this.#lanes.set(key, lane);
     return lane;
@@ -131,20 +131,20 @@ export class OutboxLanes {
   #onPublished(row: ClaimedRow): void {
     const { id, topic } = row;
     const wasFull = this.isFull(topic);
-    this.#published.push(id);
+    this.#publishedRowIds.push(id);
     this.#stalls.delete(id);
     this.#updateBacklog(row, -1);
-    if (this.#failure?.topic === topic) this.#failure = undefined;
+    if (this.#lastFailure?.topic === topic) this.#lastFailure = undefined;
     const hasBacklog = (this.#backlogs.get(topic)?.rows ?? 0) >= DELETE_BATCH_SIZE;
-    if (!hasBacklog || this.#published.length >= DELETE_BATCH_SIZE || wasFull !== this.isFull(topic))
-      this.#parts.wake();
+    if (!hasBacklog || this.#publishedRowIds.length >= DELETE_BATCH_SIZE || wasFull !== this.isFull(topic))
+      this.#deps.wakeRelay();
   }
 
   #onRejected(lane: OutboxLane, row: ClaimedRow, reason: string): void {
-    const { logger, store, wake } = this.#parts;
+    const { logger, store, wakeRelay } = this.#deps;
     const fields = { store: store.name, id: row.id, topic: row.topic, key: row.orderedBy, reason };
     const markStored = (): void => {
-      for (const dropped of lane.drop(row)) this.#updateBacklog(dropped, -1);
+      for (const dropped of lane.dropRejected(row)) this.#updateBacklog(dropped, -1);
       logger.error(
         'outbox message permanently rejected; its key is blocked until you call outbox.release() or outbox.skip()',
         fields,
@@ -152,13 +152,13 @@ export class OutboxLanes {
     };
     this.#stalls.delete(row.id);
     this.#rejections.push({ row, reason, markStored });
-    wake();
+    wakeRelay();
   }
 
   #onFailed(row: ClaimedRow, error: Error, againInMs: number): void {
-    const { logger, store, sender } = this.#parts;
+    const { logger, store, sender } = this.#deps;
     this.#stalls.set(row.id, { topic: sender.destinationOf(row), error });
-    this.#failure = { topic: row.topic, message: `publishing to ${row.topic} fails: ${error.message}` };
+    this.#lastFailure = { topic: row.topic, message: `publishing to ${row.topic} fails: ${error.message}` };
     const fields = { store: store.name, id: row.id, topic: row.topic, error, againInMs };
     logger.warn('publishing an outbox message failed; retrying', fields);
   }
@@ -168,7 +168,7 @@ export class OutboxLanes {
     const bytes = change * outboxBytes(row);
     load.rows += change;
     load.bytes += bytes;
-    this.#bytes += bytes;
+    this.#pendingBytes += bytes;
     if (load.rows === 0) this.#backlogs.delete(row.topic);
     else this.#backlogs.set(row.topic, load);
   }

@@ -12,7 +12,7 @@ import { StallSlot } from '../../ports/stall-slot.js';
 import { outboxObservers } from '../effects/outbox-observers.js';
 import type { TelemetryHost } from '../hooks/telemetry-host.js';
 import { OutboxLanes } from './outbox-lanes.js';
-import { OutboxSender, type OutboxSenderParts } from './outbox-sender.js';
+import { OutboxSender, type OutboxSenderDependencies } from './outbox-sender.js';
 
 /** The interval for polling the table and for trying to become leader. A leadership lease needs at least 3 s. */
 const POLL_MS = 1_000;
@@ -23,7 +23,7 @@ const EMPTY_SUMMARY: OutboxSummary = { waiting: 0, oldestMs: undefined, refused:
 /** Backoff after a store error. */
 const backoff = exponentialBackoff({ minMs: 200, maxMs: seconds(10), jitter: 'equal' });
 
-export interface OutboxRelayParts extends OutboxSenderParts {
+export interface OutboxRelayDependencies extends OutboxSenderDependencies {
   readonly telemetry: TelemetryHost;
   readonly store: OutboxStore;
   readonly clock: Clock;
@@ -32,23 +32,23 @@ export interface OutboxRelayParts extends OutboxSenderParts {
 }
 
 export class OutboxRelay {
-  readonly #parts: OutboxRelayParts;
+  readonly #deps: OutboxRelayDependencies;
   readonly #storeStall: StallSlot;
-  #running: Promise<void> | undefined;
+  #runLoop: Promise<void> | undefined;
   #draining = false;
   /** Whether the loop was woken since it last slept. */
-  #woken = false;
-  #wait: { readonly timer: Timer; readonly end: () => void } | undefined;
+  #wasWoken = false;
+  #currentSleep: { readonly timer: Timer; readonly end: () => void } | undefined;
   #role: OutboxHealth['role'] = 'standby';
-  #reason: string | undefined;
-  #relayed = 0;
+  #roleReason: string | undefined;
+  #relayedCount = 0;
   #lanes: OutboxLanes | undefined;
   #summary = EMPTY_SUMMARY;
 
-  constructor(parts: OutboxRelayParts) {
-    this.#parts = parts;
-    this.#storeStall = new StallSlot(parts.calls.stalls, { kind: 'storage' });
-    const { store, logger, telemetry } = parts;
+  constructor(deps: OutboxRelayDependencies) {
+    this.#deps = deps;
+    this.#storeStall = new StallSlot(deps.calls.stalls, { kind: 'storage' });
+    const { store, logger, telemetry } = deps;
     outboxObservers.set(store, {
       logger,
       activeContext: () => telemetry.contain('contextOf', () => telemetry.workflowHooks.contextOf?.({})),
@@ -56,17 +56,17 @@ export class OutboxRelay {
   }
 
   start(): void {
-    this.#running ??= this.#run();
+    this.#runLoop ??= this.#run();
   }
 
   health(): OutboxHealth {
-    const { store, clock } = this.#parts;
+    const { store, clock } = this.#deps;
     const { waiting, oldestMs, refused } = this.#summary;
     return {
       store: store.name,
       role: this.#role,
-      reason: this.#reason ?? this.#lanes?.failure,
-      relayed: this.#relayed,
+      reason: this.#roleReason ?? this.#lanes?.lastFailure,
+      relayed: this.#relayedCount,
       claimed: this.#lanes?.size ?? 0,
       waiting,
       refused,
@@ -78,25 +78,25 @@ export class OutboxRelay {
   async drain(): Promise<void> {
     this.#draining = true;
     this.#wake();
-    await this.#running;
+    await this.#runLoop;
   }
 
   async #run(): Promise<void> {
     let failures = 0;
     while (!this.#draining) {
       try {
-        const lead = await this.#lead();
-        if (lead !== undefined) await this.#relay(lead, () => (failures = 0));
-        else if (this.#setRole('standby')) this.#parts.logger.info('another process relays the outbox', this.#fields);
+        const lead = await this.#acquireLeadership();
+        if (lead !== undefined) await this.#relayAsLeader(lead, () => (failures = 0));
+        else if (this.#setRole('standby')) this.#deps.logger.info('another process relays the outbox', this.#logFields);
         this.#storeStall.clear();
         await this.#sleep(POLL_MS);
       } catch (error) {
         this.#storeStall.set(toError(error));
         this.#setRole('failing', toError(error));
-        const againInMs = backoff(failures++, this.#parts.random);
+        const againInMs = backoff(failures++, this.#deps.random);
         const isExpected = error instanceof PulseworkError && error.code === 'OUTBOX_LEAD_LOST';
-        this.#parts.logger[isExpected ? 'warn' : 'error']('outbox relay failed; retrying', {
-          ...this.#fields,
+        this.#deps.logger[isExpected ? 'warn' : 'error']('outbox relay failed; retrying', {
+          ...this.#logFields,
           error: toError(error),
           againInMs,
         });
@@ -105,11 +105,11 @@ export class OutboxRelay {
     }
   }
 
-  async #lead(): Promise<OutboxLead | undefined> {
-    const { store } = this.#parts;
+  async #acquireLeadership(): Promise<OutboxLead | undefined> {
+    const { store } = this.#deps;
     let late: Promise<OutboxLead | undefined> | undefined;
     try {
-      return await this.#call('becoming the leader of the outbox', () => (late = store.lead()));
+      return await this.#callStore('becoming the leader of the outbox', () => (late = store.lead()));
     } catch (error) {
       // Release leadership that is granted after the timeout.
       void late?.then((lead) => lead?.end()).catch(() => undefined);
@@ -117,11 +117,11 @@ export class OutboxRelay {
     }
   }
 
-  async #relay(lead: OutboxLead, onProgress: () => void): Promise<void> {
-    const sender = new OutboxSender(lead.outboxId, this.#parts);
-    const lanes = new OutboxLanes({ ...this.#parts, sender, wake: () => this.#wake() });
+  async #relayAsLeader(lead: OutboxLead, onProgress: () => void): Promise<void> {
+    const sender = new OutboxSender(lead.outboxId, this.#deps);
+    const lanes = new OutboxLanes({ ...this.#deps, sender, wakeRelay: () => this.#wake() });
     this.#lanes = lanes;
-    const startedMs = this.#parts.clock.now();
+    const startedMs = this.#deps.clock.now();
     let hasNewRows = true;
     let skippedTopics: readonly string[] = [];
     lead.onNews(() => {
@@ -129,36 +129,41 @@ export class OutboxRelay {
       this.#wake();
     });
     try {
-      lanes.add(await this.#call('reading the outbox', () => lead.claimed()));
+      lanes.add(await this.#callStore('reading the outbox', () => lead.claimed()));
       if (this.#setRole('leading'))
-        this.#parts.logger.info('this process now relays the outbox', { ...this.#fields, claimed: lanes.size });
+        this.#deps.logger.info('this process now relays the outbox', { ...this.#logFields, claimed: lanes.size });
       for (let polled = -Infinity; !this.#draining;) {
         await this.#storeResults(lead, lanes);
-        const isDue = this.#parts.clock.now() - polled >= POLL_MS;
+        const isDue = this.#deps.clock.now() - polled >= POLL_MS;
         if (isDue) {
-          this.#summary = await this.#call('reading the outbox', () => lead.summary());
-          polled = this.#parts.clock.now();
+          this.#summary = await this.#callStore('reading the outbox', () => lead.summary());
+          polled = this.#deps.clock.now();
         }
         if (isDue || hasNewRows || skippedTopics.some((topic) => !lanes.isFull(topic))) {
           hasNewRows = false;
           skippedTopics = lanes.fullTopics;
           // A commit during the claim also sets `hasNewRows`.
-          if (await this.#claim(lead, lanes, skippedTopics)) hasNewRows = true;
+          if (await this.#claimRows(lead, lanes, skippedTopics)) hasNewRows = true;
         }
         onProgress();
         // The first round proves little: on a full disk, reading works and deleting fails.
         if (polled - startedMs >= POLL_MS) this.#storeStall.clear();
-        if (!hasNewRows) await this.#sleep(polled + POLL_MS - this.#parts.clock.now());
+        if (!hasNewRows) await this.#sleep(polled + POLL_MS - this.#deps.clock.now());
       }
     } finally {
-      await this.#end(lead, lanes, sender);
+      await this.#releaseLeadership(lead, lanes, sender);
     }
   }
 
   /** @returns whether there may be more. */
-  async #claim(lead: OutboxLead, lanes: OutboxLanes, exceptTopics: readonly string[]): Promise<boolean> {
-    const options = { limit: CLAIM_LIMIT, maxBytes: lanes.claimBytes, exceptTopics, nowMs: this.#parts.clock.now() };
-    const rows = await this.#call('claiming outbox messages', () => lead.claim(options));
+  async #claimRows(lead: OutboxLead, lanes: OutboxLanes, exceptTopics: readonly string[]): Promise<boolean> {
+    const options = {
+      limit: CLAIM_LIMIT,
+      maxBytes: lanes.nextClaimByteLimit,
+      exceptTopics,
+      nowMs: this.#deps.clock.now(),
+    };
+    const rows = await this.#callStore('claiming outbox messages', () => lead.claim(options));
     lanes.add(rows);
     return rows.length === CLAIM_LIMIT || rows.reduce((sum, row) => sum + outboxBytes(row), 0) >= options.maxBytes;
   }
@@ -166,54 +171,54 @@ export class OutboxRelay {
   /** Stores publish results. Must not overlap a claim, which could take rows behind a rejected row. */
   async #storeResults(lead: OutboxLead, lanes: OutboxLanes): Promise<void> {
     const ids = lanes.takePublished();
-    this.#relayed += ids.length;
-    if (ids.length > 0) await this.#call('deleting published outbox messages', () => lead.delete(ids));
+    this.#relayedCount += ids.length;
+    if (ids.length > 0) await this.#callStore('deleting published outbox messages', () => lead.delete(ids));
     for (const rejection of lanes.takeRejections()) {
-      const details = { reason: rejection.reason, nowMs: this.#parts.clock.now() };
-      await this.#call('recording a rejected outbox message', () => lead.refuse(rejection.row.id, details));
+      const details = { reason: rejection.reason, nowMs: this.#deps.clock.now() };
+      await this.#callStore('recording a rejected outbox message', () => lead.refuse(rejection.row.id, details));
       rejection.markStored();
     }
   }
 
   /** Waits for publishes in flight before releasing leadership. */
-  async #end(lead: OutboxLead, lanes: OutboxLanes, sender: OutboxSender): Promise<void> {
+  async #releaseLeadership(lead: OutboxLead, lanes: OutboxLanes, sender: OutboxSender): Promise<void> {
     await lanes.stop();
     // What cannot be deleted now is published again by the next leader.
     await this.#storeResults(lead, lanes).catch(() => undefined);
     await sender.close();
     // Called directly, so that it also happens after the runtime has closed.
     const ended = lead.end();
-    await this.#call('releasing outbox leadership', () => ended).catch(() => undefined);
+    await this.#callStore('releasing outbox leadership', () => ended).catch(() => undefined);
     this.#lanes = undefined;
     // Only the leader has a current summary.
     this.#summary = EMPTY_SUMMARY;
   }
 
-  #call<T>(what: string, call: () => Promise<T>): Promise<T> {
-    return this.#parts.calls.run(what, call, `the outbox store ${this.#parts.store.name}`);
+  #callStore<T>(what: string, call: () => Promise<T>): Promise<T> {
+    return this.#deps.calls.run(what, call, `the outbox store ${this.#deps.store.name}`);
   }
 
   #wake(): void {
-    this.#woken = true;
-    this.#wait?.timer.cancel();
-    this.#wait?.end();
+    this.#wasWoken = true;
+    this.#currentSleep?.timer.cancel();
+    this.#currentSleep?.end();
   }
 
   /** Sleeps until woken, for at most `limitMs`. */
   async #sleep(limitMs: number): Promise<void> {
-    if (!this.#woken && !this.#draining)
+    if (!this.#wasWoken && !this.#draining)
       await new Promise<void>((end) => {
-        this.#wait = { timer: this.#parts.clock.setTimer(Math.max(0, limitMs), end), end };
+        this.#currentSleep = { timer: this.#deps.clock.setTimer(Math.max(0, limitMs), end), end };
       });
-    this.#wait = undefined;
-    this.#woken = false;
+    this.#currentSleep = undefined;
+    this.#wasWoken = false;
   }
 
   /** @returns whether the role changed. */
   #setRole(role: OutboxHealth['role'], reason?: Error): boolean {
     const isNew = this.#role !== role || !this.#hasReportedRole;
     this.#role = role;
-    this.#reason = reason?.message;
+    this.#roleReason = reason?.message;
     this.#hasReportedRole = true;
     return isNew;
   }
@@ -221,7 +226,7 @@ export class OutboxRelay {
   /** Makes the initial role count as a change. */
   #hasReportedRole = false;
 
-  get #fields(): { readonly store: string } {
-    return { store: this.#parts.store.name };
+  get #logFields(): { readonly store: string } {
+    return { store: this.#deps.store.name };
   }
 }

@@ -3,21 +3,21 @@
 // because a producer has one row in flight and never moves past an unconfirmed row.
 import { PulseworkError, TransportError, toError } from '../../core/base/errors.js';
 import type { EncodedMessage } from '../../core/message/message.js';
-import { messageOfOutbox, outboxLane, type OutboxMessage } from '../../core/records/outbox-record.js';
+import { decodeOutboxRow, outboxLane, type OutboxMessage } from '../../core/records/outbox-record.js';
 import { copyProperties } from '../../core/message/properties.js';
 import { fullTopicOrSegmentName } from '../../core/message/topic-name.js';
 import type { ClaimedRow } from '../../ports/outbox-store.js';
 import type { Publisher, Transport } from '../../ports/transport.js';
 import { withDeliverAt } from '../base/delayed-delivery.js';
 import type { PluginHost } from '../hooks/plugin-host.js';
-import type { PortCalls } from '../base/port-calls.js';
+import type { TimedCalls } from '../base/port-calls.js';
 import { ProducerCache } from './producer-cache.js';
 import { isPermanent, publishFailure } from '../base/publish-failure.js';
 import type { TelemetryHost } from '../hooks/telemetry-host.js';
 
-export interface OutboxSenderParts {
+export interface OutboxSenderDependencies {
   readonly transport: Transport;
-  readonly calls: PortCalls;
+  readonly calls: TimedCalls;
   readonly plugins: Pick<PluginHost, 'wrapPublish'>;
   readonly telemetry: Pick<TelemetryHost, 'startPublish' | 'published' | 'failed'>;
   readonly fullName: (name: string) => string;
@@ -32,14 +32,14 @@ export class RowRejected extends Error {
 const PERMANENT_TOPIC_ERRORS: readonly string[] = ['TOPIC_TERMINATED', 'TOPIC_NAME_INVALID'];
 
 export class OutboxSender {
-  readonly #parts: OutboxSenderParts;
+  readonly #deps: OutboxSenderDependencies;
   readonly #outboxId: string;
   readonly #producers: ProducerCache;
 
-  constructor(outboxId: string, parts: OutboxSenderParts) {
+  constructor(outboxId: string, deps: OutboxSenderDependencies) {
     this.#outboxId = outboxId;
-    this.#parts = parts;
-    this.#producers = new ProducerCache(parts.transport, parts.calls);
+    this.#deps = deps;
+    this.#producers = new ProducerCache(deps.transport, deps.calls);
   }
 
   /** The full name of the row's topic, or its stored name if the row is invalid. */
@@ -54,12 +54,12 @@ export class OutboxSender {
 
   /** Resolves on the broker's receipt. @throws RowRejected for a permanent failure. Other errors are transient. */
   async send(row: ClaimedRow, slot: number | undefined): Promise<void> {
-    const { message, hasFullName } = this.#read(row);
+    const { message, hasFullName } = this.#decodeRow(row);
     const topic = this.#topicOf(row, hasFullName);
     const lane = slot === undefined ? `${outboxLane(row)}` : `${outboxLane(row)}-${slot}`;
     const publisher = await this.#publisher(topic, lane, message);
     let sending: Promise<void> | undefined;
-    const publish = this.#parts.plugins.wrapPublish((request) => {
+    const publish = this.#deps.plugins.wrapPublish((request) => {
       sending = this.#publish(publisher, request.message, row.number);
       return sending;
     });
@@ -74,7 +74,7 @@ export class OutboxSender {
   }
 
   async #publish(publisher: Publisher, message: EncodedMessage, number: number): Promise<void> {
-    const { telemetry, calls, transport } = this.#parts;
+    const { telemetry, calls, transport } = this.#deps;
     const { topic } = publisher;
     const observed = telemetry.startPublish({ kind: 'message', topic, message, run: undefined, isRelayed: true });
     const sent = observed === undefined ? message : { ...message, properties: observed.properties };
@@ -86,22 +86,22 @@ export class OutboxSender {
     } catch (error) {
       telemetry.failed(observed?.observer, toError(error));
       const failure = publishFailure(error, topic, message);
-      this.#producers.failed(publisher, failure);
-      throw isPermanent(failure) || rejectsOwnSchema(error, message.schema) ? rowRejected(error) : error;
+      this.#producers.evictIfUnusable(publisher, failure);
+      throw isPermanent(failure) || isRowSchemaRejection(error, message.schema) ? rowRejected(error) : error;
     }
   }
 
   #topicOf({ topic }: ClaimedRow, hasFullName: boolean): string {
     try {
-      return hasFullName ? fullTopicOrSegmentName(topic) : this.#parts.fullName(topic);
+      return hasFullName ? fullTopicOrSegmentName(topic) : this.#deps.fullName(topic);
     } catch (error) {
       throw rowRejected(error);
     }
   }
 
-  #read(row: ClaimedRow): OutboxMessage {
+  #decodeRow(row: ClaimedRow): OutboxMessage {
     try {
-      const read = messageOfOutbox(row);
+      const read = decodeOutboxRow(row);
       if (read.message.properties['pulsework-message-id'] !== undefined) return read;
       const properties = copyProperties(read.message.properties);
       properties['pulsework-message-id'] = `outbox/${this.#outboxId}/${row.id}`;
@@ -121,7 +121,7 @@ export class OutboxSender {
       { topic, producer: options, schema, initialSubscription: undefined },
       (publisher) => Promise.resolve(publisher),
       (error) => {
-        throw isPermanentTopicError(error) || rejectsOwnSchema(error, schema) ? rowRejected(error) : error;
+        throw isPermanentTopicError(error) || isRowSchemaRejection(error, schema) ? rowRejected(error) : error;
       },
     );
   }
@@ -131,7 +131,7 @@ export class OutboxSender {
 function hasFullTopicName(row: ClaimedRow): boolean {
   try {
     // Most rows need no parsing.
-    return row.headers.includes('hasFullName') && messageOfOutbox(row).hasFullName;
+    return row.headers.includes('hasFullName') && decodeOutboxRow(row).hasFullName;
   } catch {
     return false;
   }
@@ -142,7 +142,7 @@ function isPermanentTopicError(error: unknown): boolean {
 }
 
 /** A row's schema never changes, so a retry would hold up the valid rows of other keys indefinitely. */
-function rejectsOwnSchema(error: unknown, schema: EncodedMessage['schema']): boolean {
+function isRowSchemaRejection(error: unknown, schema: EncodedMessage['schema']): boolean {
   return schema !== undefined && error instanceof TransportError && error.code === 'SCHEMA_INCOMPATIBLE';
 }
 

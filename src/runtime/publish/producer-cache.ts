@@ -1,11 +1,11 @@
 // Opens producers on first use, shares them, and replaces a producer that the broker has rejected.
 import { evictOldest } from '../../core/base/bounded.js';
-import { TransportError, containRejection, isClosed } from '../../core/base/errors.js';
+import { TransportError, catchIfPromise, isClosedError } from '../../core/base/errors.js';
 import type { ProducerOptions } from '../../core/message/producer-options.js';
 import { schemaIdentity, type SchemaInfo } from '../../core/message/schema-info.js';
 import { unsupportedOptions } from '../base/client-options.js';
 import type { Publisher, PublisherRequest, Transport } from '../../ports/transport.js';
-import type { PortCalls } from '../base/port-calls.js';
+import type { TimedCalls } from '../base/port-calls.js';
 import type { PublishFailure } from '../base/publish-failure.js';
 
 /** Selects a producer. Routes with equal values share one. */
@@ -30,18 +30,18 @@ const MAX_RECENT_ROUTES = 10_000;
 
 export class ProducerCache {
   readonly #transport: Transport;
-  readonly #calls: PortCalls;
+  readonly #calls: TimedCalls;
   readonly #byKey: Map<string, CachedProducer> = new Map();
-  readonly #keys: Map<Publisher, string> = new Map();
+  readonly #keyByProducer: Map<Publisher, string> = new Map();
   /** The last route of each topic, because building a key for every message is expensive. */
   readonly #recentRoutes: Map<string, { readonly route: Route; readonly key: string }> = new Map();
   /** The key of the producer that holds a name or exclusive access on a topic. */
-  readonly #holders: Map<string, string> = new Map();
-  readonly #exclusive: WeakSet<Publisher> = new WeakSet();
+  readonly #exclusiveKeyByTopic: Map<string, string> = new Map();
+  readonly #exclusiveProducers: WeakSet<Publisher> = new WeakSet();
   /** Short stand-ins for schema definitions, which would make keys slow to compare. */
-  readonly #schemaNumbers: Map<string, number> = new Map();
+  readonly #schemaIds: Map<string, number> = new Map();
 
-  constructor(transport: Transport, calls: PortCalls) {
+  constructor(transport: Transport, calls: TimedCalls) {
     this.#transport = transport;
     this.#calls = calls;
   }
@@ -65,21 +65,21 @@ export class ProducerCache {
    * Drops a producer that is closed or rejected. After a transient failure the producer is kept: it may still send the
    * message, and a retry must queue behind that.
    */
-  failed(publisher: Publisher, { kind, error }: PublishFailure): void {
-    const key = this.#keys.get(publisher);
-    if (key === undefined || (kind !== 'topic-rejected' && !isClosed(error))) return;
+  evictIfUnusable(publisher: Publisher, { kind, error }: PublishFailure): void {
+    const key = this.#keyByProducer.get(publisher);
+    if (key === undefined || (kind !== 'topic-rejected' && !isClosedError(error))) return;
     // Reopening would take the topic back from the producer that fenced this one.
     const isFenced = error instanceof TransportError && error.code === 'PRODUCER_FENCED';
-    if (isFenced && this.#exclusive.has(publisher)) return;
-    this.#keys.delete(publisher);
+    if (isFenced && this.#exclusiveProducers.has(publisher)) return;
+    this.#keyByProducer.delete(publisher);
     this.#byKey.delete(key);
-    containRejection(this.#close(publisher));
+    catchIfPromise(this.#close(publisher));
   }
 
   async close(): Promise<void> {
     await Promise.allSettled([...this.#byKey.values()].map(async ({ opening }) => this.#close(await opening)));
     this.#byKey.clear();
-    this.#keys.clear();
+    this.#keyByProducer.clear();
   }
 
   #add({ topic, producer, schema, initialSubscription }: Route, key: string): CachedProducer {
@@ -93,13 +93,13 @@ export class ProducerCache {
     opening.then(
       (publisher) => {
         cached.publisher = publisher;
-        if (this.#byKey.get(key) === cached) this.#keys.set(publisher, key);
-        if ((request.accessMode ?? 'shared') !== 'shared') this.#exclusive.add(publisher);
+        if (this.#byKey.get(key) === cached) this.#keyByProducer.set(publisher, key);
+        if ((request.accessMode ?? 'shared') !== 'shared') this.#exclusiveProducers.add(publisher);
       },
       () => {
         if (this.#byKey.get(key) === cached) this.#byKey.delete(key);
         // The producer may still open after the timeout.
-        containRejection(call?.then((publisher) => publisher.close()));
+        catchIfPromise(call?.then((publisher) => publisher.close()));
       },
     );
     return cached;
@@ -118,12 +118,12 @@ export class ProducerCache {
     const { producerName, accessMode = 'shared' } = request;
     if (producerName === undefined && accessMode === 'shared') return undefined;
     const claim = `${topic} ${producerName ?? ''}`;
-    const conflictingKey = this.#holders.get(claim) ?? key;
+    const conflictingKey = this.#exclusiveKeyByTopic.get(claim) ?? key;
     const conflicting = this.#byKey.get(conflictingKey);
-    this.#holders.set(claim, key);
+    this.#exclusiveKeyByTopic.set(claim, key);
     this.#byKey.delete(conflictingKey);
     const closed = conflicting?.opening.then((publisher) => {
-      this.#keys.delete(publisher);
+      this.#keyByProducer.delete(publisher);
       return this.#close(publisher);
     });
     return closed?.catch(() => undefined);
@@ -145,8 +145,8 @@ export class ProducerCache {
       if (value !== undefined) key += ` ${name}=${JSON.stringify(value)}`;
     if (schema === undefined) return key;
     const identity = schemaIdentity(schema);
-    if (!this.#schemaNumbers.has(identity)) this.#schemaNumbers.set(identity, this.#schemaNumbers.size);
-    return `${key} schema=${String(this.#schemaNumbers.get(identity))}`;
+    if (!this.#schemaIds.has(identity)) this.#schemaIds.set(identity, this.#schemaIds.size);
+    return `${key} schema=${String(this.#schemaIds.get(identity))}`;
   }
 
   #close(publisher: Publisher): Promise<void> {

@@ -12,18 +12,18 @@ import { unsupportedOptions } from '../base/client-options.js';
 import { withDeliverAt } from '../base/delayed-delivery.js';
 import type { PendingPublish } from '../state/pending-settlement.js';
 import type { PluginHost } from '../hooks/plugin-host.js';
-import type { PortCalls } from '../base/port-calls.js';
+import type { TimedCalls } from '../base/port-calls.js';
 import { ProducerCache } from './producer-cache.js';
 import { isOutage, publishFailure, type PublishFailure } from '../base/publish-failure.js';
 import type { TelemetryHost } from '../hooks/telemetry-host.js';
-import type { Audience } from '../base/payload-encoder.js';
+import type { EncodingContext } from '../base/payload-encoder.js';
 import { schemaRegistry } from '../base/schema-registry.js';
 
-export interface PublishersParts {
-  readonly calls: PortCalls;
+export interface PublishersDependencies {
+  readonly calls: TimedCalls;
   readonly plugins: PluginHost;
   readonly telemetry: TelemetryHost;
-  readonly audience?: Audience | undefined;
+  readonly audience?: EncodingContext | undefined;
 }
 
 /** Delivers a message without the broker. Returns false if the message must be published. Its errors are transient. */
@@ -31,16 +31,16 @@ export type LocalDelivery = (request: PublishRequest) => Promise<boolean>;
 
 export class Publishers {
   /** Pass this to `encodeMessage`. */
-  readonly audience: Audience | undefined;
+  readonly audience: EncodingContext | undefined;
   /** The transport's schema lookup, with the call timeout. */
   readonly registry: Pick<Transport, 'schemaOf'>;
   readonly #transport: Transport;
-  readonly #calls: PortCalls;
+  readonly #calls: TimedCalls;
   readonly #plugins: PluginHost;
   readonly #telemetry: TelemetryHost;
   readonly #producers: ProducerCache;
 
-  constructor(transport: Transport, parts: PublishersParts) {
+  constructor(transport: Transport, parts: PublishersDependencies) {
     this.audience = parts.audience;
     this.registry = schemaRegistry(transport, parts.calls);
     this.#transport = transport;
@@ -77,7 +77,7 @@ export class Publishers {
 
   /** Publishes one message, unless `local` accepts it. Plugins run once, around both routes. */
   deliverOrPublish(publish: PendingPublish, local: LocalDelivery): Promise<PublishFailure | undefined> {
-    return this.#withPlugins(publish, (request) =>
+    return this.#publishWithPlugins(publish, (request) =>
       local(request).then(
         (isDelivered) => (isDelivered ? undefined : this.#send(request, publish, undefined)),
         (error: unknown) => ({ kind: 'transient', error: toError(error), topic: request.topic }),
@@ -103,7 +103,7 @@ export class Publishers {
     observer: RunObserver | undefined,
     where: InTransaction | undefined,
   ): Promise<PublishFailure | undefined> {
-    for (const group of this.#groups(publishes, where)) {
+    for (const group of this.#splitIntoSendGroups(publishes, where)) {
       const results = await Promise.all(group.map((publish) => this.#publish(publish, observer, where)));
       const failures = results.filter((result) => result !== undefined);
       if (failures.length > 0) return failures.find((failure) => !isOutage(failure)) ?? failures[0];
@@ -112,7 +112,7 @@ export class Publishers {
   }
 
   /** The messages of a group are sent together, once the previous group is stored. */
-  #groups(publishes: PendingPublish[], where: InTransaction | undefined): PendingPublish[][] {
+  #splitIntoSendGroups(publishes: PendingPublish[], where: InTransaction | undefined): PendingPublish[][] {
     // A plugin may delay one message longer than the next.
     if (this.#plugins.wrapsPublish) return publishes.map((publish) => [publish]);
     // A transaction fails as a whole, so no message can overtake a failed one.
@@ -125,12 +125,12 @@ export class Publishers {
     where: InTransaction | undefined,
   ): Promise<PublishFailure | undefined> {
     return this.#plugins.wrapsPublish
-      ? this.#withPlugins(publish, (request) => this.#send(request, publish, observer, where))
+      ? this.#publishWithPlugins(publish, (request) => this.#send(request, publish, observer, where))
       : this.#send(publish, publish, observer, where);
   }
 
   /** The message must not count as sent if a plugin skips `next`, does not await it or swallows its error. */
-  async #withPlugins(
+  async #publishWithPlugins(
     publish: PendingPublish,
     deliver: (request: PublishRequest) => Promise<PublishFailure | undefined>,
   ): Promise<PublishFailure | undefined> {
@@ -203,7 +203,7 @@ export class Publishers {
       (error: unknown) => {
         const failure = publishFailure(error, topic, message);
         this.#telemetry.failed(observed?.observer, failure.error);
-        this.#producers.failed(publisher, failure);
+        this.#producers.evictIfUnusable(publisher, failure);
         return failure;
       },
     );

@@ -1,6 +1,6 @@
 // Implements `runtime.transaction()` and the startup check that the broker supports transactions.
 import { exponentialBackoff } from '../../core/outcome/backoff.js';
-import { PulseworkError, TransportError, containRejection, toError, type ErrorCode } from '../../core/base/errors.js';
+import { PulseworkError, TransportError, catchIfPromise, toError, type ErrorCode } from '../../core/base/errors.js';
 import { OptionChecker } from '../../core/base/options.js';
 import { deferred, sleep, type Deferred } from '../../core/base/waits.js';
 import type { Topic } from '../../core/message/topic.js';
@@ -9,7 +9,7 @@ import type { Clock } from '../../ports/clock.js';
 import type { Transaction, TransactionOptions } from '../../ports/transaction.js';
 import type { Transport } from '../../ports/transport.js';
 import { startFailed } from '../base/lifecycle.js';
-import type { PortCalls } from '../base/port-calls.js';
+import type { TimedCalls } from '../base/port-calls.js';
 import { publishFailure, rememberOutage } from '../base/publish-failure.js';
 import type { Publishers } from './publishers.js';
 import { topicPublisher, type TopicPublisher } from './topic-publisher.js';
@@ -29,16 +29,16 @@ export type TransactionWork<T> = (transaction: RuntimeTransaction) => T | Promis
 
 export type RuntimeTransactionOptions = Pick<TransactionalOptions, 'timeoutMs'> & Pick<TransactionOptions, 'scalable'>;
 
-export interface RuntimeTransactionsParts {
+export interface RuntimeTransactionsDependencies {
   readonly transport: Transport;
   readonly publishers: Publishers;
-  readonly calls: PortCalls;
+  readonly calls: TimedCalls;
   readonly clock: Clock;
   readonly random: () => number;
   readonly fullName: (name: string) => string;
 }
 
-const ENABLE_ADVICE =
+const ENABLE_TRANSACTIONS_HINT =
   'enable transactions on the brokers (transactionCoordinatorEnabled=true), or remove "transactional"';
 
 const UNAVAILABLE_CODES: readonly ErrorCode[] = ['TRANSACTIONS_UNAVAILABLE', 'NOT_SUPPORTED', 'NOT_ALLOWED'];
@@ -47,21 +47,21 @@ const UNAVAILABLE_CODES: readonly ErrorCode[] = ['TRANSACTIONS_UNAVAILABLE', 'NO
 const COMMIT_BACKOFF = exponentialBackoff({ minMs: 100, maxMs: 5_000 });
 
 export class RuntimeTransactions {
-  readonly #parts: RuntimeTransactionsParts;
-  readonly #open = new Set<TransactionScope>();
+  readonly #deps: RuntimeTransactionsDependencies;
+  readonly #openTransactions = new Set<TransactionScope>();
 
-  constructor(parts: RuntimeTransactionsParts) {
-    this.#parts = parts;
+  constructor(deps: RuntimeTransactionsDependencies) {
+    this.#deps = deps;
   }
 
   /** Opens and aborts a trial transaction for `handler`. @throws PulseworkError START_FAILED if that fails. */
-  async check(handler: string, scalable: boolean): Promise<void> {
+  async checkSupport(handler: string, scalable: boolean): Promise<void> {
     try {
       const transaction = await this.#begin(DEFAULT_TRANSACTIONAL.timeoutMs, scalable);
-      await this.#parts.calls.run('aborting a transaction', () => transaction.abort());
+      await this.#deps.calls.run('aborting a transaction', () => transaction.abort());
     } catch (error) {
       const what = `handler ${JSON.stringify(handler)} cannot start: it is "transactional", but opening a transaction failed`;
-      throw startFailed(lacksTransactions(error) ? `${what}; ${ENABLE_ADVICE}` : what, error);
+      throw startFailed(lacksTransactions(error) ? `${what}; ${ENABLE_TRANSACTIONS_HINT}` : what, error);
     }
   }
 
@@ -74,32 +74,33 @@ export class RuntimeTransactions {
     check.durationMs('timeoutMs', options.timeoutMs, { minMs: 1 });
     check.throwIfAny();
     const { timeoutMs = DEFAULT_TRANSACTIONAL.timeoutMs, scalable = false } = options;
-    const deadlineMs = this.#parts.clock.now() + timeoutMs;
+    const deadlineMs = this.#deps.clock.now() + timeoutMs;
     const open = new TransactionScope(await this.#begin(timeoutMs, scalable), {
-      ...this.#parts,
+      ...this.#deps,
       deadlineMs,
       timeoutMs,
     });
-    this.#open.add(open);
+    this.#openTransactions.add(open);
     try {
       return await open.run(work);
     } finally {
-      this.#open.delete(open);
+      this.#openTransactions.delete(open);
     }
   }
 
   /** Resolves when no transaction is open. */
-  async idle(): Promise<void> {
-    while (this.#open.size > 0) await Promise.allSettled([...this.#open].map(({ ended }) => ended.promise));
+  async whenIdle(): Promise<void> {
+    while (this.#openTransactions.size > 0)
+      await Promise.allSettled([...this.#openTransactions].map(({ ended }) => ended.promise));
   }
 
   /** Interrupts all open transactions. */
   interrupt(reason: Error): void {
-    for (const open of this.#open) open.end(reason);
+    for (const open of this.#openTransactions) open.interrupt(reason);
   }
 
   async #begin(timeoutMs: number, scalable: boolean): Promise<Transaction> {
-    const { transport, calls } = this.#parts;
+    const { transport, calls } = this.#deps;
     const begin = transport.newTransaction?.bind(transport);
     if (begin === undefined || !transport.capabilities.has('transactions'))
       throw new TransportError('NOT_SUPPORTED', `the ${transport.name} transport does not support transactions`, {
@@ -113,14 +114,14 @@ export class RuntimeTransactions {
       );
     } catch (error) {
       // Abort a transaction that begins after the timeout, so that consumers do not wait for it.
-      containRejection(begun?.then((late) => late.abort()));
+      catchIfPromise(begun?.then((late) => late.abort()));
       rememberOutage(publishFailure(error, undefined));
       throw error;
     }
   }
 }
 
-interface TransactionScopeParts extends RuntimeTransactionsParts {
+interface TransactionScopeDependencies extends RuntimeTransactionsDependencies {
   readonly timeoutMs: number;
   /** When the broker aborts the transaction, in epoch milliseconds. */
   readonly deadlineMs: number;
@@ -130,38 +131,38 @@ interface TransactionScopeParts extends RuntimeTransactionsParts {
 class TransactionScope implements RuntimeTransaction {
   readonly ended: Deferred = deferred();
   readonly #transaction: Transaction;
-  readonly #parts: TransactionScopeParts;
-  readonly #end = new AbortController();
-  readonly #publishing = new Set<Promise<unknown>>();
+  readonly #deps: TransactionScopeDependencies;
+  readonly #abortController = new AbortController();
+  readonly #pendingPublishes = new Set<Promise<unknown>>();
   #failure: Error | undefined;
   #acceptsPublishes = true;
 
-  constructor(transaction: Transaction, parts: TransactionScopeParts) {
+  constructor(transaction: Transaction, deps: TransactionScopeDependencies) {
     this.#transaction = transaction;
-    this.#parts = parts;
+    this.#deps = deps;
   }
 
   get signal(): AbortSignal {
-    return this.#end.signal;
+    return this.#abortController.signal;
   }
 
   publisher<In>(topic: Topic<In>): TopicPublisher<In> {
     const where = { transaction: this.#transaction };
-    const inner = topicPublisher(topic, { ...this.#parts, where, requireOpen: () => this.#requireOpen() });
-    return { publish: (payload, options) => this.#track(inner.publish(payload, options)) };
+    const inner = topicPublisher(topic, { ...this.#deps, where, requireOpen: () => this.#requireOpen() });
+    return { publish: (payload, options) => this.#trackPublish(inner.publish(payload, options)) };
   }
 
   /** Called on timeout or shutdown. */
-  end(reason: Error): void {
-    this.#end.abort(reason);
+  interrupt(reason: Error): void {
+    this.#abortController.abort(reason);
   }
 
   async run<T>(work: TransactionWork<T>): Promise<T> {
-    const { clock, deadlineMs } = this.#parts;
-    const timer = clock.setTimer(Math.max(0, deadlineMs - clock.now()), () => this.end(this.#timeoutError()));
+    const { clock, deadlineMs } = this.#deps;
+    const timer = clock.setTimer(Math.max(0, deadlineMs - clock.now()), () => this.interrupt(this.#timeoutError()));
     try {
-      const result = await this.#whileOpen(async () => work(this));
-      await this.#whileOpen(() => this.#awaitPublishes());
+      const result = await this.#rejectOnInterrupt(async () => work(this));
+      await this.#rejectOnInterrupt(() => this.#awaitPublishes());
       timer.cancel();
       await this.#commit();
       return result;
@@ -184,9 +185,9 @@ class TransactionScope implements RuntimeTransaction {
     this.signal.throwIfAborted();
   }
 
-  #track<T>(publishing: Promise<T>): Promise<T> {
-    this.#publishing.add(publishing);
-    const done = (): void => void this.#publishing.delete(publishing);
+  #trackPublish<T>(publishing: Promise<T>): Promise<T> {
+    this.#pendingPublishes.add(publishing);
+    const done = (): void => void this.#pendingPublishes.delete(publishing);
     publishing.then(done, (error: unknown) => {
       this.#failure ??= toError(error);
       done();
@@ -194,7 +195,7 @@ class TransactionScope implements RuntimeTransaction {
     return publishing;
   }
 
-  #whileOpen<T>(work: () => Promise<T>): Promise<T> {
+  #rejectOnInterrupt<T>(work: () => Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
       const onAbort = (): void => reject(toError(this.signal.reason));
       if (this.signal.aborted) return onAbort();
@@ -207,7 +208,7 @@ class TransactionScope implements RuntimeTransaction {
 
   /** Waits for all publishes, including those that the callback did not await. */
   async #awaitPublishes(): Promise<void> {
-    while (this.#publishing.size > 0) await Promise.allSettled(this.#publishing);
+    while (this.#pendingPublishes.size > 0) await Promise.allSettled(this.#pendingPublishes);
     this.#acceptsPublishes = false;
     if (this.#failure === undefined) return;
     const message = `the transaction was aborted, not committed, because a publish in it failed: ${this.#failure.message}`;
@@ -216,7 +217,7 @@ class TransactionScope implements RuntimeTransaction {
 
   /** Retries an unconfirmed commit until the result is known or the transaction times out. */
   async #commit(): Promise<void> {
-    const { calls, clock, random, deadlineMs } = this.#parts;
+    const { calls, clock, random, deadlineMs } = this.#deps;
     for (let repeats = 0; ; repeats++) {
       try {
         await calls.run('committing a transaction', () => this.#transaction.commit());
@@ -235,14 +236,14 @@ class TransactionScope implements RuntimeTransaction {
   /** If this fails, the broker aborts the transaction when it times out. */
   async #abort(): Promise<void> {
     if (this.#transaction.state === 'committed') return;
-    await this.#parts.calls.run('aborting a transaction', () => this.#transaction.abort()).catch(() => undefined);
+    await this.#deps.calls.run('aborting a transaction', () => this.#transaction.abort()).catch(() => undefined);
   }
 
   #timeoutError(): TransportError {
-    const message = `the transaction was not committed within ${this.#parts.timeoutMs} ms; its messages are discarded`;
+    const message = `the transaction was not committed within ${this.#deps.timeoutMs} ms; its messages are discarded`;
     const error = new TransportError('TRANSACTION_ENDED', message, { retriable: false });
     // The broker was slow, not the caller's function.
-    if (this.#publishing.size > 0) rememberOutage({ kind: 'transient', error });
+    if (this.#pendingPublishes.size > 0) rememberOutage({ kind: 'transient', error });
     return error;
   }
 }

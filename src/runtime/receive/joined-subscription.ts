@@ -14,7 +14,7 @@ import type { ArrivedMessage } from '../state/arrived-message.js';
 import { retryReceive } from './receive-retry.js';
 import { subscribeWithSchema } from '../plan/schema-checks.js';
 
-export interface OpeningOptions {
+export interface OpenSubscriptionOptions {
   readonly transport: Transport;
   readonly callTimeoutMs: number;
   readonly clock: Clock;
@@ -23,7 +23,7 @@ export interface OpeningOptions {
 
 export interface JoinedSubscriptionOptions {
   readonly source: Subscription;
-  readonly retries: Subscription;
+  readonly retrySubscription: Subscription;
   /** Full names of the topics that `retries` is on. */
   readonly retryTopics: readonly string[];
   /** The handler's name. */
@@ -36,7 +36,7 @@ export interface JoinedSubscriptionOptions {
  * Opens a handler's subscriptions. The retry topic comes first, because messages published before its subscription
  * exists would be lost.
  */
-export async function openSubscription(plan: HandlerPlan, options: OpeningOptions): Promise<Subscription> {
+export async function openSubscription(plan: HandlerPlan, options: OpenSubscriptionOptions): Promise<Subscription> {
   const { spec, retry } = plan;
   const { transport, ...watch } = options;
   const subscribe = (wanted: HandlerPlan['spec']): Promise<Subscription> =>
@@ -47,7 +47,13 @@ export async function openSubscription(plan: HandlerPlan, options: OpeningOption
   const retries = await subscribe(retry.spec);
   try {
     const source = await subscribeToSource();
-    return new JoinedSubscription({ source, retries, retryTopics: retry.spec.topics, handler: plan.name, ...watch });
+    return new JoinedSubscription({
+      source,
+      retrySubscription: retries,
+      retryTopics: retry.spec.topics,
+      handler: plan.name,
+      ...watch,
+    });
   } catch (error) {
     await retries.close();
     throw error;
@@ -55,9 +61,9 @@ export async function openSubscription(plan: HandlerPlan, options: OpeningOption
 }
 
 /** One of the two subscriptions, with at most one `receive` in flight and one buffered message. */
-interface SubscriptionPart {
+interface InnerSubscription {
   readonly subscription: Subscription;
-  readonly read: (message: ReceivedMessage) => ArrivedMessage;
+  readonly toArrivedMessage: (message: ReceivedMessage) => ArrivedMessage;
   receiving: boolean;
   arrived: ReceivedMessage | undefined;
   ended: boolean;
@@ -65,47 +71,47 @@ interface SubscriptionPart {
 
 export class JoinedSubscription implements Subscription {
   readonly #options: JoinedSubscriptionOptions;
-  readonly #source: SubscriptionPart;
-  readonly #retries: SubscriptionPart;
+  readonly #sourceSubscription: InnerSubscription;
+  readonly #retrySubscription: InnerSubscription;
   readonly #retryTopics: ReadonlySet<string>;
   /** Alternates, so that a busy subscription cannot starve the other. */
-  #retriesFirst = true;
+  #prefersRetrySubscription = true;
   /** Wakes `receive`. Promise.race would leak a reaction per message on the idle subscription. */
-  #changed: () => void = () => undefined;
+  #wakeReceiver: () => void = () => undefined;
 
   constructor(options: JoinedSubscriptionOptions) {
-    const { source, retries, retryTopics } = options;
+    const { source, retrySubscription, retryTopics } = options;
     const part = { receiving: false, arrived: undefined, ended: false };
     this.#options = options;
-    this.#source = { ...part, subscription: source, read: (message) => message };
-    this.#retries = {
+    this.#sourceSubscription = { ...part, subscription: source, toArrivedMessage: (message) => message };
+    this.#retrySubscription = {
       ...part,
-      subscription: retries,
-      read: (message) => ({ ...message, ...readRetryLetter(message) }),
+      subscription: retrySubscription,
+      toArrivedMessage: (message) => ({ ...message, ...readRetryLetter(message) }),
     };
     this.#retryTopics = new Set(retryTopics);
   }
 
-  get parts(): readonly Subscription[] {
-    return [this.#source.subscription, this.#retries.subscription];
+  get innerSubscriptions(): readonly Subscription[] {
+    return [this.#sourceSubscription.subscription, this.#retrySubscription.subscription];
   }
 
   /** Combines the controls of both subscriptions. A buffered message counts as queued. */
   get prefetchControl(): PrefetchControl | undefined {
-    const parts = [this.#source, this.#retries];
+    const parts = [this.#sourceSubscription, this.#retrySubscription];
     const controls = parts.flatMap(({ subscription }) => subscription.prefetchControl ?? []);
     const [first] = controls;
     if (first === undefined || controls.length < parts.length) return undefined;
-    const controlOf = (topic: string) => this.#partOf({ topic }).subscription.prefetchControl;
+    const controlOf = (topic: string) => this.#subscriptionOf({ topic }).subscription.prefetchControl;
     const dropBuffered = (matches: (id: MessageId) => boolean): void => {
       for (const part of parts) if (part.arrived !== undefined && matches(part.arrived.id)) part.arrived = undefined;
     };
     return {
-      returnsTransparently: first.returnsTransparently,
+      canReturnWithoutSideEffects: first.canReturnWithoutSideEffects,
       attach: (worker) => controls.forEach((control) => control.attach(worker)),
-      queued: () => [
+      queuedMessages: () => [
         ...parts.flatMap(({ arrived }) => arrived ?? []),
-        ...controls.flatMap((control) => control.queued()),
+        ...controls.flatMap((control) => control.queuedMessages()),
       ],
       overRequestedTopics: () => controls.flatMap((control) => control.overRequestedTopics?.() ?? []),
       returnEntries: (ids) => {
@@ -126,53 +132,58 @@ export class JoinedSubscription implements Subscription {
   /** Keeps receiving from one subscription while the other fails. Ends when either ends. */
   async receive(signal: AbortSignal): Promise<ArrivedMessage | undefined> {
     for (;;) {
-      const message = this.#take();
+      const message = this.#takeBuffered();
       if (message !== undefined) return message;
-      if (this.#source.ended || this.#retries.ended || signal.aborted) return undefined;
-      this.#receiveFrom(this.#source, signal);
-      this.#receiveFrom(this.#retries, signal);
-      await new Promise<void>((resolve) => (this.#changed = resolve));
+      if (this.#sourceSubscription.ended || this.#retrySubscription.ended || signal.aborted) return undefined;
+      this.#receiveFrom(this.#sourceSubscription, signal);
+      this.#receiveFrom(this.#retrySubscription, signal);
+      await new Promise<void>((resolve) => (this.#wakeReceiver = resolve));
     }
   }
 
   async acknowledge(ids: readonly MessageId[], where?: InTransaction): Promise<void> {
-    await this.#forEachPart(ids, (subscription, partIds) => subscription.acknowledge(partIds, where));
+    await this.#forEachSubscription(ids, (subscription, partIds) => subscription.acknowledge(partIds, where));
   }
 
   acknowledgeCumulative(id: MessageId, where?: InTransaction): Promise<void> {
-    return this.#partOf(id).subscription.acknowledgeCumulative(id, where);
+    return this.#subscriptionOf(id).subscription.acknowledgeCumulative(id, where);
   }
 
   async redeliver(ids: readonly MessageId[]): Promise<void> {
-    await this.#forEachPart(ids, (subscription, partIds) => subscription.redeliver(partIds));
+    await this.#forEachSubscription(ids, (subscription, partIds) => subscription.redeliver(partIds));
   }
 
   pause(): void {
-    for (const { subscription } of this.#partsInOrder()) subscription.pause();
+    for (const { subscription } of this.#subscriptionsInPollOrder()) subscription.pause();
   }
 
   resume(): void {
-    for (const { subscription } of this.#partsInOrder()) subscription.resume();
+    for (const { subscription } of this.#subscriptionsInPollOrder()) subscription.resume();
   }
 
   /** Includes the retry topic, whose messages are still unprocessed. */
   backlog(): number | undefined {
-    const [source, retries] = [this.#source, this.#retries].map(({ subscription }) => subscription.backlog?.());
+    const [source, retries] = [this.#sourceSubscription, this.#retrySubscription].map(({ subscription }) =>
+      subscription.backlog?.(),
+    );
     return source === undefined || retries === undefined ? undefined : source + retries;
   }
 
   /** The retry topic is never terminated. Its backlog must be empty, if the transport reports it. */
   hasReachedEnd(): boolean {
-    return this.#source.subscription.hasReachedEnd?.() === true && (this.#retries.subscription.backlog?.() ?? 0) === 0;
+    return (
+      this.#sourceSubscription.subscription.hasReachedEnd?.() === true &&
+      (this.#retrySubscription.subscription.backlog?.() ?? 0) === 0
+    );
   }
 
   /** Seeks only the source topics. */
   seek(to: Parameters<Subscription['seek']>[0]): Promise<void> {
-    return this.#source.subscription.seek(to);
+    return this.#sourceSubscription.subscription.seek(to);
   }
 
   onState(report: (state: SubscriptionState) => void): void {
-    for (const part of this.#partsInOrder()) {
+    for (const part of this.#subscriptionsInPollOrder()) {
       part.subscription.onState((state) => {
         // Drop the stale copy. The broker redelivers it after the reconnect.
         if (state.state === 'lost' && part.arrived?.id.topic === state.topic) part.arrived = undefined;
@@ -182,25 +193,27 @@ export class JoinedSubscription implements Subscription {
   }
 
   async close(): Promise<void> {
-    await Promise.all(this.#partsInOrder().map(({ subscription }) => subscription.close()));
+    await Promise.all(this.#subscriptionsInPollOrder().map(({ subscription }) => subscription.close()));
   }
 
-  #partsInOrder(): readonly SubscriptionPart[] {
-    return this.#retriesFirst ? [this.#retries, this.#source] : [this.#source, this.#retries];
+  #subscriptionsInPollOrder(): readonly InnerSubscription[] {
+    return this.#prefersRetrySubscription
+      ? [this.#retrySubscription, this.#sourceSubscription]
+      : [this.#sourceSubscription, this.#retrySubscription];
   }
 
-  #take(): ArrivedMessage | undefined {
-    for (const part of this.#partsInOrder()) {
+  #takeBuffered(): ArrivedMessage | undefined {
+    for (const part of this.#subscriptionsInPollOrder()) {
       const message = part.arrived;
       if (message === undefined) continue;
       part.arrived = undefined;
-      this.#retriesFirst = part !== this.#retries;
-      return part.read(message);
+      this.#prefersRetrySubscription = part !== this.#retrySubscription;
+      return part.toArrivedMessage(message);
     }
     return undefined;
   }
 
-  #receiveFrom(part: SubscriptionPart, signal: AbortSignal): void {
+  #receiveFrom(part: InnerSubscription, signal: AbortSignal): void {
     if (part.receiving) return;
     const { subscription } = part;
     const { handler, clock, logger } = this.#options;
@@ -211,14 +224,14 @@ export class JoinedSubscription implements Subscription {
       .then((message) => {
         part.receiving = false;
         if (message !== undefined) part.arrived = message;
-        else if (!signal.aborted) this.#ended(part);
-        this.#changed();
+        else if (!signal.aborted) this.#onSubscriptionEnded(part);
+        this.#wakeReceiver();
       });
   }
 
-  #ended(part: SubscriptionPart): void {
+  #onSubscriptionEnded(part: InnerSubscription): void {
     part.ended = true;
-    if (part !== this.#retries) return;
+    if (part !== this.#retrySubscription) return;
     const { handler, retryTopics, logger } = this.#options;
     logger.error('the transport closed the retry topic subscription unexpectedly; restart the worker', {
       handler,
@@ -226,16 +239,16 @@ export class JoinedSubscription implements Subscription {
     });
   }
 
-  #partOf(id: Pick<MessageId, 'topic'>): SubscriptionPart {
-    return this.#retryTopics.has(withoutPartition(id.topic)) ? this.#retries : this.#source;
+  #subscriptionOf(id: Pick<MessageId, 'topic'>): InnerSubscription {
+    return this.#retryTopics.has(withoutPartition(id.topic)) ? this.#retrySubscription : this.#sourceSubscription;
   }
 
-  async #forEachPart(
+  async #forEachSubscription(
     ids: readonly MessageId[],
     call: (subscription: Subscription, ids: readonly MessageId[]) => Promise<void>,
   ): Promise<void> {
-    const calls = [this.#source, this.#retries].map(async (part) => {
-      const partIds = ids.filter((id) => this.#partOf(id) === part);
+    const calls = [this.#sourceSubscription, this.#retrySubscription].map(async (part) => {
+      const partIds = ids.filter((id) => this.#subscriptionOf(id) === part);
       if (partIds.length > 0) await call(part.subscription, partIds);
     });
     await Promise.all(calls);

@@ -9,33 +9,33 @@ import type { Logger } from '../../ports/logger.js';
 const MAX_PRODUCERS = 1_000;
 
 export class MixedKeyBatches {
-  readonly #handler: string;
+  readonly #handlerName: string;
   readonly #logger: Logger;
-  readonly #reported = new Set<string>();
+  readonly #reportedProducers = new Set<string>();
   /** The latest entry and the first key received from it. */
-  #last: { readonly id: MessageId; readonly key: string | undefined } | undefined;
+  #lastEntry: { readonly id: MessageId; readonly key: string | undefined } | undefined;
 
-  constructor(handler: string, logger: Logger) {
-    this.#handler = handler;
+  constructor(handlerName: string, logger: Logger) {
+    this.#handlerName = handlerName;
     this.#logger = logger;
   }
 
   /** Messages of one entry arrive one after the other. */
-  arrived(message: ReceivedMessage): void {
+  onMessage(message: ReceivedMessage): void {
     const { id } = message;
     if (id.batchSize <= 1) return;
     const key = orderKeyOf(message);
-    const last = this.#last;
-    if (last === undefined || last.id.topic !== id.topic || !sameEntry(last.id, id)) this.#last = { id, key };
+    const last = this.#lastEntry;
+    if (last === undefined || last.id.topic !== id.topic || !sameEntry(last.id, id)) this.#lastEntry = { id, key };
     else if (last.key !== key) this.#report(message);
   }
 
   #report({ id, producerName = 'unknown' }: ReceivedMessage): void {
-    if (this.#reported.has(producerName) || this.#reported.size >= MAX_PRODUCERS) return;
-    this.#reported.add(producerName);
+    if (this.#reportedProducers.has(producerName) || this.#reportedProducers.size >= MAX_PRODUCERS) return;
+    this.#reportedProducers.add(producerName);
     this.#logger.error(
       'a producer batch mixes keys, which breaks per-key ordering; use key-based batching or turn batching off',
-      { handler: this.#handler, producer: producerName, topic: id.topic },
+      { handler: this.#handlerName, producer: producerName, topic: id.topic },
     );
   }
 }

@@ -1,6 +1,6 @@
 // Logs and retries a failed `receive` until a message arrives or the subscription ends.
 import { sleep } from '../../core/base/waits.js';
-import { isClosed, toError } from '../../core/base/errors.js';
+import { isClosedError, toError } from '../../core/base/errors.js';
 import type { ReceivedMessage } from '../../core/message/message.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Logger } from '../../ports/logger.js';
@@ -23,7 +23,7 @@ export interface ReceiveContext {
 export async function retryReceive(failure: unknown, context: ReceiveContext): Promise<ReceivedMessage | undefined> {
   const { subscription, signal, handler, logger } = context;
   let error = toError(failure);
-  while (!signal.aborted && !isClosed(error)) {
+  while (!signal.aborted && !isClosedError(error)) {
     logger.warn('receiving failed', { handler, againInMs: RECEIVE_RETRY_MS, error });
     context.onReceiveFailed?.(error);
     await sleep(context.clock, RECEIVE_RETRY_MS, signal);

@@ -2,7 +2,7 @@
 // messages that arrive before their delivery time.
 import { sameEntry, type MessageId } from '../../core/message/message-id.js';
 import type { ReceivedMessage } from '../../core/message/message.js';
-import { redeliversSingly } from '../../core/message/subscription-spec.js';
+import { supportsIndividualRedelivery } from '../../core/message/subscription-spec.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Logger } from '../../ports/logger.js';
 import type { Subscription } from '../../ports/transport.js';
@@ -18,10 +18,10 @@ import { MixedKeyBatches } from './mixed-key-batches.js';
 import { retryReceive } from './receive-retry.js';
 
 /** Yield after this many messages, so that a handler that feeds its own topic cannot starve I/O and timers. */
-const MESSAGES_PER_TURN = 256;
+const MESSAGES_PER_TICK = 256;
 
 /** A delivery to schedule, or a duplicate of an acknowledged message, which must be acknowledged again. */
-export type Admitted = DeliveryRecord | { readonly duplicateId: MessageId };
+export type AdmissionResult = DeliveryRecord | { readonly duplicateId: MessageId };
 
 export interface ReceiverOptions {
   readonly plan: HandlerPlan;
@@ -37,18 +37,18 @@ export interface ReceiverOptions {
 
 export class Receiver {
   readonly #options: ReceiverOptions;
-  #stop: AbortController = new AbortController();
-  #signal: AbortSignal = this.#stop.signal;
+  #stopController: AbortController = new AbortController();
+  #signal: AbortSignal = this.#stopController.signal;
   readonly #localIds: NonPersistentIds | undefined;
   readonly #mixedKeyBatches: MixedKeyBatches | undefined;
   /** The latest message of each topic, if more of its producer batch may follow. */
   readonly #lastOfOpenBatch: Map<string, ReceivedMessage> = new Map();
-  #arrived: ReceivedMessage | undefined;
+  #bufferedMessage: ReceivedMessage | undefined;
   #isReceiving = false;
   #isStopped = false;
   #hasEnded = false;
-  #requestsThisTurn = 0;
-  #warnsOfBatches: boolean;
+  #requestsThisTick = 0;
+  #shouldWarnAboutBatches: boolean;
 
   constructor(options: ReceiverOptions) {
     const { plan, clock, logger } = options;
@@ -59,10 +59,10 @@ export class Receiver {
     );
     this.#localIds = isPersistent ? undefined : new NonPersistentIds(clock);
     this.#mixedKeyBatches = plan.ordering === 'key' ? new MixedKeyBatches(plan.name, logger) : undefined;
-    this.#warnsOfBatches = plan.transactional !== undefined;
+    this.#shouldWarnAboutBatches = plan.transactional !== undefined;
   }
 
-  /** Whether `request` may be called. */
+  /** Whether `requestMessage` may be called. */
   get isReady(): boolean {
     return !this.#isReceiving && !this.#hasEnded && !this.#isStopped;
   }
@@ -74,7 +74,7 @@ export class Receiver {
 
   /** The id of the message that `take` admits next, if it has arrived. */
   get arrivedId(): MessageId | undefined {
-    return this.#arrived?.id;
+    return this.#bufferedMessage?.id;
   }
 
   /** Whether more messages of this producer batch may follow. A topic delivers them one after the other. */
@@ -84,32 +84,32 @@ export class Receiver {
   }
 
   /** Asks the transport for the next message. Calls `wake` when it can be taken. */
-  request(): void {
+  requestMessage(): void {
     this.#isReceiving = true;
-    if (++this.#requestsThisTurn <= MESSAGES_PER_TURN) return this.#receive();
+    if (++this.#requestsThisTick <= MESSAGES_PER_TICK) return this.#receive();
     this.#options.clock.nextTurn(() => {
-      this.#requestsThisTurn = 0;
+      this.#requestsThisTick = 0;
       this.#receive();
     });
   }
 
   /** Admits the requested message. Returns undefined if it has not arrived or needs no further action. */
-  take(): Admitted | undefined {
-    const message = this.#arrived;
-    this.#arrived = undefined;
+  take(): AdmissionResult | undefined {
+    const message = this.#bufferedMessage;
+    this.#bufferedMessage = undefined;
     return message && this.#admit(message);
   }
 
   stop(): void {
     this.#isStopped = true;
-    this.#stop.abort();
+    this.#stopController.abort();
   }
 
   /** Undoes `stop`. */
   resume(): void {
     this.#isStopped = false;
-    this.#stop = new AbortController();
-    this.#signal = this.#stop.signal;
+    this.#stopController = new AbortController();
+    this.#signal = this.#stopController.signal;
   }
 
   #receive(): void {
@@ -121,7 +121,7 @@ export class Receiver {
     this.#isReceiving = false;
     // The broker redelivers the message after the subscription closes.
     if (this.#isStopped) return;
-    this.#arrived = message;
+    this.#bufferedMessage = message;
     if (message !== undefined) return wake();
     this.#hasEnded = true;
     logger.error('the transport closed the subscription unexpectedly; restart the worker to resume consuming', {
@@ -136,14 +136,14 @@ export class Receiver {
     this.#onReceived(await retryReceive(failure, context));
   };
 
-  #admit(message: ReceivedMessage): Admitted | undefined {
+  #admit(message: ReceivedMessage): AdmissionResult | undefined {
     const { connections, registry } = this.#options;
-    if (connections.isOutdated(message)) return undefined;
+    if (connections.isFromLostConnection(message)) return undefined;
     const { topic, batchIndex, batchSize } = message.id;
     if (batchIndex + 1 < batchSize) this.#lastOfOpenBatch.set(topic, message);
     else if (this.#lastOfOpenBatch.size > 0) this.#lastOfOpenBatch.delete(topic);
-    this.#mixedKeyBatches?.arrived(message);
-    if (this.#warnsOfBatches && batchSize > 1) this.#warnOfBatches(message);
+    this.#mixedKeyBatches?.onMessage(message);
+    if (this.#shouldWarnAboutBatches && batchSize > 1) this.#warnAboutBatches(message);
     const arrival = registry.admit(this.#localIds?.assign(message) ?? message);
     if (arrival instanceof DeliveryRecord) return this.#admitNew(arrival, message);
     if (arrival.duplicateOf === 'acknowledged') return { duplicateId: message.id };
@@ -178,15 +178,20 @@ export class Receiver {
       return record;
     }
     record.delayUntil(Math.max(record.dueMs, dueMs));
-    if (!redeliversSingly(plan.spec.type) || id.batchSize > 1 || plan.ordering !== 'none' || letter !== undefined)
+    if (
+      !supportsIndividualRedelivery(plan.spec.type) ||
+      id.batchSize > 1 ||
+      plan.ordering !== 'none' ||
+      letter !== undefined
+    )
       return record;
     registry.defer(record, record.dueMs);
     return undefined;
   }
 
   /** By default, a broker never deletes a batch whose messages were committed by different consumers. */
-  #warnOfBatches({ id }: ReceivedMessage): void {
-    this.#warnsOfBatches = false;
+  #warnAboutBatches({ id }: ReceivedMessage): void {
+    this.#shouldWarnAboutBatches = false;
     this.#options.logger.warn(
       'transactional handler received a producer batch, which can stay in the backlog after a crash or an aborted transaction; set acknowledgmentAtBatchIndexLevelEnabled=true on the brokers or turn off producer batching',
       { handler: this.#options.plan.name, topic: id.topic },

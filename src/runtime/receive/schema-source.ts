@@ -1,6 +1,6 @@
 // Attaches the writer's schema to received messages. A failed lookup fails `receive`, which the receiver reports as a stall
 // and retries. The message waits here meanwhile, so it keeps its place and uses no attempt.
-import { PulseworkError, isClosed, toError } from '../../core/base/errors.js';
+import { PulseworkError, isClosedError, toError } from '../../core/base/errors.js';
 import type { ReceivedMessage } from '../../core/message/message.js';
 import type { Subscription, Transport } from '../../ports/transport.js';
 import { WriterSchemas } from '../../core/client/writer-schemas.js';
@@ -51,7 +51,7 @@ function declaredSchema(
 
 function throwLookupError({ id }: ReceivedMessage, thrown: unknown): never {
   const cause = toError(thrown);
-  if (isClosed(cause)) throw cause;
+  if (isClosedError(cause)) throw cause;
   const code = cause instanceof PulseworkError ? cause.code : 'BROKER_ERROR';
   throw new PulseworkError(code, `cannot fetch the schema of ${id.topic}: ${cause.message}`, { cause });
 }

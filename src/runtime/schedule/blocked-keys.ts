@@ -11,58 +11,59 @@ import type { DeliveryRecord } from '../state/delivery-record.js';
 import type { DelayedDeliveries } from './delayed-deliveries.js';
 import type { KeyQueues } from './key-queues.js';
 
-const STILL_RUNNING = 'a timed-out handler is still running; the key continues when it ends or after release(key)';
+const STILL_RUNNING_REASON =
+  'a timed-out handler is still running; the key continues when it ends or after release(key)';
 
 interface AbandonedRun {
   readonly record: DeliveryRecord;
   /** The next delivery of the key: the retry, or a later message. */
-  next: DeliveryRecord | undefined;
+  nextDelivery: DeliveryRecord | undefined;
 }
 
 export class BlockedKeys {
   readonly #keyQueues: KeyQueues | undefined;
-  readonly #delayed: DelayedDeliveries;
+  readonly #delayedDeliveries: DelayedDeliveries;
   /** By key queue. Outlives the message's settlement and its connection. */
-  readonly #abandoned: Map<string, AbandonedRun> = new Map();
+  readonly #abandonedRuns: Map<string, AbandonedRun> = new Map();
 
-  constructor(keyQueues: KeyQueues | undefined, delayed: DelayedDeliveries) {
+  constructor(keyQueues: KeyQueues | undefined, delayedDeliveries: DelayedDeliveries) {
     this.#keyQueues = keyQueues;
-    this.#delayed = delayed;
+    this.#delayedDeliveries = delayedDeliveries;
   }
 
   get size(): number {
-    return this.#delayed.blocked.length + this.#blockedOnlyByAbandonedRun().length;
+    return this.#delayedDeliveries.blockedRecords.length + this.#blockedOnlyByAbandonedRun().length;
   }
 
   list(redact?: Redact): readonly BlockedKey[] {
-    const failed = this.#blocked().flatMap((record) => {
+    const failed = this.#blockingRecords().flatMap((record) => {
       const { blockedBy } = record;
       return blockedBy === undefined
         ? []
         : this.#describe(record, { cause: blockedBy.cause, reason: redactedReason(blockedBy.failure, redact) });
     });
-    const details = { cause: 'redeliveries-exhausted', reason: STILL_RUNNING, stillRunning: true } as const;
+    const details = { cause: 'redeliveries-exhausted', reason: STILL_RUNNING_REASON, stillRunning: true } as const;
     return [...failed, ...this.#blockedOnlyByAbandonedRun().flatMap(({ record }) => this.#describe(record, details))];
   }
 
   /** Call after each run. If the run was abandoned, blocks its key until it ends. */
-  invoked(record: DeliveryRecord): void {
+  onRunEnded(record: DeliveryRecord): void {
     const ended = record.takeAbandonedRun();
     const queueKey = ended && this.#keyQueues?.keyOf(record);
     if (ended === undefined || queueKey === undefined) return;
-    const run: AbandonedRun = { record, next: undefined };
-    this.#abandoned.set(queueKey, run);
-    void ended.then(() => this.#abandoned.get(queueKey) === run && this.#resume(queueKey));
+    const run: AbandonedRun = { record, nextDelivery: undefined };
+    this.#abandonedRuns.set(queueKey, run);
+    void ended.then(() => this.#abandonedRuns.get(queueKey) === run && this.#resume(queueKey));
   }
 
   /** Keeps a due record if an abandoned run blocks its key. @returns whether it does. */
   delayIfBlocked(record: DeliveryRecord): boolean {
-    const queueKey = this.#abandoned.size === 0 ? undefined : this.#keyQueues?.keyOf(record);
-    const run = queueKey === undefined ? undefined : this.#abandoned.get(queueKey);
+    const queueKey = this.#abandonedRuns.size === 0 ? undefined : this.#keyQueues?.keyOf(record);
+    const run = queueKey === undefined ? undefined : this.#abandonedRuns.get(queueKey);
     if (run === undefined) return false;
-    run.next = record;
+    run.nextDelivery = record;
     record.enterWait('delayed');
-    this.#delayed.add(record, Infinity);
+    this.#delayedDeliveries.add(record, Infinity);
     this.#keyQueues?.markHeadDelayed(record);
     return true;
   }
@@ -74,10 +75,10 @@ export class BlockedKeys {
   }
 
   /** Removes and returns the failed message that blocks `key`, if any. */
-  take(key: MessageKey): DeliveryRecord | undefined {
+  takeBlockingRecord(key: MessageKey): DeliveryRecord | undefined {
     const wanted = this.#queueKeyOf(key);
-    const record = this.#blocked().find((blocked) => this.#keyQueues?.keyOf(blocked) === wanted);
-    if (record !== undefined) this.#delayed.remove(record);
+    const record = this.#blockingRecords().find((blocked) => this.#keyQueues?.keyOf(blocked) === wanted);
+    if (record !== undefined) this.#delayedDeliveries.remove(record);
     return record;
   }
 
@@ -85,29 +86,29 @@ export class BlockedKeys {
   #queueKeyOf(key: MessageKey): string | undefined {
     if (typeof key !== 'string' && !((key as unknown) instanceof Uint8Array))
       throw new ConfigurationError([`"key" must be a string or a Uint8Array, got ${describeValue(key)}`]);
-    return this.#keyQueues?.byPartition === true && typeof key === 'string' ? key : orderKeyOf({ key });
+    return this.#keyQueues?.isOrderedByPartition === true && typeof key === 'string' ? key : orderKeyOf({ key });
   }
 
   #resume(queueKey: string): boolean {
-    const next = this.#abandoned.get(queueKey)?.next;
-    if (next !== undefined) this.#delayed.expedite(next);
-    return this.#abandoned.delete(queueKey);
+    const next = this.#abandonedRuns.get(queueKey)?.nextDelivery;
+    if (next !== undefined) this.#delayedDeliveries.expedite(next);
+    return this.#abandonedRuns.delete(queueKey);
   }
 
   #describe(record: DeliveryRecord, details: Pick<BlockedKey, 'cause' | 'reason' | 'stillRunning'>): BlockedKey[] {
     const { id, orderingKey, key: messageKey } = record.message;
-    const key = this.#keyQueues?.byPartition === true ? id.topic : (orderingKey ?? messageKey);
-    const waiting = this.#keyQueues?.waitingBehind(record) ?? 0;
+    const key = this.#keyQueues?.isOrderedByPartition === true ? id.topic : (orderingKey ?? messageKey);
+    const waiting = this.#keyQueues?.countBehind(record) ?? 0;
     return key === undefined ? [] : [{ key, topic: id.topic, messageId: formatMessageId(id), ...details, waiting }];
   }
 
   /** Excludes runs whose message also failed permanently, so that each key is reported once. */
   #blockedOnlyByAbandonedRun(): readonly AbandonedRun[] {
-    return [...this.#abandoned.values()].filter(({ record }) => record.blockedBy === undefined);
+    return [...this.#abandonedRuns.values()].filter(({ record }) => record.blockedBy === undefined);
   }
 
   /** A message without a key never blocks a key. */
-  #blocked(): readonly DeliveryRecord[] {
-    return this.#delayed.blocked.filter((record) => this.#keyQueues?.keyOf(record) !== undefined);
+  #blockingRecords(): readonly DeliveryRecord[] {
+    return this.#delayedDeliveries.blockedRecords.filter((record) => this.#keyQueues?.keyOf(record) !== undefined);
   }
 }

@@ -5,16 +5,16 @@ import type { Clock, Timer } from '../../ports/clock.js';
 import type { DeliveryRecord } from '../state/delivery-record.js';
 
 /** Assumed if the transport reports no usable size. The default limit of the Java client. */
-const MAX_BATCH_SIZE = 1_000;
+const ASSUMED_BATCH_SIZE = 1_000;
 
 export class DelayedDeliveries {
   readonly #clock: Clock;
   readonly #onDue: (record: DeliveryRecord) => void;
   /** A blocked message has no timer. */
   readonly #records: Map<DeliveryRecord, Timer | undefined> = new Map();
-  readonly #early: Set<DeliveryRecord> = new Set();
+  readonly #notYetDeliverable: Set<DeliveryRecord> = new Set();
   /** Number of waiting records in each producer batch. */
-  readonly #batches: EntryMap<number> = new EntryMap();
+  readonly #waitingCountByBatch: EntryMap<number> = new EntryMap();
   #pinnedBatchMessages = 0;
   #bytes = 0;
 
@@ -29,8 +29,8 @@ export class DelayedDeliveries {
   }
 
   /** Number of records that wait only for their delivery time. */
-  get earlyCount(): number {
-    return this.#early.size;
+  get notYetDeliverableCount(): number {
+    return this.#notYetDeliverable.size;
   }
 
   /** Total size of the producer batches that a waiting record keeps unacknowledged. */
@@ -49,7 +49,7 @@ export class DelayedDeliveries {
   }
 
   /** The records that need manual intervention. */
-  get blocked(): readonly DeliveryRecord[] {
+  get blockedRecords(): readonly DeliveryRecord[] {
     return [...this.#records.keys()].filter(({ blockedBy }) => blockedBy !== undefined);
   }
 
@@ -61,7 +61,8 @@ export class DelayedDeliveries {
       this.#onDue(record);
     };
     this.#records.set(record, delayMs === Infinity ? undefined : this.#clock.setTimer(delayMs, due));
-    if (dueMs === record.message.deliverAtMs || dueMs === record.message.letter?.dueMs) this.#early.add(record);
+    if (dueMs === record.message.deliverAtMs || dueMs === record.message.letter?.dueMs)
+      this.#notYetDeliverable.add(record);
     this.#bytes += record.payloadBytes;
     this.#countInBatch(record.message.id, 1);
   }
@@ -82,7 +83,7 @@ export class DelayedDeliveries {
 
   remove(record: DeliveryRecord): void {
     this.#records.get(record)?.cancel();
-    this.#early.delete(record);
+    this.#notYetDeliverable.delete(record);
     if (!this.#records.delete(record)) return;
     this.#bytes -= record.payloadBytes;
     this.#countInBatch(record.message.id, -1);
@@ -90,10 +91,10 @@ export class DelayedDeliveries {
 
   #countInBatch(id: MessageId, change: 1 | -1): void {
     if (id.batchSize <= 1) return;
-    const before = this.#batches.get(id) ?? 0;
+    const before = this.#waitingCountByBatch.get(id) ?? 0;
     const after = before + change;
-    if (after === 0) this.#batches.delete(id);
-    else this.#batches.set(id, after);
-    if (before === 0 || after === 0) this.#pinnedBatchMessages += change * Math.min(id.batchSize, MAX_BATCH_SIZE);
+    if (after === 0) this.#waitingCountByBatch.delete(id);
+    else this.#waitingCountByBatch.set(id, after);
+    if (before === 0 || after === 0) this.#pinnedBatchMessages += change * Math.min(id.batchSize, ASSUMED_BATCH_SIZE);
   }
 }

@@ -7,7 +7,7 @@ import type { Clock, Timer } from '../../ports/clock.js';
 import type { DeliveryPauseHealth } from '../../ports/runtime-view.js';
 import type { Pauses } from './pauses.js';
 
-export interface DeliveryPauseParts {
+export interface DeliveryPauseDependencies {
   readonly policy: DeliveryPausePolicy;
   readonly pauses: Pauses;
   readonly clock: Clock;
@@ -16,20 +16,20 @@ export interface DeliveryPauseParts {
 }
 
 export class DeliveryPause {
-  readonly #parts: DeliveryPauseParts;
+  readonly #deps: DeliveryPauseDependencies;
   readonly #breaker: CircuitBreaker;
   /** Times the pause while open, and the wait for trial results while half-open. */
   #timer: Timer | undefined;
   #closed = false;
 
-  constructor(parts: DeliveryPauseParts) {
-    this.#parts = parts;
-    this.#breaker = new CircuitBreaker(parts.policy);
+  constructor(deps: DeliveryPauseDependencies) {
+    this.#deps = deps;
+    this.#breaker = new CircuitBreaker(deps.policy);
   }
 
   get health(): DeliveryPauseHealth {
-    const { state, opened, delayMs } = this.#breaker;
-    return { state, opened, delayMs };
+    const { state, openCount, delayMs } = this.#breaker;
+    return { state, opened: openCount, delayMs };
   }
 
   /**
@@ -38,8 +38,8 @@ export class DeliveryPause {
    */
   canReceive(inProgress: number): boolean {
     const breaker = this.#breaker;
-    if (breaker.state !== 'half-open' || inProgress < breaker.missing) return true;
-    this.#waitForResults();
+    if (breaker.state !== 'half-open' || inProgress < breaker.missingResultCount) return true;
+    this.#startTrialTimeout();
     return false;
   }
 
@@ -47,7 +47,7 @@ export class DeliveryPause {
   settled(settlement: Settlement): void {
     if (this.#closed) return;
     const failed = countsAsFailure(settlement);
-    if (failed !== undefined) this.#change((breaker) => breaker.add(failed));
+    if (failed !== undefined) this.#updateBreaker((breaker) => breaker.add(failed));
   }
 
   close(): void {
@@ -55,20 +55,20 @@ export class DeliveryPause {
     this.#timer?.cancel();
   }
 
-  #change(change: (breaker: CircuitBreaker) => void): void {
+  #updateBreaker(change: (breaker: CircuitBreaker) => void): void {
     const breaker = this.#breaker;
     const { state } = breaker;
     change(breaker);
-    if (breaker.state !== state) this.#stateChanged(breaker);
+    if (breaker.state !== state) this.#onStateChanged(breaker);
   }
 
-  #stateChanged({ state, delayMs }: CircuitBreaker): void {
-    const { pauses, clock, wake } = this.#parts;
+  #onStateChanged({ state, delayMs }: CircuitBreaker): void {
+    const { pauses, clock, wake } = this.#deps;
     this.#timer?.cancel();
     this.#timer = undefined;
     if (state === 'open') {
       this.#timer = clock.setTimer(delayMs, () => {
-        this.#change((breaker) => breaker.halfOpen());
+        this.#updateBreaker((breaker) => breaker.halfOpen());
         wake();
       });
     }
@@ -76,12 +76,12 @@ export class DeliveryPause {
   }
 
   /** A hanging trial must not block the subscription. After `maxDelayMs`, decide with the available results. */
-  #waitForResults(): void {
+  #startTrialTimeout(): void {
     if (this.#timer !== undefined || this.#closed) return;
-    const { policy, clock, wake } = this.#parts;
+    const { policy, clock, wake } = this.#deps;
     this.#timer = clock.setTimer(policy.maxDelayMs, () => {
       this.#timer = undefined;
-      this.#change((breaker) => breaker.evaluateTrial());
+      this.#updateBreaker((breaker) => breaker.evaluateTrial());
       wake();
     });
   }

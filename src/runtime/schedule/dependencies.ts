@@ -3,7 +3,7 @@
 
 export interface DependencyWatcher {
   /** One of the dependencies it watches went down or came back. */
-  dependenciesChanged(): void;
+  onDependenciesChanged(): void;
   /** The probe keeps failing, so another message should test the dependency. */
   trialDue(dependency: string): void;
   /** Another message succeeded while the probe was failing. */
@@ -13,10 +13,10 @@ export interface DependencyWatcher {
 export class Dependencies {
   readonly #watchers = new Map<string, Set<DependencyWatcher>>();
   /** The probing subscription of each dependency that is down. */
-  readonly #probedBy = new Map<string, DependencyWatcher>();
+  readonly #proberByDependency = new Map<string, DependencyWatcher>();
 
   isDown(dependency: string): boolean {
-    return this.#probedBy.has(dependency);
+    return this.#proberByDependency.has(dependency);
   }
 
   watch(dependency: string, watcher: DependencyWatcher): void {
@@ -28,16 +28,16 @@ export class Dependencies {
   /** Returns true for the first subscription to report the outage, which must then probe it. */
   reportDown(dependency: string, reporter: DependencyWatcher): boolean {
     this.watch(dependency, reporter);
-    if (this.#probedBy.has(dependency)) return false;
-    this.#probedBy.set(dependency, reporter);
+    if (this.#proberByDependency.has(dependency)) return false;
+    this.#proberByDependency.set(dependency, reporter);
     this.#notifyWatchers(dependency);
     return true;
   }
 
   /** Call when the probe succeeds or is removed. The next delivery that reports an outage becomes the new probe. */
   reportRecovered(dependency: string, reporter: DependencyWatcher): void {
-    if (this.#probedBy.get(dependency) !== reporter) return;
-    this.#probedBy.delete(dependency);
+    if (this.#proberByDependency.get(dependency) !== reporter) return;
+    this.#proberByDependency.delete(dependency);
     this.#notifyWatchers(dependency);
   }
 
@@ -46,6 +46,6 @@ export class Dependencies {
   }
 
   #notifyWatchers(dependency: string): void {
-    for (const watcher of this.watchersOf(dependency)) watcher.dependenciesChanged();
+    for (const watcher of this.watchersOf(dependency)) watcher.onDependenciesChanged();
   }
 }

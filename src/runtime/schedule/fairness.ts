@@ -1,8 +1,8 @@
 // Limits concurrency and rate per key or tenant, without delaying other keys. With `ordering`, a delivery arrives here
 // only once it is first in its key queue.
-import { containRejection, describeValue, toError } from '../../core/base/errors.js';
+import { catchIfPromise, describeValue, toError } from '../../core/base/errors.js';
 import type { FairnessMessage } from '../../core/handler/fairness.js';
-import { orderKeyOf, shownKey } from '../../core/message/message-key.js';
+import { orderKeyOf, keyAsString } from '../../core/message/message-key.js';
 import { TokenBucket } from '../../core/base/token-bucket.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import type { Logger } from '../../ports/logger.js';
@@ -14,7 +14,7 @@ const RESUME_FRACTION = 0.9;
 /** Minimum number of tracked keys before idle ones are evicted. */
 const MIN_KEYS_BEFORE_EVICTION = 1_000;
 
-export interface FairnessParts {
+export interface FairnessDependencies {
   readonly plan: Pick<HandlerPlan, 'name' | 'fairness' | 'maxLaneMessages'>;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -38,22 +38,22 @@ interface KeyQuota {
 }
 
 export class Fairness {
-  readonly #parts: FairnessParts;
+  readonly #deps: FairnessDependencies;
   readonly #quotas = new Map<string, KeyQuota>();
   /** Holds each record from admission until its run ends. */
   readonly #quotaByRecord = new Map<DeliveryRecord, KeyQuota>();
   #evictionThreshold = MIN_KEYS_BEFORE_EVICTION;
   #fullQuotaCount = 0;
-  #waiting = 0;
+  #waitingCount = 0;
   #waitingBytes = 0;
 
-  constructor(parts: FairnessParts) {
-    this.#parts = parts;
+  constructor(deps: FairnessDependencies) {
+    this.#deps = deps;
   }
 
   /** Number of deliveries that wait for their key's quota. */
-  get waiting(): number {
-    return this.#waiting;
+  get waitingCount(): number {
+    return this.#waitingCount;
   }
 
   get waitingBytes(): number {
@@ -61,7 +61,7 @@ export class Fairness {
   }
 
   /** A key whose quota queue is full, if any. */
-  get fullKey(): string | undefined {
+  get keyWithFullQueue(): string | undefined {
     if (this.#fullQuotaCount === 0) return undefined;
     for (const { key, full } of this.#quotas.values()) if (full) return key;
     return undefined;
@@ -73,27 +73,27 @@ export class Fairness {
   }
 
   /** Admits the record as soon as its key's quota allows. */
-  enter(record: DeliveryRecord): void {
+  enqueue(record: DeliveryRecord): void {
     const key = this.#keyOf(record);
-    if (key === undefined) return this.#parts.onAdmitted(record);
+    if (key === undefined) return this.#deps.onAdmitted(record);
     const quota = this.#quotaFor(key);
     quota.waiting.push(record);
-    this.#waiting++;
+    this.#waitingCount++;
     this.#waitingBytes += record.payloadBytes;
     this.#admitWaiting(quota);
   }
 
   /** Call when an admitted record starts running. */
-  started(record: DeliveryRecord): void {
+  onRunStarted(record: DeliveryRecord): void {
     const quota = this.#quotaByRecord.get(record);
     if (quota === undefined) return;
     quota.admitted--;
     quota.running++;
-    quota.tokens?.take(this.#parts.clock.now());
+    quota.tokens?.take(this.#deps.clock.now());
     this.#admitWaiting(quota);
   }
 
-  ended(record: DeliveryRecord): void {
+  onRunEnded(record: DeliveryRecord): void {
     const quota = this.#quotaByRecord.get(record);
     if (quota === undefined) return;
     quota.running--;
@@ -101,7 +101,7 @@ export class Fairness {
   }
 
   /** Call when an admitted record will not run. */
-  withdrawn(record: DeliveryRecord): void {
+  onWithdrawn(record: DeliveryRecord): void {
     const quota = this.#quotaByRecord.get(record);
     if (quota === undefined) return;
     quota.admitted--;
@@ -114,7 +114,7 @@ export class Fairness {
       const at = quota.waiting.findIndex(matches);
       const [record] = at < 0 ? [] : quota.waiting.splice(at, 1);
       if (record === undefined) continue;
-      this.#uncountWaiting(record);
+      this.#decrementWaiting(record);
       this.#admit(record, quota);
       this.#admitWaiting(quota);
       return record;
@@ -128,7 +128,7 @@ export class Fairness {
       const matching = quota.waiting.filter(matches);
       if (matching.length === 0) continue;
       quota.waiting = quota.waiting.filter((record) => !matches(record));
-      for (const record of matching) this.#uncountWaiting(record);
+      for (const record of matching) this.#decrementWaiting(record);
       removed.push(...matching);
       this.#admitWaiting(quota);
     }
@@ -145,18 +145,18 @@ export class Fairness {
   #admitWaiting(quota: KeyQuota): void {
     while (quota.waiting.length > 0 && this.#hasRoom(quota)) {
       const record = quota.waiting.shift() as DeliveryRecord;
-      this.#uncountWaiting(record);
+      this.#decrementWaiting(record);
       this.#admit(record, quota);
-      this.#parts.onAdmitted(record);
+      this.#deps.onAdmitted(record);
     }
-    this.#updateFull(quota);
+    this.#updateQueueFullFlag(quota);
     this.#setTimer(quota);
   }
 
   /** Tokens are consumed when a run starts, so one is reserved for each admitted record. */
   #hasRoom(quota: KeyQuota): boolean {
     if (quota.admitted + quota.running >= this.#maxConcurrent) return false;
-    return quota.tokens === undefined || quota.tokens.available(this.#parts.clock.now()) > quota.admitted;
+    return quota.tokens === undefined || quota.tokens.available(this.#deps.clock.now()) > quota.admitted;
   }
 
   #admit(record: DeliveryRecord, quota: KeyQuota): void {
@@ -164,13 +164,13 @@ export class Fairness {
     this.#quotaByRecord.set(record, quota);
   }
 
-  #uncountWaiting(record: DeliveryRecord): void {
-    this.#waiting--;
+  #decrementWaiting(record: DeliveryRecord): void {
+    this.#waitingCount--;
     this.#waitingBytes -= record.payloadBytes;
   }
 
-  #updateFull(quota: KeyQuota): void {
-    const limit = this.#parts.plan.maxLaneMessages * (quota.full ? RESUME_FRACTION : 1);
+  #updateQueueFullFlag(quota: KeyQuota): void {
+    const limit = this.#deps.plan.maxLaneMessages * (quota.full ? RESUME_FRACTION : 1);
     const full = quota.waiting.length >= limit;
     if (full === quota.full) return;
     quota.full = full;
@@ -185,8 +185,8 @@ export class Fairness {
       quota.timer = undefined;
       return;
     }
-    const { clock, onRateLimitTimer } = this.#parts;
-    quota.timer ??= clock.setTimer(tokens.untilNextMs(clock.now()), () => {
+    const { clock, onRateLimitTimer } = this.#deps;
+    quota.timer ??= clock.setTimer(tokens.msUntilNextToken(clock.now()), () => {
       quota.timer = undefined;
       this.#admitWaiting(quota);
       onRateLimitTimer();
@@ -194,14 +194,14 @@ export class Fairness {
   }
 
   get #maxConcurrent(): number {
-    return this.#parts.plan.fairness?.maxConcurrent ?? Infinity;
+    return this.#deps.plan.fairness?.maxConcurrent ?? Infinity;
   }
 
   #quotaFor(key: string): KeyQuota {
     const known = this.#quotas.get(key);
     if (known !== undefined) return known;
     this.#evictIdle();
-    const { plan, clock } = this.#parts;
+    const { plan, clock } = this.#deps;
     const perSecond = plan.fairness?.ratePerSecond;
     const rate = perSecond === undefined ? undefined : { perSecond, burst: Math.max(1, perSecond) };
     const tokens = rate && new TokenBucket(rate, clock.now());
@@ -213,20 +213,20 @@ export class Fairness {
   /** Evicts idle keys whose bucket is full. New keys trigger this, so no timer is needed. */
   #evictIdle(): void {
     if (this.#quotas.size < this.#evictionThreshold) return;
-    const nowMs = this.#parts.clock.now();
+    const nowMs = this.#deps.clock.now();
     for (const [key, quota] of this.#quotas)
       if (isIdle(quota) && quota.tokens?.isFull(nowMs) !== false) this.#quotas.delete(key);
     this.#evictionThreshold = Math.max(MIN_KEYS_BEFORE_EVICTION, 2 * this.#quotas.size);
   }
 
   #keyOf(record: DeliveryRecord): string | undefined {
-    const { plan, logger } = this.#parts;
+    const { plan, logger } = this.#deps;
     const by = plan.fairness?.by;
     if (by === undefined) return orderKeyOf(record.message);
     try {
       const key: unknown = by(messageOf(record));
       if (key === undefined || typeof key === 'string') return key;
-      containRejection(key);
+      catchIfPromise(key);
       throw new TypeError(`"fairness.by" must return a string or undefined, got ${describeValue(key)}`);
     } catch (error) {
       const fields = { ...record.lineFields(plan.name), error: toError(error) };
@@ -242,5 +242,5 @@ function isIdle({ admitted, running, waiting }: KeyQuota): boolean {
 
 function messageOf({ message, originTopic: topic }: DeliveryRecord): FairnessMessage {
   const { key, orderingKey, properties } = message;
-  return { topic, key: shownKey(key), orderingKey, properties };
+  return { topic, key: keyAsString(key), orderingKey, properties };
 }

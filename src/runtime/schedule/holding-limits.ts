@@ -16,18 +16,18 @@ const MAX_READ_AHEAD = 10_000;
 /** Bounds waiting and queued messages together. Leaves room for the prefetch below the same broker limit. */
 const MAX_UNACKNOWLEDGED = 40_000;
 /** Four workers with this many waiting messages approach the 10,000 acknowledged ranges that a broker persists. */
-const ACK_GAPS_WARNING = 2_000;
+const ACK_HOLE_WARNING_THRESHOLD = 2_000;
 /** Warn at this fraction of a limit. */
 const WARN_FRACTION = 0.8;
 
-const NEAR_LIMIT =
+const NEAR_LIMIT_WARNING =
   'waiting messages are close to "maxHeld" or "maxHeldBytes", where the subscription pauses; fix the failures, set "retryTopic", or raise these limits and the broker\'s maxUnackedMessagesPerConsumer';
-const NEAR_BATCH_LIMIT =
+const NEAR_BATCH_LIMIT_WARNING =
   'waiting messages keep many producer batches unacknowledged; the broker may stop delivering at 50,000 messages; set "retryTopic", enable batch index acknowledgement or raise the broker\'s maxUnackedMessagesPerConsumer';
-const NEAR_RANGE_LIMIT =
+const NEAR_RANGE_LIMIT_WARNING =
   'many messages are waiting unacknowledged; above 10,000 across all workers, a broker restart can repeat finished messages; set "retryTopic" or raise the broker\'s managedLedgerMaxUnackedRangesToPersist';
 
-export interface HoldingLimitsOptions {
+export interface BackpressureLimitsOptions {
   readonly plan: HandlerPlan;
   readonly registry: Pick<DeliveryRegistry, 'delayedNackCount'>;
   readonly delayed: DelayedDeliveries;
@@ -37,11 +37,11 @@ export interface HoldingLimitsOptions {
   readonly logger: Logger;
 }
 
-export class HoldingLimits {
-  readonly #options: HoldingLimitsOptions;
-  readonly #warned: Set<string> = new Set();
+export class BackpressureLimits {
+  readonly #options: BackpressureLimitsOptions;
+  readonly #activeWarnings: Set<string> = new Set();
 
-  constructor(options: HoldingLimitsOptions) {
+  constructor(options: BackpressureLimitsOptions) {
     this.#options = options;
   }
 
@@ -58,9 +58,9 @@ export class HoldingLimits {
   }
 
   /** A key whose ordering or quota queue is full, if any. */
-  get fullKey(): string | undefined {
+  get keyWithFullQueue(): string | undefined {
     const { keyQueues, ready } = this.#options;
-    return keyQueues?.fullKey ?? ready.fullKey;
+    return keyQueues?.keyWithFullQueue ?? ready.keyWithFullQueue;
   }
 
   /**
@@ -69,11 +69,11 @@ export class HoldingLimits {
    */
   mayReadAhead(inSettlementWindow: number): boolean {
     const { plan, keyQueues, ready } = this.#options;
-    const queued = (keyQueues?.waiting ?? 0) + ready.throttled;
+    const queued = (keyQueues?.waitingCount ?? 0) + ready.throttledCount;
     if (queued === 0) return true;
-    if (keyQueues?.hasHalfFullQueue === true || ready.throttled >= plan.maxLaneMessages / 2) return false;
+    if (keyQueues?.hasHalfFullQueue === true || ready.throttledCount >= plan.maxLaneMessages / 2) return false;
     return (
-      this.#bytes < plan.maxHeldBytes / 2 &&
+      this.#bufferedBytes < plan.maxHeldBytes / 2 &&
       queued < Math.min(inSettlementWindow * READ_AHEAD_PER_SETTLEMENT, MAX_READ_AHEAD)
     );
   }
@@ -81,10 +81,10 @@ export class HoldingLimits {
   /** Excludes delayed messages that the broker released early, usually by less than a second. */
   get #waitingRetryCount(): number {
     const { plan, registry, delayed } = this.#options;
-    return registry.delayedNackCount + delayed.size - (plan.delaysInClient ? 0 : delayed.earlyCount);
+    return registry.delayedNackCount + delayed.size - (plan.delaysInClient ? 0 : delayed.notYetDeliverableCount);
   }
 
-  get #bytes(): number {
+  get #bufferedBytes(): number {
     const { delayed, keyQueues, ready } = this.#options;
     return delayed.bytes + (keyQueues?.waitingBytes ?? 0) + ready.throttledBytes;
   }
@@ -93,23 +93,23 @@ export class HoldingLimits {
   mustPause(waiting: boolean): boolean {
     const { plan, registry, delayed, keyQueues, ready } = this.#options;
     const retries = this.#waitingRetryCount;
-    const all = registry.delayedNackCount + delayed.size + (keyQueues?.waiting ?? 0) + ready.throttled;
-    if (all === 0 && this.#warned.size === 0) return false;
+    const all = registry.delayedNackCount + delayed.size + (keyQueues?.waitingCount ?? 0) + ready.throttledCount;
+    if (all === 0 && this.#activeWarnings.size === 0) return false;
     const maxAll = Math.max(MAX_UNACKNOWLEDGED, plan.maxHeld, plan.maxLaneMessages);
-    const used = Math.max(retries / plan.maxHeld, all / maxAll, this.#bytes / plan.maxHeldBytes);
+    const used = Math.max(retries / plan.maxHeld, all / maxAll, this.#bufferedBytes / plan.maxHeldBytes);
     // Full queues without a failed or delayed message are ordinary backpressure.
-    this.#warn(NEAR_LIMIT, retries === 0 ? 0 : used / WARN_FRACTION, all);
-    this.#warn(NEAR_RANGE_LIMIT, retries / ACK_GAPS_WARNING, all);
-    this.#warn(NEAR_BATCH_LIMIT, delayed.pinnedBatchMessages / MAX_UNACKNOWLEDGED, all);
+    this.#warn(NEAR_LIMIT_WARNING, retries === 0 ? 0 : used / WARN_FRACTION, all);
+    this.#warn(NEAR_RANGE_LIMIT_WARNING, retries / ACK_HOLE_WARNING_THRESHOLD, all);
+    this.#warn(NEAR_BATCH_LIMIT_WARNING, delayed.pinnedBatchMessages / MAX_UNACKNOWLEDGED, all);
     return used >= (waiting ? RESUME_FRACTION : 1);
   }
 
   /** Warns when `level` reaches 1, and again only after it has dropped below half. */
   #warn(text: string, level: number, waiting: number): void {
-    if (level < 0.5) this.#warned.delete(text);
-    if (level < 1 || this.#warned.has(text)) return;
-    this.#warned.add(text);
+    if (level < 0.5) this.#activeWarnings.delete(text);
+    if (level < 1 || this.#activeWarnings.has(text)) return;
+    this.#activeWarnings.add(text);
     const { name: handler, maxHeld, maxHeldBytes } = this.#options.plan;
-    this.#options.logger.warn(text, { handler, waiting, waitingBytes: this.#bytes, maxHeld, maxHeldBytes });
+    this.#options.logger.warn(text, { handler, waiting, waitingBytes: this.#bufferedBytes, maxHeld, maxHeldBytes });
   }
 }

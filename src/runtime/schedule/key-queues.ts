@@ -11,12 +11,12 @@ export class KeyQueues {
   readonly #maxWaiting: number;
   /** The waiting records of each key queue, excluding its head. */
   readonly #queues = new Map<string, DeliveryRecord[]>();
-  readonly #full: Set<string> = new Set();
-  readonly #halfFull: Set<string> = new Set();
+  readonly #fullKeys: Set<string> = new Set();
+  readonly #halfFullKeys: Set<string> = new Set();
   readonly #maxDelayed: number;
   /** Queues whose head has had to wait. Pausing for them would stop all other keys for as long as the head fails. */
-  readonly #delayed: Set<string> = new Set();
-  #waiting = 0;
+  readonly #keysWithDelayedHead: Set<string> = new Set();
+  #waitingCount = 0;
   #waitingBytes = 0;
 
   /**
@@ -42,27 +42,27 @@ export class KeyQueues {
   }
 
   /** Whether a key queue is a partition; else it is a key. */
-  get byPartition(): boolean {
+  get isOrderedByPartition(): boolean {
     return this.#ordering === 'partition';
   }
 
   /** The key of a full key queue, if any. */
-  get fullKey(): string | undefined {
-    return this.#full.size === 0 ? undefined : [...this.#full][0];
+  get keyWithFullQueue(): string | undefined {
+    return this.#fullKeys.size === 0 ? undefined : [...this.#fullKeys][0];
   }
 
   get hasHalfFullQueue(): boolean {
-    return this.#halfFull.size > 0;
+    return this.#halfFullKeys.size > 0;
   }
 
-  waitingBehind(head: DeliveryRecord): number {
+  countBehind(head: DeliveryRecord): number {
     const key = this.keyOf(head);
     return key === undefined ? 0 : (this.#queues.get(key)?.length ?? 0);
   }
 
   /** Number of records behind a head. */
-  get waiting(): number {
-    return this.#waiting;
+  get waitingCount(): number {
+    return this.#waitingCount;
   }
 
   /** Payload bytes of everything that waits behind a head. */
@@ -71,7 +71,7 @@ export class KeyQueues {
   }
 
   /** True when the record may run now: it owns its key queue, or needs none. Otherwise it waits in the key queue. */
-  enter(record: DeliveryRecord): boolean {
+  enqueue(record: DeliveryRecord): boolean {
     const key = this.keyOf(record);
     if (key === undefined) return true;
     const waiting = this.#queues.get(key);
@@ -80,8 +80,8 @@ export class KeyQueues {
       return true;
     }
     waiting.push(record);
-    this.#count(record, 1);
-    this.#resized(key, waiting.length);
+    this.#updateCounters(record, 1);
+    this.#updateFullness(key, waiting.length);
     return false;
   }
 
@@ -89,8 +89,8 @@ export class KeyQueues {
   markHeadDelayed(head: DeliveryRecord): void {
     const key = this.keyOf(head);
     if (key === undefined) return;
-    this.#delayed.add(key);
-    this.#resized(key, this.waitingBehind(head));
+    this.#keysWithDelayedHead.add(key);
+    this.#updateFullness(key, this.countBehind(head));
   }
 
   /** Removes the settled head and returns the new head, if any. */
@@ -99,10 +99,10 @@ export class KeyQueues {
     const waiting = key === undefined ? undefined : this.#queues.get(key);
     if (key === undefined || waiting === undefined) return undefined;
     const next = waiting.shift();
-    if (this.#delayed.size > 0) this.#delayed.delete(key);
-    this.#resized(key, waiting.length);
+    if (this.#keysWithDelayedHead.size > 0) this.#keysWithDelayedHead.delete(key);
+    this.#updateFullness(key, waiting.length);
     if (next === undefined) this.#queues.delete(key);
-    else this.#count(next, -1);
+    else this.#updateCounters(next, -1);
     return next;
   }
 
@@ -112,8 +112,8 @@ export class KeyQueues {
     const [next] = waiting;
     if (next === undefined || !matches(next)) return undefined;
     waiting.shift();
-    this.#count(next, -1);
-    this.#resized(key, waiting.length);
+    this.#updateCounters(next, -1);
+    this.#updateFullness(key, waiting.length);
     return next;
   }
 
@@ -122,8 +122,8 @@ export class KeyQueues {
     const key = this.keyOf(record) ?? '';
     const waiting = this.#queues.get(key) ?? [];
     waiting.unshift(record);
-    this.#count(record, 1);
-    this.#resized(key, waiting.length);
+    this.#updateCounters(record, 1);
+    this.#updateFullness(key, waiting.length);
   }
 
   /** Removes the records behind `head` that have the same topic. */
@@ -142,22 +142,23 @@ export class KeyQueues {
     const taken = waiting.filter(matches);
     if (taken.length === 0) return taken;
     const remaining = waiting.filter((record) => !matches(record));
-    this.#resized(key, remaining.length);
+    this.#updateFullness(key, remaining.length);
     this.#queues.set(key, remaining);
-    for (const record of taken) this.#count(record, -1);
+    for (const record of taken) this.#updateCounters(record, -1);
     return taken;
   }
 
-  #resized(key: string, length: number): void {
-    const max = this.#delayed.size > 0 && this.#delayed.has(key) ? this.#maxDelayed : this.#maxWaiting;
-    if (length >= max) this.#full.add(key);
-    else if (length < max * RESUME_FRACTION) this.#full.delete(key);
-    if (length >= this.#maxWaiting / 2) this.#halfFull.add(key);
-    else this.#halfFull.delete(key);
+  #updateFullness(key: string, length: number): void {
+    const max =
+      this.#keysWithDelayedHead.size > 0 && this.#keysWithDelayedHead.has(key) ? this.#maxDelayed : this.#maxWaiting;
+    if (length >= max) this.#fullKeys.add(key);
+    else if (length < max * RESUME_FRACTION) this.#fullKeys.delete(key);
+    if (length >= this.#maxWaiting / 2) this.#halfFullKeys.add(key);
+    else this.#halfFullKeys.delete(key);
   }
 
-  #count(record: DeliveryRecord, change: 1 | -1): void {
-    this.#waiting += change;
+  #updateCounters(record: DeliveryRecord, change: 1 | -1): void {
+    this.#waitingCount += change;
     this.#waitingBytes += change * record.payloadBytes;
   }
 

@@ -9,19 +9,19 @@ import { GroupPosition } from '../state/group-position.js';
 import type { TopicConnections } from '../state/topic-connections.js';
 import type { KeyQueues } from './key-queues.js';
 
-interface Group {
+interface KeyGroup {
   readonly key: string;
   readonly head: DeliveryRecord;
-  readonly members: Member[];
-  readonly finished: FinishedMember[];
+  readonly members: KeyGroupMember[];
+  readonly finishedMembers: FinishedMember[];
   bytes: number;
   /** Whether a member has a result, so that no message may join. */
   hasResult: boolean;
 }
 
-interface Member {
-  readonly group: Group;
-  readonly previous: Member | undefined;
+interface KeyGroupMember {
+  readonly group: KeyGroup;
+  readonly previous: KeyGroupMember | undefined;
   readonly position: GroupPosition;
   /** Whether this message and all before it are being acknowledged. Acknowledgements reach the broker in order. */
   readonly isAcknowledging: Deferred<boolean>;
@@ -42,10 +42,10 @@ export class OrderedBatches {
   readonly #maxPerKey: number;
   readonly #keyQueues: KeyQueues;
   readonly #connections: TopicConnections;
-  readonly #groups = new Map<string, Group>();
-  readonly #members = new Map<DeliveryRecord, Member>();
+  readonly #groups = new Map<string, KeyGroup>();
+  readonly #members = new Map<DeliveryRecord, KeyGroupMember>();
   /** The groups whose key queue may have a message that can join. */
-  readonly #growing = new Set<Group>();
+  readonly #openGroups = new Set<KeyGroup>();
 
   constructor(limits: BatchLimits, keyQueues: KeyQueues, connections: TopicConnections) {
     this.#limits = limits;
@@ -54,15 +54,15 @@ export class OrderedBatches {
     this.#connections = connections;
   }
 
-  get mayHaveFollower(): boolean {
-    return this.#growing.size > 0;
+  get hasOpenGroup(): boolean {
+    return this.#openGroups.size > 0;
   }
 
   /** Whether waiting for a fuller batch is pointless, or would delay messages that cannot join it. */
   cannotWait(record: DeliveryRecord): boolean {
     const keyQueues = this.#keyQueues;
-    if (keyQueues.waitingBehind(record) > 0) return true;
-    if (!keyQueues.byPartition || keyQueues.size < this.#connections.partitions.length) return false;
+    if (keyQueues.countBehind(record) > 0) return true;
+    if (!keyQueues.isOrderedByPartition || keyQueues.size < this.#connections.connectedPartitions.length) return false;
     return this.#maxPerKey === 1 || [...this.#groups.values()].every((group) => !this.#canGrow(group));
   }
 
@@ -71,30 +71,30 @@ export class OrderedBatches {
   }
 
   /** Call when the head of a key queue gets a slot. */
-  headStarted(head: DeliveryRecord): void {
+  onHeadStarted(head: DeliveryRecord): void {
     const key = this.#maxPerKey > 1 ? this.#keyQueues.keyOf(head) : undefined;
     if (key === undefined) return;
-    const group: Group = { key, head, members: [], finished: [], bytes: 0, hasResult: false };
+    const group: KeyGroup = { key, head, members: [], finishedMembers: [], bytes: 0, hasResult: false };
     this.#groups.set(key, group);
-    this.#growing.add(group);
+    this.#openGroups.add(group);
     this.#join(group, head);
   }
 
   /** Call when a message has entered a key queue behind its head. */
-  queuedBehind(record: DeliveryRecord): void {
+  onQueuedBehindHead(record: DeliveryRecord): void {
     const group = this.#groups.get(this.#keyQueues.keyOf(record) ?? '');
-    if (group !== undefined) this.#growing.add(group);
+    if (group !== undefined) this.#openGroups.add(group);
     this.onBacklog();
   }
 
   /** Removes a message from its key queue that can join a group. It must start at once. */
-  takeFollower(nowMs: number): DeliveryRecord | undefined {
-    for (const group of this.#growing) {
+  takeNextGroupMember(nowMs: number): DeliveryRecord | undefined {
+    for (const group of this.#openGroups) {
       const fits = ({ pending, dueMs, payloadBytes }: DeliveryRecord): boolean =>
         pending === undefined && dueMs <= nowMs && group.bytes + payloadBytes <= this.#limits.maxBytes;
       const follower = this.#canGrow(group) ? this.#keyQueues.takeNext(group.key, fits) : undefined;
       if (follower !== undefined) return this.#join(group, follower);
-      this.#growing.delete(group);
+      this.#openGroups.delete(group);
     }
     return undefined;
   }
@@ -102,7 +102,7 @@ export class OrderedBatches {
   /** Withholds a member's result until it may be settled, and discards it if an earlier member has failed. */
   inOrder(record: DeliveryRecord, result: RunResult | Promise<RunResult>): RunResult | Promise<RunResult> {
     const member = this.#members.get(record);
-    return member === undefined ? result : awaitTurn(member, result);
+    return member === undefined ? result : awaitPredecessors(member, result);
   }
 
   /** @returns the members in key order once all have finished, none before that, or undefined without a group. */
@@ -115,21 +115,21 @@ export class OrderedBatches {
     member.isSettled.resolve(isSettled);
     this.#members.delete(record);
     group.hasResult = true;
-    group.finished.push({ record, disposition, index: member.position.index });
-    if (group.finished.length < group.members.length) return [];
+    group.finishedMembers.push({ record, disposition, index: member.position.index });
+    if (group.finishedMembers.length < group.members.length) return [];
     this.#groups.delete(group.key);
-    return group.finished.sort((a, b) => a.index - b.index);
+    return group.finishedMembers.sort((a, b) => a.index - b.index);
   }
 
-  #canGrow({ head, members, hasResult }: Group): boolean {
+  #canGrow({ head, members, hasResult }: KeyGroup): boolean {
     const limit = Math.min(this.#maxPerKey, head.maxBatchSize ?? Infinity);
-    return !hasResult && members.length < limit && members[0]?.position.call === undefined;
+    return !hasResult && members.length < limit && members[0]?.position.lastBatchCall === undefined;
   }
 
-  #join(group: Group, record: DeliveryRecord): DeliveryRecord {
+  #join(group: KeyGroup, record: DeliveryRecord): DeliveryRecord {
     const previous = group.members.at(-1);
     const position = new GroupPosition(previous?.position);
-    const member: Member = { group, previous, position, isAcknowledging: deferred(), isSettled: deferred() };
+    const member: KeyGroupMember = { group, previous, position, isAcknowledging: deferred(), isSettled: deferred() };
     group.members.push(member);
     group.bytes += record.payloadBytes;
     this.#members.set(record, member);
@@ -137,7 +137,7 @@ export class OrderedBatches {
   }
 }
 
-async function awaitTurn(member: Member, running: RunResult | Promise<RunResult>): Promise<RunResult> {
+async function awaitPredecessors(member: KeyGroupMember, running: RunResult | Promise<RunResult>): Promise<RunResult> {
   const { group, previous, position } = member;
   const result = await running;
   group.hasResult = true;
@@ -145,7 +145,7 @@ async function awaitTurn(member: Member, running: RunResult | Promise<RunResult>
   const onlyAcknowledges = result.kind === 'skip' || (result.kind === 'success' && result.messages.length === 0);
   if (previous !== undefined) {
     // A member that did not reach the handler must not wait, because its predecessor may be waiting for it to finish.
-    if (position.call === undefined) return 'postponed';
+    if (position.lastBatchCall === undefined) return 'postponed';
     if (!(await (onlyAcknowledges ? previous.isAcknowledging : previous.isSettled).promise)) return 'postponed';
     // The predecessor was dead-lettered, so the handler may have stopped there without trying this message.
     if (!previous.position.isHandled && result.kind.startsWith('retry')) return 'postponed';

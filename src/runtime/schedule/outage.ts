@@ -11,9 +11,9 @@ export interface OutageOptions {
   readonly pauses: Pauses;
   readonly dependencies: Dependencies;
   /** Dependencies from the handler's rules. It pauses when any handler reports one of them down. */
-  readonly names: readonly string[];
-  /** The dependencies among `names` whose errors the handler recognises. */
-  readonly detected: readonly string[];
+  readonly dependencyNames: readonly string[];
+  /** The dependencies among `dependencyNames` whose errors the handler recognises. */
+  readonly detectableDependencies: readonly string[];
   /** The concurrency limit without an outage. */
   readonly maxInFlight: number;
   /** Runs may start again. */
@@ -27,22 +27,22 @@ export class Outage implements DependencyWatcher {
   /** This subscription's probes, by dependency. */
   readonly #probes = new Map<string, DeliveryRecord>();
   /** A handler that cannot report an outage runs no trial, because a failure would use up an attempt. */
-  readonly #detected: Set<string>;
+  readonly #detectableDependencies: Set<string>;
   readonly #suspects: OutageSuspects = new OutageSuspects();
   /** Failed probes since the last trial began. */
-  #trialsDue = 0;
-  #trial: DeliveryRecord | undefined;
+  #failedProbesSinceTrial = 0;
+  #trialDelivery: DeliveryRecord | undefined;
   #onTrialSucceeded: ((probe: DeliveryRecord) => void) | undefined;
-  #limit: number;
+  #concurrencyLimit: number;
   #isDown = false;
   #isOutputStalled = false;
   #wantsOutputTrial = false;
 
   constructor(options: OutageOptions) {
     this.#options = options;
-    this.#detected = new Set(options.detected);
-    this.#limit = options.maxInFlight;
-    for (const name of options.names) {
+    this.#detectableDependencies = new Set(options.detectableDependencies);
+    this.#concurrencyLimit = options.maxInFlight;
+    for (const name of options.dependencyNames) {
       this.#dependencyNames.add(name);
       options.dependencies.watch(name, this);
     }
@@ -53,7 +53,7 @@ export class Outage implements DependencyWatcher {
   }
 
   /** Names of the dependencies that are down. */
-  get down(): readonly string[] {
+  get downDependencies(): readonly string[] {
     return this.#isOutputStalled ? [...this.#dependenciesDown(), 'output topic'] : this.#dependenciesDown();
   }
 
@@ -63,21 +63,21 @@ export class Outage implements DependencyWatcher {
 
   /** Restarts at 1 after an outage and doubles with each run that reports none, to protect the dependency. */
   get maxInFlight(): number {
-    return this.#limit;
+    return this.#concurrencyLimit;
   }
 
   get wantsTrial(): boolean {
-    return this.#trialsDue > 0 && this.#trial?.state !== 'running';
+    return this.#failedProbesSinceTrial > 0 && this.#trialDelivery?.state !== 'running';
   }
 
   /** Prefers a message that has not reported the outage, unless none arrived between two probes. */
   isTrialCandidate(record: DeliveryRecord): boolean {
-    return record.probes === 0 || this.#trialsDue > 1;
+    return record.probes === 0 || this.#failedProbesSinceTrial > 1;
   }
 
   beginTrial(record: DeliveryRecord): void {
-    this.#trial = record;
-    this.#setTrialsDue(0);
+    this.#trialDelivery = record;
+    this.#setFailedProbeCount(0);
   }
 
   /** `retryNow` is called for a waiting probe after a successful trial. Its next result shows whether it is at fault. */
@@ -86,14 +86,14 @@ export class Outage implements DependencyWatcher {
   }
 
   trialDue(dependency: string): void {
-    if (!this.#detected.has(dependency) || this.#trial?.state === 'running') return;
-    this.#setTrialsDue(this.#trialsDue + 1);
+    if (!this.#detectableDependencies.has(dependency) || this.#trialDelivery?.state === 'running') return;
+    this.#setFailedProbeCount(this.#failedProbesSinceTrial + 1);
     this.#options.wake();
   }
 
   trialSucceeded(dependency: string): void {
     const probe = this.#probes.get(dependency);
-    this.#suspects.otherMessageSucceeded(probe?.state === 'running' ? [probe] : []);
+    this.#suspects.onOtherMessageSucceeded(probe?.state === 'running' ? [probe] : []);
     if (probe === undefined) return;
     this.#onTrialSucceeded?.(probe);
     this.removeProbe(probe);
@@ -102,7 +102,7 @@ export class Outage implements DependencyWatcher {
   /** Whether the record may run during the outage, as a probe or a trial. */
   isProbe(record: DeliveryRecord): boolean {
     for (const probe of this.#probes.values()) if (probe === record) return true;
-    return record === this.#trial;
+    return record === this.#trialDelivery;
   }
 
   /** Reports an outage. The first record to report it is the probe for as long as it stays in memory. */
@@ -110,13 +110,13 @@ export class Outage implements DependencyWatcher {
     if (record.state !== 'delayed') return this.removeProbe(record);
     const { dependencies, pauses } = this.#options;
     this.#dependencyNames.add(dependency);
-    this.#detected.add(dependency);
-    this.#suspects.reported(record);
+    this.#detectableDependencies.add(dependency);
+    this.#suspects.onOutageReported(record);
     dependencies.watch(dependency, this);
     // A subscription that cannot run handlers cannot probe.
     if (!pauses.stopsRuns && dependencies.reportDown(dependency, this)) this.#probes.set(dependency, record);
     // Another subscription may probe it already.
-    this.dependenciesChanged();
+    this.onDependenciesChanged();
     if (record.probes > 1 && this.#probes.get(dependency) === record)
       for (const watcher of dependencies.watchersOf(dependency)) watcher.trialDue(dependency);
   }
@@ -132,9 +132,9 @@ export class Outage implements DependencyWatcher {
   /** Learns from an outcome whether a dependency has recovered. Turns an outage that the message caused into a retry. */
   classifyOutcome(record: DeliveryRecord, outcome: Outcome): Outcome {
     const down = outcome.kind === 'dependency-down' ? outcome.dependency : undefined;
-    if (down === undefined && this.#limit < this.#options.maxInFlight)
-      this.#limit = Math.min(this.#limit * 2, this.#options.maxInFlight);
-    if (record === this.#trial) this.#endTrial(outcome);
+    if (down === undefined && this.#concurrencyLimit < this.#options.maxInFlight)
+      this.#concurrencyLimit = Math.min(this.#concurrencyLimit * 2, this.#options.maxInFlight);
+    if (record === this.#trialDelivery) this.#endTrial(outcome);
     if (record.probes > 0 && outcome.kind === 'success') this.#suspects.clear();
     if (this.#probes.size > 0) this.#endProbes(record, down);
     if (outcome.kind !== 'dependency-down' || outcome.scope === 'key' || this.#isDown) return outcome;
@@ -155,40 +155,45 @@ export class Outage implements DependencyWatcher {
     this.#awaitTrial();
   }
 
-  dependenciesChanged(): void {
+  onDependenciesChanged(): void {
     const isDown = this.#dependenciesDown().length > 0;
     if (isDown === this.#isDown) return;
     this.#isDown = isDown;
     this.#updatePause();
     if (isDown) return this.#awaitTrial();
-    this.#trial = undefined;
-    this.#setTrialsDue(0);
-    this.#limit = 1;
+    this.#trialDelivery = undefined;
+    this.#setFailedProbeCount(0);
+    this.#concurrencyLimit = 1;
     this.#options.wake();
   }
 
   #updatePause(): void {
     // A broker outage pauses every handler, and its stall is already a warning.
     const level = this.#isDown ? 'warn' : 'info';
-    this.#options.pauses.set('outage', this.#isDown || this.#isOutputStalled, { dependenciesDown: this.down }, level);
+    this.#options.pauses.set(
+      'outage',
+      this.#isDown || this.#isOutputStalled,
+      { dependenciesDown: this.downDependencies },
+      level,
+    );
   }
 
   #endTrial({ kind }: Outcome): void {
-    this.#trial = undefined;
+    this.#trialDelivery = undefined;
     // These messages may not have reached the dependency.
-    if (kind === 'skip' || kind === 'poison') this.#setTrialsDue(1);
+    if (kind === 'skip' || kind === 'poison') this.#setFailedProbeCount(1);
     if (kind !== 'success') return;
     for (const dependency of this.#dependenciesDown())
       for (const watcher of this.#options.dependencies.watchersOf(dependency)) watcher.trialSucceeded(dependency);
   }
 
-  #setTrialsDue(count: number): void {
-    this.#trialsDue = count;
+  #setFailedProbeCount(count: number): void {
+    this.#failedProbesSinceTrial = count;
     this.#awaitTrial();
   }
 
   #awaitTrial(): void {
-    this.#options.pauses.awaitTrial(this.#isDown ? this.#trialsDue > 0 : this.#wantsOutputTrial);
+    this.#options.pauses.setAwaitingTrial(this.#isDown ? this.#failedProbesSinceTrial > 0 : this.#wantsOutputTrial);
   }
 
   #endProbes(record: DeliveryRecord, except: string | undefined): void {

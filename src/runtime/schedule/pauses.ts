@@ -5,19 +5,19 @@ import type { PauseReason } from '../../ports/runtime-view.js';
 interface PauseTarget {
   pause(): void;
   resume(): void;
-  changed(reason: PauseReason, on: boolean): void;
+  onReasonChanged(reason: PauseReason, on: boolean): void;
 }
 
 export class Pauses {
   readonly #reasons = new Set<PauseReason>();
-  readonly #handler: string;
+  readonly #handlerName: string;
   readonly #logger: Logger;
   readonly #target: PauseTarget;
   #awaitsTrial = false;
   #stopsReceiving = false;
 
-  constructor(handler: string, logger: Logger, target: PauseTarget) {
-    this.#handler = handler;
+  constructor(handlerName: string, logger: Logger, target: PauseTarget) {
+    this.#handlerName = handlerName;
     this.#logger = logger;
     this.#target = target;
   }
@@ -31,7 +31,7 @@ export class Pauses {
   }
 
   /** While set, an outage alone does not stop receiving, because a new message is needed to test the dependency. */
-  awaitTrial(on: boolean): void {
+  setAwaitingTrial(on: boolean): void {
     this.#awaitsTrial = on;
     this.#updateTarget();
   }
@@ -54,9 +54,9 @@ export class Pauses {
     if (this.#reasons.has(reason) === on) return false;
     if (on) this.#reasons.add(reason);
     else this.#reasons.delete(reason);
-    if (on) this.#logger[level]('subscription paused', { handler: this.#handler, reason, ...cause });
-    else this.#logger.info('pause ended', { handler: this.#handler, reason, stillPaused: this.reasons });
-    this.#target.changed(reason, on);
+    if (on) this.#logger[level]('subscription paused', { handler: this.#handlerName, reason, ...cause });
+    else this.#logger.info('pause ended', { handler: this.#handlerName, reason, stillPaused: this.reasons });
+    this.#target.onReasonChanged(reason, on);
     this.#updateTarget();
     return true;
   }

@@ -1,12 +1,12 @@
 // A FIFO queue of deliveries that wait for a slot. With `fairness`, each first waits for its key's quota.
 import type { DeliveryRecord } from '../state/delivery-record.js';
-import { Fairness, type FairnessParts } from './fairness.js';
+import { Fairness, type FairnessDependencies } from './fairness.js';
 
 export class ReadyDeliveries {
   #records: DeliveryRecord[] = [];
   readonly #fairness: Fairness | undefined;
 
-  constructor(parts: Omit<FairnessParts, 'onAdmitted'>) {
+  constructor(parts: Omit<FairnessDependencies, 'onAdmitted'>) {
     const onAdmitted = (record: DeliveryRecord): void => void this.#records.push(record);
     this.#fairness = parts.plan.fairness && new Fairness({ ...parts, onAdmitted });
   }
@@ -17,8 +17,8 @@ export class ReadyDeliveries {
   }
 
   /** Number of deliveries that wait for their key's quota. */
-  get throttled(): number {
-    return this.#fairness?.waiting ?? 0;
+  get throttledCount(): number {
+    return this.#fairness?.waitingCount ?? 0;
   }
 
   get throttledBytes(): number {
@@ -26,8 +26,8 @@ export class ReadyDeliveries {
   }
 
   /** A key whose quota queue is full, if any. */
-  get fullKey(): string | undefined {
-    return this.#fairness?.fullKey;
+  get keyWithFullQueue(): string | undefined {
+    return this.#fairness?.keyWithFullQueue;
   }
 
   /** The topics of the admitted deliveries. */
@@ -37,18 +37,18 @@ export class ReadyDeliveries {
 
   add(record: DeliveryRecord): void {
     if (this.#fairness === undefined) this.#records.push(record);
-    else this.#fairness.enter(record);
+    else this.#fairness.enqueue(record);
   }
 
   /** Removes the next record to run. Call `ended` when its run finishes. */
   take(): DeliveryRecord | undefined {
-    return this.#started(this.#records.shift());
+    return this.#markStarted(this.#records.shift());
   }
 
   /** Removes the first matching record to run, ignoring order and quota. */
   takeFirst(matches: (record: DeliveryRecord) => boolean): DeliveryRecord | undefined {
     const at = this.#records.findIndex(matches);
-    return this.#started(at < 0 ? this.#fairness?.takeWaiting(matches) : this.#records.splice(at, 1)[0]);
+    return this.#markStarted(at < 0 ? this.#fairness?.takeWaiting(matches) : this.#records.splice(at, 1)[0]);
   }
 
   /** Like `takeFirst`, but only among records that are within their quota. */
@@ -56,8 +56,8 @@ export class ReadyDeliveries {
     return this.#records.some(matches) ? this.takeFirst(matches) : undefined;
   }
 
-  ended(record: DeliveryRecord): void {
-    this.#fairness?.ended(record);
+  onRunEnded(record: DeliveryRecord): void {
+    this.#fairness?.onRunEnded(record);
   }
 
   /** Removes matching records that will not run. */
@@ -65,12 +65,12 @@ export class ReadyDeliveries {
     const throttled = this.#fairness?.removeWaiting(matches) ?? [];
     const removed = this.#records.filter(matches);
     this.#records = this.#records.filter((record) => !matches(record));
-    for (const record of removed) this.#fairness?.withdrawn(record);
+    for (const record of removed) this.#fairness?.onWithdrawn(record);
     return [...removed, ...throttled];
   }
 
-  #started(record: DeliveryRecord | undefined): DeliveryRecord | undefined {
-    if (record !== undefined) this.#fairness?.started(record);
+  #markStarted(record: DeliveryRecord | undefined): DeliveryRecord | undefined {
+    if (record !== undefined) this.#fairness?.onRunStarted(record);
     return record;
   }
 }

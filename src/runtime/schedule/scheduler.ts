@@ -15,7 +15,7 @@ import type { Slots } from '../state/slots.js';
 import type { TopicConnections } from '../state/topic-connections.js';
 import { BlockedKeys } from './blocked-keys.js';
 import type { DeliveryPause } from './delivery-pause.js';
-import { HoldingLimits } from './holding-limits.js';
+import { BackpressureLimits } from './holding-limits.js';
 import { DelayedDeliveries } from './delayed-deliveries.js';
 import { KeyQueues } from './key-queues.js';
 import type { Outage } from './outage.js';
@@ -52,17 +52,17 @@ type SchedulerHealth = Pick<
 >;
 
 export class Scheduler {
-  readonly limits: HoldingLimits;
+  readonly limits: BackpressureLimits;
   readonly blockedKeys: BlockedKeys;
   /** Undefined unless a batch handler has `ordering`. */
   readonly orderedBatches: OrderedBatches | undefined;
   readonly #options: SchedulerOptions;
   /** Undefined without `ordering`. */
   readonly #keyQueues: KeyQueues | undefined;
-  readonly #ready: ReadyDeliveries;
-  readonly #delayed: DelayedDeliveries;
+  readonly #readyDeliveries: ReadyDeliveries;
+  readonly #delayedDeliveries: DelayedDeliveries;
   readonly #dueSettlements: DeliveryRecord[] = [];
-  readonly #slice: TimeSlice;
+  readonly #timeSlice: TimeSlice;
   /** The payload bytes that a batch handler's slots hold. An oversized message counts as one full batch. */
   #batchBytes = 0;
   readonly #maxBatchBytes: number;
@@ -77,33 +77,33 @@ export class Scheduler {
       plan.ordering === 'none'
         ? undefined
         : new KeyQueues(plan.ordering, plan.maxLaneMessages, plan.maxDelayedLaneMessages);
-    this.#ready = new ReadyDeliveries({ plan, clock, logger, onRateLimitTimer: wake });
-    this.#delayed = new DelayedDeliveries(clock, (record) => this.#delayEnded(record));
-    this.#slice = new TimeSlice(clock, wake);
-    this.limits = new HoldingLimits({
-      delayed: this.#delayed,
+    this.#readyDeliveries = new ReadyDeliveries({ plan, clock, logger, onRateLimitTimer: wake });
+    this.#delayedDeliveries = new DelayedDeliveries(clock, (record) => this.#onDelayEnded(record));
+    this.#timeSlice = new TimeSlice(clock, wake);
+    this.limits = new BackpressureLimits({
+      delayed: this.#delayedDeliveries,
       keyQueues: this.#keyQueues,
-      ready: this.#ready,
+      ready: this.#readyDeliveries,
       ...options,
     });
-    this.blockedKeys = new BlockedKeys(this.#keyQueues, this.#delayed);
+    this.blockedKeys = new BlockedKeys(this.#keyQueues, this.#delayedDeliveries);
     this.orderedBatches =
       plan.batch && this.#keyQueues && new OrderedBatches(plan.batch, this.#keyQueues, options.connections);
-    options.outage.onTrialSucceeded((probe) => this.#delayed.expedite(probe));
+    options.outage.onTrialSucceeded((probe) => this.#delayedDeliveries.expedite(probe));
   }
 
   /** Whether a drain has nothing left to wait for. */
   get isIdle(): boolean {
-    return this.#options.slots.inProgress === 0 && !this.#delayed.hasSettlementRetry;
+    return this.#options.slots.inProgress === 0 && !this.#delayedDeliveries.hasSettlementRetry;
   }
 
   /** Whether a delivery waits only for a slot or its quota. */
   get hasReady(): boolean {
-    return this.#ready.size + this.#ready.throttled > 0;
+    return this.#readyDeliveries.size + this.#readyDeliveries.throttledCount > 0;
   }
 
   get readyTopics(): readonly string[] {
-    return this.#ready.topics;
+    return this.#readyDeliveries.topics;
   }
 
   /** How many messages can be in progress at once. For a batch handler, this depends on their size. */
@@ -115,32 +115,32 @@ export class Scheduler {
   }
 
   get freeSlots(): number {
-    return Math.max(0, this.slotCount - this.#options.slots.occupied);
+    return Math.max(0, this.slotCount - this.#options.slots.occupiedCount);
   }
 
   health(): SchedulerHealth {
     const { slots, plan } = this.#options;
-    const running = Math.min(slots.occupied, plan.maxInFlight);
+    const running = Math.min(slots.occupiedCount, plan.maxInFlight);
     return {
       running,
       pendingSettlements: slots.inProgress - running,
-      kept: this.#delayed.size,
+      kept: this.#delayedDeliveries.size,
       blocked: this.blockedKeys.size,
       waitingKeys: this.#keyQueues?.waitingKeyCount ?? 0,
-      fullKey: this.limits.fullKey,
-      throttled: this.#ready.throttled,
+      fullKey: this.limits.keyWithFullQueue,
+      throttled: this.#readyDeliveries.throttledCount,
     };
   }
 
   /** Whether another message should be received. Pauses or resumes the subscription according to its limits. */
   wantsMessage(): boolean {
     const { slots, pauses, outage, deliveryPause } = this.#options;
-    const busy = this.limits.mayReadAhead(slots.inSettlementWindow) ? slots.occupied : slots.inProgress;
-    if (busy >= outage.maxInFlight || this.#slice.isOver) return false;
+    const busy = this.limits.mayReadAhead(slots.settlingCount) ? slots.occupiedCount : slots.inProgress;
+    if (busy >= outage.maxInFlight || this.#timeSlice.isExhausted) return false;
     if (this.#batchBytes >= this.#maxBatchBytes) return false;
-    if (deliveryPause?.canReceive(slots.unfinished + this.#ready.size) === false) return false;
+    if (deliveryPause?.canReceive(slots.unacknowledgedCount + this.#readyDeliveries.size) === false) return false;
     const isLimitReached = this.limits.mustPause(pauses.has('held-full'));
-    const isKeyQueueFull = this.limits.fullKey !== undefined;
+    const isKeyQueueFull = this.limits.keyWithFullQueue !== undefined;
     if (!isLimitReached && !isKeyQueueFull && !pauses.isPaused) return true;
     this.#options.stalls.updateBackpressure(false, this.limits.hasDelayed);
     pauses.set('held-full', isLimitReached);
@@ -151,13 +151,13 @@ export class Scheduler {
   /** Queues a new delivery, or a delivery whose awaited redelivery has arrived. */
   add(record: DeliveryRecord): void {
     if (record.state === 'awaiting-redelivery') {
-      this.#delayed.remove(record);
+      this.#delayedDeliveries.remove(record);
       this.#requeue(record);
-    } else if (this.#keyQueues?.enter(record) ?? true) {
-      if (this.#options.stalled.wantsTrial) this.#options.stalled.trialStarted();
+    } else if (this.#keyQueues?.enqueue(record) ?? true) {
+      if (this.#options.stalled.wantsTrial) this.#options.stalled.onTrialStarted();
       this.#scheduleHead(record);
     } else {
-      this.orderedBatches?.queuedBehind(record);
+      this.orderedBatches?.onQueuedBehindHead(record);
     }
   }
 
@@ -166,11 +166,11 @@ export class Scheduler {
     const { plan, slots, outage, pauses, gate, stalled, clock } = this.#options;
     const { orderedBatches } = this;
     outage.setOutputStalled(stalled.mustPause, stalled.wantsTrial);
-    if (this.#ready.size === 0 && !outage.isActive && orderedBatches?.mayHaveFollower !== true) return undefined;
-    if (slots.occupied >= outage.maxInFlight || pauses.stopsRuns || gate.mode === 'quiescing') return undefined;
+    if (this.#readyDeliveries.size === 0 && !outage.isActive && orderedBatches?.hasOpenGroup !== true) return undefined;
+    if (slots.occupiedCount >= outage.maxInFlight || pauses.stopsRuns || gate.mode === 'quiescing') return undefined;
     const nowMs = clock.now();
-    if (!this.#slice.allows(nowMs)) return undefined;
-    const record = orderedBatches === undefined ? this.#takeReady() : this.#takeInGroup(orderedBatches, nowMs);
+    if (!this.#timeSlice.allowsStart(nowMs)) return undefined;
+    const record = orderedBatches === undefined ? this.#takeReady() : this.#takeNextGroupMember(orderedBatches, nowMs);
     if (record === undefined) return undefined;
     slots.take();
     if (plan.batch !== undefined) this.#batchBytes += Math.min(record.payloadBytes, plan.batch.maxBytes);
@@ -184,22 +184,22 @@ export class Scheduler {
   }
 
   /** Call before settling. @returns the result to settle, which differs if a reported outage is the message's fault. */
-  invoked(record: DeliveryRecord, result: RunResult): RunResult {
-    this.blockedKeys.invoked(record);
+  onHandlerFinished(record: DeliveryRecord, result: RunResult): RunResult {
+    this.blockedKeys.onRunEnded(record);
     return typeof result === 'string' ? result : this.#options.outage.classifyOutcome(record, result);
   }
 
   /** Frees the slot and the quota that `next` assigned. */
-  release(record: DeliveryRecord): void {
+  releaseSlot(record: DeliveryRecord): void {
     const { plan, slots } = this.#options;
     slots.release();
     if (plan.batch !== undefined) this.#batchBytes -= Math.min(record.payloadBytes, plan.batch.maxBytes);
-    this.#ready.ended(record);
+    this.#readyDeliveries.onRunEnded(record);
   }
 
   /** Forgets the matching deliveries that wait for a slot or a quota. Not for handlers with `ordering`. */
   removeReady(matches: (record: DeliveryRecord) => boolean): readonly DeliveryRecord[] {
-    const removed = this.#ready.remove(matches);
+    const removed = this.#readyDeliveries.remove(matches);
     for (const record of removed) this.#options.registry.leaveUnacked(record);
     return removed;
   }
@@ -208,7 +208,7 @@ export class Scheduler {
   complete(record: DeliveryRecord, disposition: Disposition): void {
     const { pauses, stalls } = this.#options;
     const group = this.orderedBatches?.finish(record, disposition);
-    if (group === undefined) this.#apply(record, disposition);
+    if (group === undefined) this.#applyDisposition(record, disposition);
     else if (group.length > 0) this.#completeGroup(group);
     if (pauses.isPaused)
       stalls.updateBackpressure(
@@ -232,10 +232,10 @@ export class Scheduler {
         registry.suspend(record);
       }
     }
-    if (head !== undefined) this.#apply(head.record, head.disposition);
+    if (head !== undefined) this.#applyDisposition(head.record, head.disposition);
   }
 
-  #apply(record: DeliveryRecord, disposition: Disposition): void {
+  #applyDisposition(record: DeliveryRecord, disposition: Disposition): void {
     const { plan, stalled, outage, clock } = this.#options;
     switch (disposition.kind) {
       case 'settled':
@@ -249,18 +249,18 @@ export class Scheduler {
       case 'blocked':
         // Let the broker hold later messages, so that the key queue does not fill up.
         if (plan.keyBlocks) this.#nackInOrder(record);
-        return this.#wait(record, 'delayed');
+        return this.#delayRecord(record, 'delayed');
       case 'delayed':
         record.delayUntil(clock.now() + disposition.delayMs);
-        this.#wait(record, 'delayed', disposition.stalledBy);
+        this.#delayRecord(record, 'delayed', disposition.stalledBy);
         if (disposition.outage !== undefined) outage.report(disposition.outage, record);
         return;
       case 'awaiting-redelivery':
         record.delayUntil(clock.now() + (plan.transactional?.timeoutMs ?? 0) + REDELIVERY_WAIT_MS);
-        return this.#wait(record, 'awaiting-redelivery');
+        return this.#delayRecord(record, 'awaiting-redelivery');
       case 'retrying-settlement':
         record.delayUntil(clock.now() + disposition.delayMs);
-        return this.#wait(record, 'retrying-settlement');
+        return this.#delayRecord(record, 'retrying-settlement');
     }
   }
 
@@ -273,12 +273,12 @@ export class Scheduler {
     orderedNegativeAcks?.connectionLost(topic);
     const isOfTopic = ({ message }: DeliveryRecord): boolean => message.id.topic === topic;
     this.#keyQueues?.removeWaiting(isOfTopic);
-    for (const record of this.#ready.remove(isOfTopic)) {
+    for (const record of this.#readyDeliveries.remove(isOfTopic)) {
       // The next message in the key queue may belong to another connection.
       this.#advanceKeyQueue(record);
       outage.removeProbe(record);
     }
-    for (const record of this.#delayed.take((delayed) => isOfTopic(delayed) && !delayed.survivesReconnect))
+    for (const record of this.#delayedDeliveries.take((delayed) => isOfTopic(delayed) && !delayed.survivesReconnect))
       this.#suspend(record);
     registry.connectionLost(topic);
     wake();
@@ -289,11 +289,11 @@ export class Scheduler {
     const { plan, registry, gate, clock } = this.#options;
     gate.drain();
     const delayed =
-      plan.retry === undefined ? [] : this.#delayed.take((record) => record.needsRetryLetter(clock.now()));
+      plan.retry === undefined ? [] : this.#delayedDeliveries.take((record) => record.needsRetryLetter(clock.now()));
     const released = [
-      ...this.#ready.remove(() => true),
+      ...this.#readyDeliveries.remove(() => true),
       ...(this.#keyQueues?.removeWaiting(() => true) ?? []),
-      ...this.#delayed.take(({ pending }) => pending === undefined),
+      ...this.#delayedDeliveries.take(({ pending }) => pending === undefined),
     ];
     for (const record of released) registry.leaveUnacked(record);
     return delayed;
@@ -302,25 +302,25 @@ export class Scheduler {
   /** Leaves all waiting deliveries for redelivery. */
   close(): void {
     this.#isClosed = true;
-    for (const record of this.#delayed.take(() => true)) this.#leaveUnacked(record);
+    for (const record of this.#delayedDeliveries.take(() => true)) this.#leaveUnacked(record);
   }
 
-  #takeInGroup(batches: OrderedBatches, nowMs: number): DeliveryRecord | undefined {
+  #takeNextGroupMember(batches: OrderedBatches, nowMs: number): DeliveryRecord | undefined {
     // Ordered messages start from their key queues, so limiting what is received is not enough.
     if (this.#batchBytes >= this.#maxBatchBytes) return undefined;
-    const follower = this.#options.outage.isActive ? undefined : batches.takeFollower(nowMs);
+    const follower = this.#options.outage.isActive ? undefined : batches.takeNextGroupMember(nowMs);
     if (follower !== undefined) return follower;
     const head = this.#takeReady();
-    if (head !== undefined) batches.headStarted(head);
+    if (head !== undefined) batches.onHeadStarted(head);
     return head;
   }
 
   #takeReady(): DeliveryRecord | undefined {
     const { outage } = this.#options;
-    if (!outage.isActive) return this.#ready.take();
-    const probe = this.#ready.takeFirst((record) => outage.isProbe(record));
+    if (!outage.isActive) return this.#readyDeliveries.take();
+    const probe = this.#readyDeliveries.takeFirst((record) => outage.isProbe(record));
     if (probe !== undefined || !outage.wantsTrial) return probe;
-    const trial = this.#ready.takeAdmitted((record) => outage.isTrialCandidate(record));
+    const trial = this.#readyDeliveries.takeAdmitted((record) => outage.isTrialCandidate(record));
     if (trial !== undefined) outage.beginTrial(trial);
     return trial;
   }
@@ -329,9 +329,9 @@ export class Scheduler {
   #scheduleHead(record: DeliveryRecord): void {
     // After a reconnect the broker does not know that the key is blocked.
     if (record.blockedBy !== undefined) this.#nackInOrder(record);
-    if (record.pending !== undefined) this.#wait(record, 'retrying-settlement');
-    else if (record.dueMs > 0 && record.dueMs > this.#options.clock.now()) this.#wait(record, 'delayed');
-    else if (!this.blockedKeys.delayIfBlocked(record)) this.#ready.add(record);
+    if (record.pending !== undefined) this.#delayRecord(record, 'retrying-settlement');
+    else if (record.dueMs > 0 && record.dueMs > this.#options.clock.now()) this.#delayRecord(record, 'delayed');
+    else if (!this.blockedKeys.delayIfBlocked(record)) this.#readyDeliveries.add(record);
   }
 
   #advanceKeyQueue(record: DeliveryRecord): void {
@@ -342,7 +342,7 @@ export class Scheduler {
 
   #nackLater(record: DeliveryRecord): void {
     // The connection may have changed since the settlement was decided. Only the key queue can then preserve the order.
-    if (this.#keyQueues !== undefined && !this.#nackInOrder(record)) return this.#wait(record, 'delayed');
+    if (this.#keyQueues !== undefined && !this.#nackInOrder(record)) return this.#delayRecord(record, 'delayed');
     this.#options.registry.scheduleNack(record, record.dueMs);
     this.#advanceKeyQueue(record);
   }
@@ -362,19 +362,23 @@ export class Scheduler {
   }
 
   /** Keeps the record until `dueMs`. During shutdown, only settlement retries are kept. */
-  #wait(record: DeliveryRecord, state: WaitState, stalledBy: StallCause | undefined = record.pending?.stalledBy): void {
+  #delayRecord(
+    record: DeliveryRecord,
+    state: WaitState,
+    stalledBy: StallCause | undefined = record.pending?.stalledBy,
+  ): void {
     const { connections, stalled, registry, gate } = this.#options;
     record.enterWait(state);
     if (this.#isClosed || (gate.isDraining && state !== 'retrying-settlement')) return this.#leaveUnacked(record);
     if (!record.survivesReconnect && !connections.isConnected(record.message)) return this.#suspend(record);
-    this.#delayed.add(record);
+    this.#delayedDeliveries.add(record);
     this.#keyQueues?.markHeadDelayed(record);
     if (stalledBy === undefined) stalled.delete(record);
     else stalled.set(record, stalledBy);
-    registry.recordIdle(record);
+    registry.onRecordIdle(record);
   }
 
-  #delayEnded(record: DeliveryRecord): void {
+  #onDelayEnded(record: DeliveryRecord): void {
     const { registry, clock, wake } = this.#options;
     if (record.state === 'awaiting-redelivery') registry.scheduleNack(record, clock.now());
     if (record.state === 'retrying-settlement') this.#dueSettlements.push(record);
@@ -386,7 +390,7 @@ export class Scheduler {
   #requeue(record: DeliveryRecord): void {
     if (this.blockedKeys.delayIfBlocked(record)) return;
     record.requeue();
-    this.#ready.add(record);
+    this.#readyDeliveries.add(record);
   }
 
   #leaveUnacked(record: DeliveryRecord): void {

@@ -22,7 +22,7 @@ export interface StalledDeliveriesOptions {
 interface RejectedTopic {
   readonly name: string;
   readonly sinceMs: number;
-  readonly waiting: Set<DeliveryRecord>;
+  readonly waitingRecords: Set<DeliveryRecord>;
 }
 
 export class StalledDeliveries {
@@ -30,8 +30,8 @@ export class StalledDeliveries {
   readonly #stalls: TopicStalls<DeliveryRecord>;
   /** The deliveries that count towards the pause. */
   readonly #countedTowardsPause: Set<DeliveryRecord> = new Set();
-  readonly #rejected: Map<string, RejectedTopic> = new Map();
-  readonly #rejectedByRecord: Map<DeliveryRecord, RejectedTopic> = new Map();
+  readonly #rejectedTopics: Map<string, RejectedTopic> = new Map();
+  readonly #rejectedTopicByRecord: Map<DeliveryRecord, RejectedTopic> = new Map();
   /** The rejected topics that every message may need. */
   readonly #requiredTopics: Set<RejectedTopic> = new Set();
   #lastPublished: PendingSettlement['publishes'];
@@ -54,7 +54,7 @@ export class StalledDeliveries {
     return this.#isTrialDue;
   }
 
-  trialStarted(): void {
+  onTrialStarted(): void {
     this.#isTrialDue = false;
     this.#scheduleTrial();
   }
@@ -62,7 +62,7 @@ export class StalledDeliveries {
   set(record: DeliveryRecord, cause: StallCause): void {
     this.#stalls.set(record, cause);
     const rejected = hasOutput(record) ? this.#rejectedTopicOf(cause) : undefined;
-    this.#assign(record, rejected);
+    this.#setRejectedTopic(record, rejected);
     if (rejected === undefined ? hasOutput(record) : this.#requiredTopics.has(rejected))
       this.#countedTowardsPause.add(record);
     else this.#countedTowardsPause.delete(record);
@@ -73,7 +73,7 @@ export class StalledDeliveries {
     if (this.#stalls.isEmpty) return;
     this.#stalls.delete(record);
     this.#countedTowardsPause.delete(record);
-    this.#assign(record, undefined);
+    this.#setRejectedTopic(record, undefined);
     this.#scheduleTrial();
   }
 
@@ -83,9 +83,9 @@ export class StalledDeliveries {
     this.#lastPublished = publishes ?? this.#lastPublished;
     if (this.#requiredTopics.size === 0) return;
     for (const rejected of this.#requiredTopics) {
-      if (startedMs <= rejected.sinceMs && !this.#publishedWithout(rejected.name)) continue;
+      if (startedMs <= rejected.sinceMs && !this.#lastPublishSkippedTopic(rejected.name)) continue;
       this.#requiredTopics.delete(rejected);
-      for (const record of rejected.waiting) this.#countedTowardsPause.delete(record);
+      for (const record of rejected.waitingRecords) this.#countedTowardsPause.delete(record);
     }
     this.#scheduleTrial();
   }
@@ -94,28 +94,28 @@ export class StalledDeliveries {
     const { plan, clock } = this.#options;
     // With one slot, outgoing messages must be stored in input order.
     if (name === undefined || plan.concurrency === 1 || !isPermanentError(error)) return undefined;
-    const known = this.#rejected.get(name);
+    const known = this.#rejectedTopics.get(name);
     if (known !== undefined) return known;
-    const rejected: RejectedTopic = { name, sinceMs: clock.now(), waiting: new Set() };
-    this.#rejected.set(name, rejected);
-    if (!this.#publishedWithout(name)) this.#requiredTopics.add(rejected);
+    const rejected: RejectedTopic = { name, sinceMs: clock.now(), waitingRecords: new Set() };
+    this.#rejectedTopics.set(name, rejected);
+    if (!this.#lastPublishSkippedTopic(name)) this.#requiredTopics.add(rejected);
     return rejected;
   }
 
-  #publishedWithout(name: string): boolean {
+  #lastPublishSkippedTopic(name: string): boolean {
     return this.#lastPublished?.every(({ topic }) => topic !== name) === true;
   }
 
   /** Forget a rejected topic once no delivery waits for it. */
-  #assign(record: DeliveryRecord, rejected: RejectedTopic | undefined): void {
-    const earlier = this.#rejectedByRecord.get(record);
+  #setRejectedTopic(record: DeliveryRecord, rejected: RejectedTopic | undefined): void {
+    const earlier = this.#rejectedTopicByRecord.get(record);
     if (earlier === rejected) return;
-    if (rejected === undefined) this.#rejectedByRecord.delete(record);
-    else this.#rejectedByRecord.set(record, rejected);
-    rejected?.waiting.add(record);
-    earlier?.waiting.delete(record);
-    if (earlier?.waiting.size !== 0) return;
-    this.#rejected.delete(earlier.name);
+    if (rejected === undefined) this.#rejectedTopicByRecord.delete(record);
+    else this.#rejectedTopicByRecord.set(record, rejected);
+    rejected?.waitingRecords.add(record);
+    earlier?.waitingRecords.delete(record);
+    if (earlier?.waitingRecords.size !== 0) return;
+    this.#rejectedTopics.delete(earlier.name);
     this.#requiredTopics.delete(earlier);
   }
 

@@ -43,7 +43,7 @@ export class StartGate {
     this.#mode = 'draining';
   }
 
-  runLeftovers(): void {
+  allowUnreturnableRuns(): void {
     this.#mode = 'running-leftovers';
   }
 

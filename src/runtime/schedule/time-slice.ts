@@ -16,22 +16,22 @@ export class TimeSlice {
     this.#startedMs = clock.now();
   }
 
-  get isOver(): boolean {
+  get isExhausted(): boolean {
     return this.#state === 'over';
   }
 
   /** Whether another handler may start. If not, `wake` is called in the next turn. */
-  allows(nowMs: number): boolean {
+  allowsStart(nowMs: number): boolean {
     if (this.#state === 'idle' && nowMs !== this.#startedMs) this.#start(nowMs);
     else if (nowMs - this.#startedMs >= SLICE_MS) this.#state = 'over';
-    return !this.isOver;
+    return !this.isExhausted;
   }
 
   #start(nowMs: number): void {
     this.#state = 'running';
     this.#startedMs = nowMs;
     this.#clock.nextTurn(() => {
-      const wasOver = this.isOver;
+      const wasOver = this.isExhausted;
       this.#state = 'idle';
       if (wasOver) this.#wake();
     });

@@ -1,10 +1,10 @@
 // Tells a workflow that the request of its remote step was dead-lettered or skipped, so that the step fails.
 import { withoutPartition } from '../../core/message/topic-name.js';
 import { subscribesTo } from '../../core/message/topic-pattern.js';
-import { cutText, type Failure } from '../../core/outcome/failure-report.js';
+import { truncateText, type Failure } from '../../core/outcome/failure-report.js';
 import { redactedReason } from '../../core/outcome/redacted-error.js';
 import { readStepRequest } from '../../core/records/step-request.js';
-import type { Audience } from '../base/payload-encoder.js';
+import type { EncodingContext } from '../base/payload-encoder.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
 import type { DeliveryRecord } from '../state/delivery-record.js';
 import type { PendingPublish } from '../state/pending-settlement.js';
@@ -17,7 +17,10 @@ export function abandonedStepReply(
   { message: { properties }, originTopic }: DeliveryRecord,
   failure: Failure,
   plan: HandlerPlan,
-  { publishers, nowMs }: { readonly publishers: { readonly audience: Audience | undefined }; readonly nowMs: number },
+  {
+    publishers,
+    nowMs,
+  }: { readonly publishers: { readonly audience: EncodingContext | undefined }; readonly nowMs: number },
 ): PendingPublish | undefined {
   const request = readStepRequest(properties);
   if (request === undefined) return undefined;
@@ -30,7 +33,7 @@ export function abandonedStepReply(
   const isOnlyLocalHandler =
     publishers.audience?.extensionConsumes?.(request.replyTopic) === true &&
     !(plan.peers ?? []).some((peer) => peer.name !== plan.name && subscribesTo(peer.spec, source) && mayReply(peer));
-  const text = `handler "${plan.name}" abandoned the request: ${cutText(redactedReason(failure, plan.redact))}`;
+  const text = `handler "${plan.name}" abandoned the request: ${truncateText(redactedReason(failure, plan.redact))}`;
   const isDelayed = mayBeObserver && !isOnlyLocalHandler;
   const codec = publishers.audience?.workflowCodec;
   const message = request.failureReply(text, { mayBeObserver, isDelayed, nowMs, codec });

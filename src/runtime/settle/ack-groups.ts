@@ -5,7 +5,7 @@ import type { MessageId } from '../../core/message/message-id.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Subscription } from '../../ports/transport.js';
 import { afterMicrotasks } from '../../system/after-microtasks.js';
-import type { PortCalls } from '../base/port-calls.js';
+import type { TimedCalls } from '../base/port-calls.js';
 
 export interface AckReceipt {
   /** Set if the call failed, which concerns every member of the group. */
@@ -14,7 +14,7 @@ export interface AckReceipt {
   readonly atMs: number;
 }
 
-interface Group {
+interface AckGroup {
   readonly ids: MessageId[];
   readonly receipt: Promise<AckReceipt>;
   readonly resolve: (receipt: AckReceipt) => void;
@@ -22,12 +22,12 @@ interface Group {
 
 export class AckGroups {
   readonly #subscription: Subscription;
-  readonly #calls: PortCalls;
+  readonly #calls: TimedCalls;
   readonly #clock: Clock;
-  #byTopic: Map<string, Group> = new Map();
+  #byTopic: Map<string, AckGroup> = new Map();
   #isDraining = false;
 
-  constructor(subscription: Subscription, calls: PortCalls, clock: Clock) {
+  constructor(subscription: Subscription, calls: TimedCalls, clock: Clock) {
     this.#subscription = subscription;
     this.#calls = calls;
     this.#clock = clock;
@@ -35,7 +35,7 @@ export class AckGroups {
 
   /** Resolves when the broker has answered or the call has failed. Never rejects. */
   add(id: MessageId): Promise<AckReceipt> {
-    const group = this.#byTopic.get(id.topic) ?? this.#open(id.topic);
+    const group = this.#byTopic.get(id.topic) ?? this.#createGroup(id.topic);
     group.ids.push(id);
     if (this.#isDraining) this.#flush();
     return group.receipt;
@@ -53,7 +53,7 @@ export class AckGroups {
     for (const group of groups.values()) void this.#send(group);
   }
 
-  async #send({ ids, resolve }: Group): Promise<void> {
+  async #send({ ids, resolve }: AckGroup): Promise<void> {
     let error: Error | undefined;
     try {
       await this.#calls.run('acknowledging', () => this.#subscription.acknowledge(ids));
@@ -63,11 +63,11 @@ export class AckGroups {
     resolve({ error, atMs: this.#clock.now() });
   }
 
-  #open(topic: string): Group {
+  #createGroup(topic: string): AckGroup {
     if (this.#byTopic.size === 0) afterMicrotasks(() => this.#flush());
-    let resolve!: Group['resolve'];
+    let resolve!: AckGroup['resolve'];
     const receipt = new Promise<AckReceipt>((resolveReceipt) => (resolve = resolveReceipt));
-    const group: Group = { ids: [], receipt, resolve };
+    const group: AckGroup = { ids: [], receipt, resolve };
     this.#byTopic.set(topic, group);
     return group;
   }

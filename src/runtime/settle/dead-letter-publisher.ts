@@ -1,7 +1,7 @@
 // Publishes dead letters. The Settler acknowledges the original only after the receipt. A failure is logged and the
 // original stays unacknowledged, unless `onDeadLetterRefused` decides otherwise.
 import { deadLetterMessage } from '../../core/outcome/dead-letter.js';
-import { isClosed, toError } from '../../core/base/errors.js';
+import { isClosedError, toError } from '../../core/base/errors.js';
 import type { EncodedMessage } from '../../core/message/message.js';
 import type { DeadLetterSettlement, PermanentFailure } from '../../core/outcome/settlement.js';
 import type { Clock } from '../../ports/clock.js';
@@ -10,7 +10,7 @@ import type { Environment } from '../../system/environment.js';
 import type { DeliveryRecord } from '../state/delivery-record.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
 import type { PendingPublish, PendingSettlement } from '../state/pending-settlement.js';
-import type { PortCalls } from '../base/port-calls.js';
+import type { TimedCalls } from '../base/port-calls.js';
 import { isPermanent, type PublishFailure } from '../base/publish-failure.js';
 import type { Publishers } from '../publish/publishers.js';
 import type { TelemetryHost } from '../hooks/telemetry-host.js';
@@ -20,7 +20,7 @@ import { LetterSender } from './letter-sender.js';
 export interface DeadLetterPublisherOptions {
   readonly plan: HandlerPlan;
   readonly publishers: Publishers;
-  readonly calls: PortCalls;
+  readonly calls: TimedCalls;
   readonly fullName: (name: string) => string;
   readonly telemetry: TelemetryHost;
   readonly clock: Clock;
@@ -40,7 +40,7 @@ export class DeadLetterPublisher {
   }
 
   /** The reason, if the last dead letter could not be published. */
-  get degraded(): string | undefined {
+  get degradedReason(): string | undefined {
     return this.#failureReason;
   }
 
@@ -69,14 +69,14 @@ export class DeadLetterPublisher {
     pending: PendingSettlement,
   ): Promise<PublishFailure | undefined> {
     const topic = this.#options.plan.deadLetterTopic(record.originTopic);
-    pending.publishes ??= [this.#publishTo(topic, this.#message(record, settlement))];
+    pending.publishes ??= [this.#toPendingPublish(topic, this.#buildDeadLetter(record, settlement))];
     const [letter] = pending.publishes;
     if (letter === undefined || letter.receipt !== undefined) return undefined;
     const failure = await this.#sender.send(letter, record, pending.observer);
     this.#failureReason =
       failure === undefined ? undefined : `dead letters cannot be published to ${topic}: ${failure.error.message}`;
     if (failure === undefined) return undefined;
-    if (!isClosed(failure.error)) this.#logFailure(record, settlement, pending, topic, failure);
+    if (!isClosedError(failure.error)) this.#logFailure(record, settlement, pending, topic, failure);
     if (failure.kind === 'transient') return failure;
     const unresolved = await this.#applyRejectionPolicy(record, settlement, pending, failure);
     // `onDeadLetterRefused` resolved the failure.
@@ -96,7 +96,7 @@ export class DeadLetterPublisher {
     const { topic, message } = letter;
     const { plan, logger, calls, fullName } = this.#options;
     const { originId } = record;
-    const fields = this.#lineFields(record, pending, topic);
+    const fields = this.#logFields(record, pending, topic);
     const rule = plan.onDeadLetterRefused;
     const decide = typeof rule === 'function' ? rule : () => rule;
     try {
@@ -113,7 +113,7 @@ export class DeadLetterPublisher {
         logger.error('dead letter rejected; dropping the message as "onDeadLetterRefused" requested', fields);
         return undefined;
       }
-      const fallback = this.#publishTo(fullName(decision.fallbackTopic), message);
+      const fallback = this.#toPendingPublish(fullName(decision.fallbackTopic), message);
       const fallbackFailure = await this.#sender.send(fallback, record, pending.observer);
       if (fallbackFailure !== undefined) throw fallbackFailure.error;
       // Prevents a second publish if the acknowledgement has to be retried.
@@ -132,7 +132,7 @@ export class DeadLetterPublisher {
     }
   }
 
-  #publishTo(topic: string, message: EncodedMessage): PendingPublish {
+  #toPendingPublish(topic: string, message: EncodedMessage): PendingPublish {
     const initialSubscription = this.#options.plan.deadLetterSubscription;
     return { kind: 'dead-letter', topic, message, initialSubscription, receipt: undefined };
   }
@@ -145,7 +145,7 @@ export class DeadLetterPublisher {
     failure: PublishFailure,
   ): void {
     const tries = pending.failures + 1;
-    const fields = { ...this.#lineFields(record, pending, topic), cause, tries, forGood: isPermanent(failure) };
+    const fields = { ...this.#logFields(record, pending, topic), cause, tries, forGood: isPermanent(failure) };
     const level = failure.kind === 'transient' ? 'warn' : 'error';
     this.#options.logger[level]('dead letter not published; keeping the message and retrying', {
       ...fields,
@@ -153,12 +153,12 @@ export class DeadLetterPublisher {
     });
   }
 
-  #lineFields(record: DeliveryRecord, { observer }: PendingSettlement, deadLetterTopic: string): LogFields {
+  #logFields(record: DeliveryRecord, { observer }: PendingSettlement, deadLetterTopic: string): LogFields {
     const { plan, telemetry } = this.#options;
     return { ...record.lineFields(plan.name), ...telemetry.logFields(observer), deadLetterTopic };
   }
 
-  #message(record: DeliveryRecord, { cause, failure }: DeadLetterSettlement): EncodedMessage {
+  #buildDeadLetter(record: DeliveryRecord, { cause, failure }: DeadLetterSettlement): EncodedMessage {
     const { plan, clock, environment, maxMessageBytes } = this.#options;
     const now = clock.now();
     return deadLetterMessage(record.message, {

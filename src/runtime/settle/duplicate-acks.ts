@@ -1,12 +1,12 @@
 // Acknowledges duplicates of acknowledged messages, retrying until it succeeds. The broker does not resend them on the
 // same connection, and an unacknowledged message keeps its key from other consumers (K-10).
 import { exponentialBackoff } from '../../core/outcome/backoff.js';
-import { isClosed, toError } from '../../core/base/errors.js';
+import { isClosedError, toError } from '../../core/base/errors.js';
 import { formatMessageId, type MessageId } from '../../core/message/message-id.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import type { Subscription } from '../../ports/transport.js';
 import type { DeliveryRegistry } from '../state/delivery-registry.js';
-import type { PortCalls } from '../base/port-calls.js';
+import type { TimedCalls } from '../base/port-calls.js';
 import type { SettlementReporter } from './settlement-reporter.js';
 
 /** The same backoff as for other settlement retries. */
@@ -15,7 +15,7 @@ const RETRY_BACKOFF = exponentialBackoff({ minMs: 1_000, maxMs: 60_000 });
 export interface DuplicateAcksOptions {
   readonly subscription: Subscription;
   readonly registry: Pick<DeliveryRegistry, 'isUnsettled'>;
-  readonly calls: PortCalls;
+  readonly calls: TimedCalls;
   readonly reporter: SettlementReporter;
   readonly clock: Clock;
   readonly random: () => number;
@@ -47,8 +47,8 @@ export class DuplicateAcks {
     try {
       await calls.run('acknowledging a duplicate', () => subscription.acknowledge([id]));
     } catch (error) {
-      reporter.callFailed('acknowledging a duplicate', id, toError(error), undefined);
-      if (!this.#closed && !isClosed(error)) this.#scheduleRetry(id, failures);
+      reporter.reportCallFailure('acknowledging a duplicate', id, toError(error), undefined);
+      if (!this.#closed && !isClosedError(error)) this.#scheduleRetry(id, failures);
     }
   }
 

@@ -1,6 +1,6 @@
 // Prepares and publishes a handler's outgoing messages. Adds an id that is stable across retries and the correlation
 // id, and enforces `publishes`.
-import { PulseworkError, containRejection, isPermanentError, toError } from '../../core/base/errors.js';
+import { PulseworkError, catchIfPromise, isPermanentError, toError } from '../../core/base/errors.js';
 import type { EncodedMessage } from '../../core/message/message.js';
 import type { OutgoingMessage } from '../../core/message/topic.js';
 import { PreparedMessage } from '../../core/records/recorded-outcome.js';
@@ -12,17 +12,17 @@ import type { DeliveryRecord } from '../state/delivery-record.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
 import { encodeMessageNow, type Provenance } from '../base/message-encoder.js';
 import type { PendingPublish, PendingSettlement } from '../state/pending-settlement.js';
-import type { PortCalls } from '../base/port-calls.js';
+import type { TimedCalls } from '../base/port-calls.js';
 import type { PublishFailure } from '../base/publish-failure.js';
 import type { Publishers } from '../publish/publishers.js';
 import { replyingHandlers } from './abandoned-step.js';
 
-export class FollowUps {
+export class OutgoingMessagePublisher {
   readonly #plan: HandlerPlan;
   readonly #publishers: Publishers;
   readonly #fullName: (name: string) => string;
   readonly #clock: Clock;
-  readonly #calls: PortCalls;
+  readonly #calls: TimedCalls;
 
   constructor(
     plan: HandlerPlan,
@@ -30,7 +30,7 @@ export class FollowUps {
       readonly publishers: Publishers;
       readonly fullName: (name: string) => string;
       readonly clock: Clock;
-      readonly calls: PortCalls;
+      readonly calls: TimedCalls;
     },
   ) {
     this.#plan = plan;
@@ -75,7 +75,7 @@ export class FollowUps {
     try {
       for (const message of messages) encoded.push(this.#encodeOne(record, message, encoded.length, pending.observer));
     } catch (error) {
-      for (const earlier of encoded) containRejection(earlier);
+      for (const earlier of encoded) catchIfPromise(earlier);
       return encodingFailure(error);
     }
     if (encoded.some((publish) => publish instanceof Promise)) return this.#awaitSchemas(encoded, pending);
@@ -126,7 +126,7 @@ export class FollowUps {
   ): Promise<PublishFailure | undefined> {
     const all = Promise.all(encoded.map(async (publish) => publish));
     // A closed runtime does not wait for the result.
-    containRejection(all);
+    catchIfPromise(all);
     try {
       pending.publishes = await this.#calls.run('encoding outgoing messages', () => all, 'a codec or a schema');
       return undefined;

@@ -3,7 +3,7 @@
 import type { ProducerOptions } from '../../core/message/producer-options.js';
 import type { PendingPublish } from '../state/pending-settlement.js';
 
-const ONLY_BATCHING: ProducerOptions = { batching: true };
+const BATCHING_ONLY_OPTIONS: ProducerOptions = { batching: true };
 /** The producer cache recognises options fastest by identity. */
 const batchedOptions = new WeakMap<ProducerOptions, ProducerOptions>();
 
@@ -13,7 +13,7 @@ export function withGroupBatching(publish: PendingPublish): PendingPublish {
 }
 
 function withBatching(options: ProducerOptions | undefined): ProducerOptions {
-  if (options === undefined) return ONLY_BATCHING;
+  if (options === undefined) return BATCHING_ONLY_OPTIONS;
   const { batching, chunking = false, producerName, accessMode = 'shared' } = options;
   // A named or exclusive producer cannot exist twice, and other code may use it without batching.
   if (batching !== undefined || chunking || producerName !== undefined || accessMode !== 'shared') return options;

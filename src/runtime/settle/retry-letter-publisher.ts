@@ -10,12 +10,12 @@ import type { PendingSettlement } from '../state/pending-settlement.js';
 import { LetterSender } from './letter-sender.js';
 
 export class RetryLetterPublisher {
-  readonly #retry: RetryPlan;
+  readonly #retryPlan: RetryPlan;
   readonly #sender: LetterSender;
   readonly #clock: Clock;
 
-  constructor(retry: RetryPlan, publishers: Publishers, clock: Clock) {
-    this.#retry = retry;
+  constructor(retryPlan: RetryPlan, publishers: Publishers, clock: Clock) {
+    this.#retryPlan = retryPlan;
     this.#sender = new LetterSender(publishers);
     this.#clock = clock;
   }
@@ -29,8 +29,8 @@ export class RetryLetterPublisher {
     pending.publishes ??= [
       {
         kind: 'retry-letter',
-        topic: this.#retry.topicFor(record.originTopic),
-        message: this.#letter(record, settlement),
+        topic: this.#retryPlan.topicFor(record.originTopic),
+        message: this.#buildRetryLetter(record, settlement),
         receipt: undefined,
       },
     ];
@@ -39,7 +39,10 @@ export class RetryLetterPublisher {
     return this.#sender.send(publish, record, pending.observer);
   }
 
-  #letter(record: DeliveryRecord, { delayMs, spendsAttempt }: Redeliver): ReturnType<typeof retryLetterMessage> {
+  #buildRetryLetter(
+    record: DeliveryRecord,
+    { delayMs, spendsAttempt }: Redeliver,
+  ): ReturnType<typeof retryLetterMessage> {
     const now = this.#clock.now();
     const { message, attempt, history } = record;
     return retryLetterMessage(message, message.letter, {

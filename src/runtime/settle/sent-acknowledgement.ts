@@ -8,11 +8,11 @@ import type { AckReceipt } from './ack-groups.js';
 /** A class for the same reason as `PendingSettlement`. */
 export class SentAcknowledgement {
   readonly record: DeliveryRecord;
-  readonly pending: PendingSettlement;
+  readonly pendingSettlement: PendingSettlement;
   readonly receipt: Promise<AckReceipt>;
   readonly observer: CallObserver | undefined;
   /** The bytes that the delivery retains in the settlement window. Undefined if it had no slot. */
-  readonly windowBytes: number | undefined;
+  readonly retainedBytes: number | undefined;
 
   constructor(
     record: DeliveryRecord,
@@ -22,9 +22,9 @@ export class SentAcknowledgement {
     windowBytes: number | undefined,
   ) {
     this.record = record;
-    this.pending = pending;
+    this.pendingSettlement = pending;
     this.receipt = receipt;
     this.observer = observer;
-    this.windowBytes = windowBytes;
+    this.retainedBytes = windowBytes;
   }
 }

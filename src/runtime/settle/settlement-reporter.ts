@@ -44,7 +44,7 @@ export class SettlementReporter {
     pending.isCounted = true;
   }
 
-  settled(record: DeliveryRecord, pending: PendingSettlement): void {
+  reportSettled(record: DeliveryRecord, pending: PendingSettlement): void {
     const { plugins, telemetry, logger } = this.#options;
     this.countResult(record, pending);
     const level = levelOf(pending);
@@ -52,7 +52,7 @@ export class SettlementReporter {
     const { observer } = pending;
     const observed = observer !== undefined || telemetry.observesSettlements || plugins.observesSettlements;
     if (!logged && !observed) return;
-    const report = this.#report(record, pending);
+    const report = this.#buildReport(record, pending);
     if (logged) this.#log(level, report, pending);
     if (!observed) return;
     const redacted = this.#redacted(report);
@@ -61,14 +61,20 @@ export class SettlementReporter {
   }
 
   /** Logs a failed broker call. @param delayMs the retry delay, or undefined if there is no retry. */
-  callFailed(call: string, id: MessageId, error: Error, delayMs: number | undefined, extraFields?: LogFields): void {
+  reportCallFailure(
+    call: string,
+    id: MessageId,
+    error: Error,
+    delayMs: number | undefined,
+    extraFields?: LogFields,
+  ): void {
     const { logger, plan } = this.#options;
     const fields = { handler: plan.name, messageId: formatMessageId(id), againInMs: delayMs, error };
     logger.warn(`${call} failed`, { ...fields, ...extraFields });
   }
 
   /** Reports a failed settlement call. @param delayMs the retry delay, or undefined if the message is redelivered. */
-  settlementFailed(
+  reportSettlementFailure(
     record: DeliveryRecord,
     pending: PendingSettlement,
     call: string,
@@ -80,7 +86,7 @@ export class SettlementReporter {
       ...record.lineFields(this.#options.plan.name),
       ...this.#options.telemetry.logFields(observer),
     };
-    this.callFailed(call, record.message.id, error, delayMs, extraFields);
+    this.reportCallFailure(call, record.message.id, error, delayMs, extraFields);
     this.traceFailure(record, pending, call, error);
   }
 
@@ -93,11 +99,11 @@ export class SettlementReporter {
       observer,
       call,
       redactedError(error, plan.redact),
-      this.#redacted(this.#report(record, pending)),
+      this.#redacted(this.#buildReport(record, pending)),
     );
   }
 
-  interrupted(record: DeliveryRecord): void {
+  reportInterrupted(record: DeliveryRecord): void {
     const { logger, plan, telemetry } = this.#options;
     logger.info('shutdown interrupted the handler; the message will be redelivered', {
       ...record.lineFields(plan.name),
@@ -105,7 +111,7 @@ export class SettlementReporter {
     });
   }
 
-  internalError(record: DeliveryRecord, error: Error): void {
+  reportInternalError(record: DeliveryRecord, error: Error): void {
     const { logger, plan } = this.#options;
     logger.error('internal error while settling; the message will be retried', {
       ...record.lineFields(plan.name),
@@ -113,7 +119,7 @@ export class SettlementReporter {
     });
   }
 
-  policyFailed(record: DeliveryRecord, error: Error): void {
+  reportPolicyFailure(record: DeliveryRecord, error: Error): void {
     const { logger, plan } = this.#options;
     logger.error('the redelivery policy failed; the default backoff is used', {
       ...record.lineFields(plan.name),
@@ -121,7 +127,7 @@ export class SettlementReporter {
     });
   }
 
-  #report(record: DeliveryRecord, { outcome, settlement, startedMs }: PendingSettlement): SettlementReport {
+  #buildReport(record: DeliveryRecord, { outcome, settlement, startedMs }: PendingSettlement): SettlementReport {
     const { plan, clock } = this.#options;
     const isPermanentFailure =
       settlement.kind === 'dead-letter' || settlement.kind === 'skip' || settlement.kind === 'block';
@@ -191,12 +197,12 @@ const LOG_MESSAGES: Readonly<Record<SettlementReport['settlement'], string>> = {
 /** Program bugs are always logged as errors. Other failures are errors only when they are final. */
 function levelOf({ settlement: { kind }, outcome }: PendingSettlement): Level {
   if (outcome.kind === 'success') return 'debug';
-  if (isProgramFault(failureOf(outcome)?.error)) return 'error';
+  if (isProgrammingError(failureOf(outcome)?.error)) return 'error';
   if (kind === 'redeliver') return 'info';
   return kind === 'acknowledge' ? 'debug' : 'error';
 }
 
-const PROGRAM_FAULTS: readonly unknown[] = [
+const PROGRAMMING_ERROR_CODES: readonly unknown[] = [
   'HANDLER_RETURNED_NO_OUTCOME',
   'POLICY_FAILED',
   'HANDLER_TIMED_OUT',
@@ -204,8 +210,8 @@ const PROGRAM_FAULTS: readonly unknown[] = [
   'PUBLISH_REFUSED',
 ];
 
-function isProgramFault(error: Error | undefined): boolean {
-  if (error instanceof PulseworkError) return PROGRAM_FAULTS.includes(error.code);
+function isProgrammingError(error: Error | undefined): boolean {
+  if (error instanceof PulseworkError) return PROGRAMMING_ERROR_CODES.includes(error.code);
   return (
     hasErrorClass(error, TypeError) ||
     hasErrorClass(error, ReferenceError) ||

@@ -1,6 +1,6 @@
 // The last stage of the pipeline. The order is always: publish, await every receipt, acknowledge. After a failure the
 // message stays unacknowledged, and the settlement resumes at the failed step.
-import { isClosed, toError } from '../../core/base/errors.js';
+import { isClosedError, toError } from '../../core/base/errors.js';
 import type { MessageId } from '../../core/message/message-id.js';
 import { orderKeyOf } from '../../core/message/message-key.js';
 import type { ReceivedMessage } from '../../core/message/message.js';
@@ -17,12 +17,12 @@ import {
   type PermanentFailure,
   type Redeliver,
   type Settlement,
-  type SettlementFacts,
+  type SettlementContext,
 } from '../../core/outcome/settlement.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Subscription } from '../../ports/transport.js';
-import type { PortCalls } from '../base/port-calls.js';
-import { isOutage, isPermanent, outageBehind, type PublishFailure } from '../base/publish-failure.js';
+import type { TimedCalls } from '../base/port-calls.js';
+import { isOutage, isPermanent, findOutageCause, type PublishFailure } from '../base/publish-failure.js';
 import type { TelemetryHost } from '../hooks/telemetry-host.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
 import type { DeliveryRecord, FinalFailure } from '../state/delivery-record.js';
@@ -35,11 +35,11 @@ import type { Slots } from '../state/slots.js';
 import { AckGroups, type AckReceipt } from './ack-groups.js';
 import { DuplicateAcks } from './duplicate-acks.js';
 import type { DeadLetterPublisher } from './dead-letter-publisher.js';
-import type { FollowUps } from './follow-ups.js';
+import type { OutgoingMessagePublisher } from './follow-ups.js';
 import type { RetryLetterPublisher } from './retry-letter-publisher.js';
 import { SentAcknowledgement } from './sent-acknowledgement.js';
 import type { SettlementReporter } from './settlement-reporter.js';
-import type { TransactionEnd, TransactionalSettlement } from './transactional-settlement.js';
+import type { TransactionResult, TransactionalSettlement } from './transactional-settlement.js';
 
 const SETTLED: Disposition = { kind: 'settled' };
 const DELAYED_NACK: Disposition = { kind: 'nacked' };
@@ -62,17 +62,17 @@ export interface SettlerOptions {
   readonly registry: DeliveryRegistry;
   readonly orderedNegativeAcks: OrderedNegativeAcks | undefined;
   readonly slots: Slots;
-  readonly followUps: FollowUps;
+  readonly followUps: OutgoingMessagePublisher;
   /** Undefined for a handler without transactions. */
   readonly transactions: TransactionalSettlement | undefined;
   readonly deadLetters: DeadLetterPublisher;
   readonly retryLetters: RetryLetterPublisher | undefined;
-  readonly calls: PortCalls;
+  readonly calls: TimedCalls;
   readonly reporter: SettlementReporter;
   readonly telemetry: TelemetryHost;
   readonly clock: Clock;
   readonly random: () => number;
-  readonly stalled: { acknowledged(pending: PendingSettlement): void };
+  readonly stalledOutput: { acknowledged(pending: PendingSettlement): void };
   /** Whether `maxHeld` is reached. */
   readonly limits: { readonly isFull: boolean };
 }
@@ -93,32 +93,32 @@ export class Settler {
   /** Decides and performs the settlement of a run. Returns a disposition at once unless it calls the broker. */
   settle(record: DeliveryRecord, result: RunResult): Disposition | SentAcknowledgement | Promise<Disposition> {
     if (typeof result !== 'string') {
-      const pending = new PendingSettlement(result, this.#decide(record, result), record);
+      const pending = new PendingSettlement(result, this.#decideSettlement(record, result), record);
       const isPlainSuccess = result.kind === 'success' && result.messages.length === 0;
-      return isPlainSuccess ? this.#sendAcknowledgement(record, pending) : this.#perform(record, pending);
+      return isPlainSuccess ? this.#sendAcknowledgement(record, pending) : this.#performSettlement(record, pending);
     }
     const { telemetry, reporter } = this.#options;
     telemetry.dropped(record.observer);
     if (result === 'postponed') return POSTPONED;
     if (result === 'reassigned') return LEFT_UNACKED;
-    reporter.interrupted(record);
+    reporter.reportInterrupted(record);
     return this.leaveUnacked(record);
   }
 
   /** Finishes a settlement when the receipt of its acknowledgement has arrived. */
-  acknowledged(sent: SentAcknowledgement, receipt: AckReceipt): Disposition {
+  onAckReceipt(sent: SentAcknowledgement, receipt: AckReceipt): Disposition {
     const { error, atMs } = receipt;
     const { telemetry, slots } = this.#options;
-    const { record, pending, observer, windowBytes } = sent;
-    if (windowBytes !== undefined) slots.acknowledgementEnded(windowBytes);
+    const { record, pendingSettlement, observer, retainedBytes } = sent;
+    if (retainedBytes !== undefined) slots.onAckFinished(retainedBytes);
     if (error !== undefined) {
       telemetry.failed(observer, error);
       const isLogged = receipt === this.#failedReceipt;
       this.#failedReceipt = receipt;
-      return this.#retrySettlement(record, pending, 'acknowledging', { kind: 'transient', error, isLogged });
+      return this.#retrySettlement(record, pendingSettlement, 'acknowledging', { kind: 'transient', error, isLogged });
     }
     telemetry.done(observer);
-    return this.#settled(record, pending, atMs);
+    return this.#markSettled(record, pendingSettlement, atMs);
   }
 
   /** Leaves the message for redelivery after the subscription closes. */
@@ -128,16 +128,16 @@ export class Settler {
   }
 
   /** An internal error must not lose the message, so it is retried. */
-  internalError(record: DeliveryRecord, error: unknown): Disposition {
+  retryAfterInternalError(record: DeliveryRecord, error: unknown): Disposition {
     this.#options.telemetry.dropped(record.pending?.observer ?? record.observer);
-    this.#options.reporter.internalError(record, toError(error));
+    this.#options.reporter.reportInternalError(record, toError(error));
     return { kind: 'delayed', delayMs: INTERNAL_ERROR_DELAY_MS, outage: undefined };
   }
 
   /** Resumes a failed settlement. */
   async resume(record: DeliveryRecord): Promise<Disposition> {
     record.beginSettlement(this.#options.clock.now());
-    return record.pending === undefined ? LEFT_UNACKED : this.#perform(record, record.pending);
+    return record.pending === undefined ? LEFT_UNACKED : this.#performSettlement(record, record.pending);
   }
 
   /** Applies `deadLetter` to a blocked message that an operator skipped. */
@@ -145,13 +145,13 @@ export class Settler {
     const { plan, clock } = this.#options;
     record.beginSettlement(clock.now());
     record.unblock();
-    const settlement = settlementOfPermanentFailure(why, deadLetterChoice(plan, record.message));
+    const settlement = settlementOfPermanentFailure(why, effectiveDeadLetterPolicy(plan, record.message));
     const decided = { startedMs: clock.now(), observer: undefined, byOperator: true } as const;
-    return this.#perform(record, new PendingSettlement(outcome, settlement, decided));
+    return this.#performSettlement(record, new PendingSettlement(outcome, settlement, decided));
   }
 
   /** Moves a waiting message to the retry topic to preserve its delay. On failure it is left for redelivery. */
-  async republish(record: DeliveryRecord): Promise<void> {
+  async moveToRetryTopic(record: DeliveryRecord): Promise<void> {
     const { clock, registry } = this.#options;
     record.beginSettlement(clock.now());
     const delayMs = record.dueMs - clock.now();
@@ -159,7 +159,7 @@ export class Settler {
     const facts = { strategy: 'republish', delayMs, spendsAttempt: false, outage: undefined } as const;
     const settlement = { kind: 'redeliver', ...facts, failure: outcome.failure } as const;
     const pending = new PendingSettlement(outcome, settlement, { startedMs: clock.now(), observer: undefined });
-    const disposition = await this.#republish(record, pending, settlement).catch(() => LEFT_UNACKED);
+    const disposition = await this.#publishRetryLetter(record, pending, settlement).catch(() => LEFT_UNACKED);
     if (disposition.kind !== 'republished') registry.leaveUnacked(record);
   }
 
@@ -178,34 +178,34 @@ export class Settler {
     this.#duplicateAcks.close();
   }
 
-  #decide(record: DeliveryRecord, outcome: Outcome): Settlement {
+  #decideSettlement(record: DeliveryRecord, outcome: Outcome): Settlement {
     if (outcome.kind === 'success') return settlementOfSuccess(outcome);
     const { plan, clock, random, reporter, orderedNegativeAcks } = this.#options;
     const { policy, ordering, spec } = plan;
-    const facts: SettlementFacts = {
+    const facts: SettlementContext = {
       attempt: record.attempt,
       policy,
       type: spec.type,
       ordering,
-      canRedeliver: isRedeliveredAlone(record.message.id),
+      canRedeliver: isNackedIndividually(record.message.id),
       brokerKeepsOrder: plan.brokerMayKeepOrder && orderedNegativeAcks?.canNack(record.message) === true,
       republishes: plan.retry !== undefined && record.mayRepublish,
       isWaitLimitReached: this.#options.limits.isFull,
-      deadLetter: deadLetterChoice(plan, record.message),
-      keyBlocks: blocksKey(plan, record.message),
+      deadLetter: effectiveDeadLetterPolicy(plan, record.message),
+      blocksKeyOnFailure: blocksKey(plan, record.message),
       now: clock.now(),
       random,
     };
     try {
       return settlementFor(outcome, facts);
     } catch (error) {
-      reporter.policyFailed(record, toError(error));
+      reporter.reportPolicyFailure(record, toError(error));
       const defaultPolicy = { ...policy, backoff: DEFAULT_REDELIVERY_POLICY.backoff };
       return settlementFor(withoutBackoff(outcome), { ...facts, policy: defaultPolicy });
     }
   }
 
-  #perform(record: DeliveryRecord, pending: PendingSettlement): Disposition | Promise<Disposition> {
+  #performSettlement(record: DeliveryRecord, pending: PendingSettlement): Disposition | Promise<Disposition> {
     const { settlement } = pending;
     switch (settlement.kind) {
       case 'acknowledge':
@@ -214,14 +214,14 @@ export class Settler {
       case 'dead-letter':
         return this.#deadLetter(record, pending, settlement);
       case 'redeliver':
-        if (settlement.strategy === 'republish') return this.#republish(record, pending, settlement);
+        if (settlement.strategy === 'republish') return this.#publishRetryLetter(record, pending, settlement);
         return this.#redeliver(record, pending, settlement);
       case 'skip':
-        return this.#acknowledgeFailed(record, pending, settlement);
+        return this.#acknowledgeFailedMessage(record, pending, settlement);
       case 'block':
         return this.#block(record, pending, settlement);
       case 'leave':
-        this.#options.reporter.settled(record, pending);
+        this.#options.reporter.reportSettled(record, pending);
         this.#options.registry.leaveUnacked(record);
         return { kind: 'left-unacked', fatal: settlement.failure.error ?? new Error(settlement.failure.reason) };
     }
@@ -235,7 +235,7 @@ export class Settler {
     const { transactions, followUps } = this.#options;
     const encoding = followUps.encode(record, messages, pending);
     const encodingFailure = encoding instanceof Promise ? await encoding : encoding;
-    if (encodingFailure !== undefined) return this.#publishFailed(record, pending, encodingFailure);
+    if (encodingFailure !== undefined) return this.#onPublishFailed(record, pending, encodingFailure);
     if (transactions !== undefined) return this.#transact(record, pending, transactions);
 
     // The delivery frees its slot while it waits for the receipts.
@@ -244,14 +244,14 @@ export class Settler {
     const publishing = followUps.publish(pending);
     let failure: PublishFailure | undefined;
     try {
-      slots?.publishSent(messages.length, bytes);
+      slots?.onPublishSent(messages.length, bytes);
       failure = await publishing;
     } finally {
-      slots?.publishEnded(messages.length, bytes, failure === undefined);
+      slots?.onPublishFinished(messages.length, bytes, failure === undefined);
     }
-    if (failure !== undefined) return this.#publishFailed(record, pending, failure);
+    if (failure !== undefined) return this.#onPublishFailed(record, pending, failure);
     const sent = this.#sendAcknowledgement(record, pending);
-    return this.acknowledged(sent, await sent.receipt);
+    return this.onAckReceipt(sent, await sent.receipt);
   }
 
   /** Only a grouped transaction frees the delivery's slot. Otherwise `concurrency` limits the open transactions. */
@@ -266,7 +266,7 @@ export class Settler {
       return this.#afterTransaction(record, pending, await ending);
     const bytes = retainedBytes(record, pending);
     const slowAtMs = clock.elapsedMs() + plan.transactional.timeoutMs * SLOW_COMMIT_FRACTION;
-    let end: TransactionEnd | undefined;
+    let end: TransactionResult | undefined;
     try {
       slots.transactionJoined(bytes);
       end = await ending;
@@ -278,16 +278,16 @@ export class Settler {
   }
 
   /** Frees the delivery's slot while it waits for the receipt of its retry letter or dead letter. */
-  #letterInWindow<T>({ hasSlot, payloadBytes }: DeliveryRecord, publishing: Promise<T>): Promise<T> {
+  #awaitLetterWithoutSlot<T>({ hasSlot, payloadBytes }: DeliveryRecord, publishing: Promise<T>): Promise<T> {
     const { slots } = this.#options;
     if (!hasSlot) return publishing;
-    slots.letterSent(payloadBytes);
-    return publishing.finally(() => slots.letterEnded(payloadBytes));
+    slots.onLetterSent(payloadBytes);
+    return publishing.finally(() => slots.onLetterFinished(payloadBytes));
   }
 
   async #acknowledge(record: DeliveryRecord, pending: PendingSettlement): Promise<Disposition> {
     const sent = this.#sendAcknowledgement(record, pending);
-    return this.acknowledged(sent, await sent.receipt);
+    return this.onAckReceipt(sent, await sent.receipt);
   }
 
   #sendAcknowledgement(record: DeliveryRecord, pending: PendingSettlement): SentAcknowledgement {
@@ -298,15 +298,15 @@ export class Settler {
     orderedNegativeAcks?.acknowledging(id);
     const observer = telemetry.startAcknowledge(pending.observer);
     const receipt = this.#acks.add(id);
-    if (windowBytes !== undefined) slots.acknowledgementSent(windowBytes);
+    if (windowBytes !== undefined) slots.onAckSent(windowBytes);
     return new SentAcknowledgement(record, pending, receipt, observer, windowBytes);
   }
 
-  #settled(record: DeliveryRecord, pending: PendingSettlement, atMs?: number): Disposition {
-    const { registry, stalled, reporter } = this.#options;
-    registry.settled(record, atMs);
-    stalled.acknowledged(pending);
-    reporter.settled(record, pending);
+  #markSettled(record: DeliveryRecord, pending: PendingSettlement, atMs?: number): Disposition {
+    const { registry, stalledOutput, reporter } = this.#options;
+    registry.markAcknowledged(record, atMs);
+    stalledOutput.acknowledged(pending);
+    reporter.reportSettled(record, pending);
     return SETTLED;
   }
 
@@ -314,18 +314,18 @@ export class Settler {
   #afterTransaction(
     record: DeliveryRecord,
     pending: PendingSettlement,
-    end: TransactionEnd,
+    end: TransactionResult,
   ): Promise<Disposition> | Disposition {
     const { reporter, telemetry } = this.#options;
     switch (end.kind) {
       case 'committed':
-        return this.#settled(record, pending);
+        return this.#markSettled(record, pending);
       case 'not-published':
-        return this.#publishFailed(record, pending, end.failure);
+        return this.#onPublishFailed(record, pending, end.failure);
       case 'retrying-settlement':
         return this.#retrySettlement(record, pending, end.call, { kind: 'transient', error: end.error });
       case 'awaiting-redelivery':
-        reporter.settlementFailed(record, pending, end.call, end.error, undefined);
+        reporter.reportSettlementFailure(record, pending, end.call, end.error, undefined);
         telemetry.dropped(pending.observer);
         record.discardSettlement();
         return end.isRedelivered ? POSTPONED : AWAITING_REDELIVERY;
@@ -337,14 +337,17 @@ export class Settler {
     pending: PendingSettlement,
     settlement: DeadLetterSettlement,
   ): Promise<Disposition> {
-    const failure = await this.#letterInWindow(record, this.#options.deadLetters.publish(record, settlement, pending));
-    if (failure === undefined) return this.#acknowledgeFailed(record, pending, settlement);
+    const failure = await this.#awaitLetterWithoutSlot(
+      record,
+      this.#options.deadLetters.publish(record, settlement, pending),
+    );
+    if (failure === undefined) return this.#acknowledgeFailedMessage(record, pending, settlement);
     const backoff = isPermanent(failure) ? REJECTION_BACKOFF : RETRY_BACKOFF;
     return this.#retrySettlement(record, pending, 'publishing the dead letter', failure, backoff);
   }
 
   /** Acknowledges a message that failed permanently, after telling the workflow that waits for it, if any. */
-  async #acknowledgeFailed(
+  async #acknowledgeFailedMessage(
     record: DeliveryRecord,
     pending: PendingSettlement,
     settlement: DeadLetterSettlement | PermanentFailure,
@@ -356,16 +359,20 @@ export class Settler {
 
   /** Keeps the message unacknowledged until an operator intervenes. With `ordering`, its key is blocked. */
   #block(record: DeliveryRecord, pending: PendingSettlement, { cause, failure }: PermanentFailure): Disposition {
-    this.#options.reporter.settled(record, pending);
+    this.#options.reporter.reportSettled(record, pending);
     record.block({ cause, failure, outcome: pending.outcome }, this.#options.clock.now());
     return BLOCKED;
   }
 
   /** Publishes a retry letter, then acknowledges the message. */
-  async #republish(record: DeliveryRecord, pending: PendingSettlement, settlement: Redeliver): Promise<Disposition> {
+  async #publishRetryLetter(
+    record: DeliveryRecord,
+    pending: PendingSettlement,
+    settlement: Redeliver,
+  ): Promise<Disposition> {
     const { retryLetters, reporter } = this.#options;
     if (retryLetters === undefined) throw new Error('the handler has no retry topic');
-    const failure = await this.#letterInWindow(record, retryLetters.publish(record, settlement, pending));
+    const failure = await this.#awaitLetterWithoutSlot(record, retryLetters.publish(record, settlement, pending));
     if (failure === undefined) {
       const attempts = settlement.spendsAttempt ? record.attempt : record.attempt - 1;
       const disposition = await this.#acknowledge(record, pending);
@@ -373,9 +380,9 @@ export class Settler {
     }
     if (failure.kind === 'transient')
       return this.#retrySettlement(record, pending, 'publishing the retry letter', failure);
-    reporter.callFailed('publishing the retry letter', record.message.id, failure.error, undefined);
+    reporter.reportCallFailure('publishing the retry letter', record.message.id, failure.error, undefined);
     record.retryLetterRejected();
-    const strategy = settlement.spendsAttempt && isRedeliveredAlone(record.message.id) ? 'hold' : 'local';
+    const strategy = settlement.spendsAttempt && isNackedIndividually(record.message.id) ? 'hold' : 'local';
     return this.#redeliver(record, pending, { ...settlement, strategy });
   }
 
@@ -385,11 +392,11 @@ export class Settler {
     const minDelayMs = settlement.spendsAttempt ? settlement.delayMs : Math.max(settlement.delayMs, 1);
     const delayMs = settlement.outage === undefined ? minDelayMs : probeDelayMs(minDelayMs, record.probes);
     const delayed = { ...settlement, delayMs };
-    reporter.settled(record, pending.with({ settlement: delayed }));
+    reporter.reportSettled(record, pending.with({ settlement: delayed }));
     record.scheduleRetry(delayed, clock.now());
     if (settlement.strategy !== 'local') return DELAYED_NACK;
     const { outage } = settlement;
-    const stalledBy = outage && outageBehind(settlement.failure.error);
+    const stalledBy = outage && findOutageCause(settlement.failure.error);
     // An outage scoped to a key needs no pause, because the key queue already waits for this delivery.
     return {
       kind: 'delayed',
@@ -400,7 +407,7 @@ export class Settler {
   }
 
   /** An invalid outgoing message or a plugin error fails the run. Other failures retry the publish. */
-  #publishFailed(
+  #onPublishFailed(
     record: DeliveryRecord,
     pending: PendingSettlement,
     failure: PublishFailure,
@@ -408,7 +415,10 @@ export class Settler {
     if (isOutage(failure) && !this.#options.followUps.hasUnknownReplyAddress(pending, failure))
       return this.#retrySettlement(record, pending, 'publishing', failure);
     const outcome = failure.kind === 'user-code' ? retry(failure.error) : publishRefused(failure.error);
-    return this.#perform(record, new PendingSettlement(outcome, this.#decide(record, outcome), pending));
+    return this.#performSettlement(
+      record,
+      new PendingSettlement(outcome, this.#decideSettlement(record, outcome), pending),
+    );
   }
 
   /** Saves progress for a retry, unless the subscription has closed and released the message. */
@@ -420,7 +430,7 @@ export class Settler {
     backoff: typeof RETRY_BACKOFF = RETRY_BACKOFF,
   ): Disposition {
     const { registry, reporter, telemetry, random, calls } = this.#options;
-    if (calls.closed || (call === 'acknowledging' && isClosed(error))) {
+    if (calls.closed || (call === 'acknowledging' && isClosedError(error))) {
       telemetry.dropped(pending.observer);
       registry.leaveUnacked(record);
       return LEFT_UNACKED;
@@ -431,13 +441,13 @@ export class Settler {
     pending.stalledBy = { error, topic };
     record.settlementFailed(pending);
     if (isLogged === true) reporter.traceFailure(record, pending, call, error);
-    else reporter.settlementFailed(record, pending, call, error, delayMs);
+    else reporter.reportSettlementFailure(record, pending, call, error, delayMs);
     return { kind: 'retrying-settlement', delayMs };
   }
 }
 
 /** A nack would also redeliver the other messages of a producer batch, possibly to another worker. */
-function isRedeliveredAlone(id: MessageId): boolean {
+function isNackedIndividually(id: MessageId): boolean {
   return id.batchSize <= 1 && !isNonPersistent(id);
 }
 
@@ -445,12 +455,15 @@ function retainedBytes({ payloadBytes }: DeliveryRecord, { publishes }: PendingS
   return publishes?.reduce((sum, { message }) => sum + (message.payload?.length ?? 0), payloadBytes) ?? payloadBytes;
 }
 
-function suggestsOutage(end: TransactionEnd): boolean {
+function suggestsOutage(end: TransactionResult): boolean {
   return end.kind === 'retrying-settlement' || (end.kind === 'not-published' && isOutage(end.failure));
 }
 
 /** An unreadable entry is never acknowledged without a dead letter. */
-function deadLetterChoice({ deadLetter }: HandlerPlan, { unreadable }: ReceivedMessage): HandlerPlan['deadLetter'] {
+function effectiveDeadLetterPolicy(
+  { deadLetter }: HandlerPlan,
+  { unreadable }: ReceivedMessage,
+): HandlerPlan['deadLetter'] {
   return deadLetter === 'skip' && unreadable !== undefined ? 'publish' : deadLetter;
 }
 

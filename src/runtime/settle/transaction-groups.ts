@@ -9,8 +9,8 @@ import type { PendingSettlement } from '../state/pending-settlement.js';
 const MAX_GROUP_MESSAGES = 250;
 const MAX_GROUP_BYTES = 1024 * 1024;
 /** Enough to overlap the round trips of a transaction. More would only make the groups smaller. */
-const MAX_OPEN_PER_QUEUE = 8;
-const MAX_OPEN = 64;
+const MAX_OPEN_TRANSACTIONS_PER_QUEUE = 8;
+const MAX_OPEN_TRANSACTIONS = 64;
 
 export interface GroupMember {
   readonly record: DeliveryRecord;
@@ -26,7 +26,7 @@ export interface GroupMember {
 export type RunTransaction<M> = (first: M, takeMembers: () => readonly M[]) => Promise<void>;
 
 /** Outcomes that publish to the same topics, so that a failing topic delays only the messages that need it. */
-interface Queue<M> {
+interface GroupQueue<M> {
   readonly key: string;
   readonly maxMembers: number;
   readonly waiting: M[];
@@ -36,19 +36,19 @@ interface Queue<M> {
 }
 
 export class TransactionGroups<M extends GroupMember> {
-  readonly #run: RunTransaction<M>;
+  readonly #runTransaction: RunTransaction<M>;
   readonly #maxOpenPerQueue: number;
-  readonly #queues = new Map<string, Queue<M>>();
+  readonly #queues = new Map<string, GroupQueue<M>>();
   /** The queues that may need another transaction, longest waiting first. */
-  readonly #due = new Set<Queue<M>>();
+  readonly #readyQueues = new Set<GroupQueue<M>>();
   /** Set for messages whose group has failed. They never share a transaction with new messages again. */
   readonly #sizeLimits = new WeakMap<DeliveryRecord, number>();
-  #open = 0;
+  #openTransactions = 0;
   #isScheduled = false;
 
-  constructor(concurrency: number, run: RunTransaction<M>) {
-    this.#maxOpenPerQueue = Math.min(concurrency, MAX_OPEN_PER_QUEUE);
-    this.#run = run;
+  constructor(concurrency: number, runTransaction: RunTransaction<M>) {
+    this.#maxOpenPerQueue = Math.min(concurrency, MAX_OPEN_TRANSACTIONS_PER_QUEUE);
+    this.#runTransaction = runTransaction;
   }
 
   add(member: M): void {
@@ -70,47 +70,47 @@ export class TransactionGroups<M extends GroupMember> {
     for (const { record } of members) this.#sizeLimits.set(record, limit);
   }
 
-  #schedule(queue: Queue<M>): void {
-    if (this.#needsTransaction(queue)) this.#due.add(queue);
-    if (this.#isScheduled || this.#due.size === 0) return;
+  #schedule(queue: GroupQueue<M>): void {
+    if (this.#needsTransaction(queue)) this.#readyQueues.add(queue);
+    if (this.#isScheduled || this.#readyQueues.size === 0) return;
     this.#isScheduled = true;
-    afterMicrotasks(() => this.#beginDue());
+    afterMicrotasks(() => this.#beginReadyGroups());
   }
 
-  #needsTransaction({ waiting, beginning, open, maxMembers }: Queue<M>): boolean {
+  #needsTransaction({ waiting, beginning, open, maxMembers }: GroupQueue<M>): boolean {
     return waiting.length > beginning * maxMembers && open < this.#maxOpenPerQueue;
   }
 
-  #beginDue(): void {
+  #beginReadyGroups(): void {
     this.#isScheduled = false;
-    for (const queue of this.#due) {
-      if (this.#open >= MAX_OPEN) return;
-      this.#due.delete(queue);
+    for (const queue of this.#readyQueues) {
+      if (this.#openTransactions >= MAX_OPEN_TRANSACTIONS) return;
+      this.#readyQueues.delete(queue);
       const first = queue.waiting[queue.beginning * queue.maxMembers];
       if (first === undefined || !this.#needsTransaction(queue)) continue;
       void this.#transact(queue, first);
-      this.#due.add(queue);
+      this.#readyQueues.add(queue);
     }
   }
 
-  async #transact(queue: Queue<M>, first: M): Promise<void> {
-    this.#open++;
+  async #transact(queue: GroupQueue<M>, first: M): Promise<void> {
+    this.#openTransactions++;
     queue.open++;
     queue.beginning++;
-    await this.#run(first, () => {
+    await this.#runTransaction(first, () => {
       queue.beginning--;
       const members = queue.waiting.splice(0, groupSize(queue));
       this.#schedule(queue);
       return members;
     });
-    this.#open--;
+    this.#openTransactions--;
     if (--queue.open === 0 && queue.waiting.length === 0) this.#queues.delete(queue.key);
     this.#schedule(queue);
   }
 }
 
 /** How many of the oldest members fit into one transaction. */
-function groupSize({ waiting, maxMembers }: Queue<GroupMember>): number {
+function groupSize({ waiting, maxMembers }: GroupQueue<GroupMember>): number {
   const inputs = new Set<string>();
   let messages = 0;
   let bytes = 0;

@@ -1,9 +1,9 @@
 // Publishes outgoing messages and acknowledges their inputs in one transaction. A failure before the acknowledgement is
 // sent (`TransportError.sent`) retries the same outcome in a new transaction. After that, an abort causes redelivery.
-import { TransportError, containRejection, toError, isError, type ErrorCode } from '../../core/base/errors.js';
+import { TransportError, catchIfPromise, toError, isError, type ErrorCode } from '../../core/base/errors.js';
 import { endsWithin } from '../../core/base/waits.js';
 import type { TransactionalPlan } from '../../core/handler/transactional-options.js';
-import { redeliversSingly } from '../../core/message/subscription-spec.js';
+import { supportsIndividualRedelivery } from '../../core/message/subscription-spec.js';
 import type { Clock } from '../../ports/clock.js';
 import type { TransactionCall } from '../../ports/telemetry.js';
 import type { Transaction } from '../../ports/transaction.js';
@@ -11,18 +11,18 @@ import type { Subscription, Transport } from '../../ports/transport.js';
 import type { ArrivedMessage } from '../state/arrived-message.js';
 import type { DeliveryRecord } from '../state/delivery-record.js';
 import type { DeliveryRegistry } from '../state/delivery-registry.js';
-import type { FollowUps } from './follow-ups.js';
+import type { OutgoingMessagePublisher } from './follow-ups.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
 import type { OrderedNegativeAcks } from '../state/ordered-negative-acks.js';
 import type { TransactionalAck, PendingSettlement } from '../state/pending-settlement.js';
-import type { PortCalls } from '../base/port-calls.js';
+import type { TimedCalls } from '../base/port-calls.js';
 import type { PublishFailure } from '../base/publish-failure.js';
 import type { TelemetryHost } from '../hooks/telemetry-host.js';
 import { withGroupBatching } from './group-batching.js';
 import { TransactionGroups, type GroupMember } from './transaction-groups.js';
 
 /** The result of one try. `call` names the call that failed. */
-export type TransactionEnd =
+export type TransactionResult =
   | { readonly kind: 'committed' }
   /** Nothing was committed and the message is still owned, so the outcome can be retried in a new transaction. */
   | { readonly kind: 'not-published'; readonly failure: PublishFailure }
@@ -36,12 +36,12 @@ export type TransactionEnd =
       readonly isRedelivered: boolean;
     };
 
-const COMMITTED: TransactionEnd = { kind: 'committed' };
+const COMMITTED: TransactionResult = { kind: 'committed' };
 
 /** On the first commit these codes mean aborted. On a retry they only mean that the transaction has ended. */
-const NOT_COMMITTED: readonly ErrorCode[] = ['TRANSACTION_ABORTED', 'TRANSACTION_ENDED'];
+const NOT_COMMITTED_CODES: readonly ErrorCode[] = ['TRANSACTION_ABORTED', 'TRANSACTION_ENDED'];
 
-const ACKNOWLEDGING = 'acknowledging';
+const ACK_CALL_DESCRIPTION = 'acknowledging';
 const CALL_DESCRIPTIONS: Readonly<Record<TransactionCall, string>> = {
   begin: 'beginning a transaction',
   commit: 'committing a transaction',
@@ -49,8 +49,8 @@ const CALL_DESCRIPTIONS: Readonly<Record<TransactionCall, string>> = {
 };
 
 /** A failed publish names its message, so a group is only halved. Other failures need a search for the culprit. */
-const PARTS_AFTER_PUBLISH = 2;
-const PARTS_AFTER_ACK = 8;
+const SPLIT_FACTOR_AFTER_PUBLISH_FAILURE = 2;
+const SPLIT_FACTOR_AFTER_ACK_FAILURE = 8;
 
 export interface TransactionalSettlementOptions {
   readonly plan: HandlerPlan;
@@ -59,26 +59,26 @@ export interface TransactionalSettlementOptions {
   readonly subscription: Subscription;
   readonly registry: Pick<DeliveryRegistry, 'requestRedelivery'>;
   readonly orderedNegativeAcks: Pick<OrderedNegativeAcks, 'acknowledging'> | undefined;
-  readonly followUps: Pick<FollowUps, 'publishIn'>;
-  readonly calls: PortCalls;
+  readonly followUps: Pick<OutgoingMessagePublisher, 'publishIn'>;
+  readonly calls: TimedCalls;
   readonly telemetry: TelemetryHost;
   readonly clock: Clock;
 }
 
-interface Member extends GroupMember {
-  readonly resolve: (end: TransactionEnd) => void;
+interface TransactionMember extends GroupMember {
+  readonly resolve: (end: TransactionResult) => void;
   readonly reject: (error: unknown) => void;
 }
 
 /** A member whose input is acknowledged in the transaction, or may be. */
 interface AcknowledgedMember {
-  readonly member: Member;
+  readonly member: TransactionMember;
   readonly ack: TransactionalAck;
 }
 
 /** One acknowledgement call, for the inputs from one topic or partition. */
 interface AckCall {
-  readonly members: readonly Member[];
+  readonly members: readonly TransactionMember[];
   /** The copy of each member's input that was acknowledged. */
   readonly copies: readonly ArrivedMessage[];
   readonly failure: Error | undefined;
@@ -87,21 +87,21 @@ interface AckCall {
 export class TransactionalSettlement {
   readonly #options: TransactionalSettlementOptions;
   /** Undefined if each input has its own transaction. */
-  readonly #groups: TransactionGroups<Member> | undefined;
+  readonly #groups: TransactionGroups<TransactionMember> | undefined;
 
   constructor(options: TransactionalSettlementOptions) {
     this.#options = options;
     this.#groups = options.transactional.group
-      ? new TransactionGroups<Member>(options.plan.concurrency, (first, take) => this.#run(first, take))
+      ? new TransactionGroups<TransactionMember>(options.plan.concurrency, (first, take) => this.#run(first, take))
       : undefined;
   }
 
   /** The outgoing messages must be encoded. A retry resumes from the progress in `pending`. */
-  perform(record: DeliveryRecord, pending: PendingSettlement): Promise<TransactionEnd> {
+  perform(record: DeliveryRecord, pending: PendingSettlement): Promise<TransactionResult> {
     return new Promise((resolve, reject) => {
       const member = { record, pending, resolve, reject };
       const ack = pending.transaction;
-      if (ack !== undefined) this.#end(ack.transaction, ack.abortCause, [{ member, ack }]).catch(reject);
+      if (ack !== undefined) this.#commitOrAbort(ack.transaction, ack.abortCause, [{ member, ack }]).catch(reject);
       else if (this.#groups === undefined) void this.#run(member, () => [member]);
       else {
         pending.publishes = pending.publishes?.map(withGroupBatching);
@@ -110,20 +110,20 @@ export class TransactionalSettlement {
     });
   }
 
-  async #run(first: Member, takeMembers: () => readonly Member[]): Promise<void> {
+  async #run(first: TransactionMember, takeMembers: () => readonly TransactionMember[]): Promise<void> {
     const transaction = await this.#begin(first);
     const members = takeMembers();
     try {
       if (isError(transaction))
         resolveAll(members, { kind: 'retrying-settlement', call: CALL_DESCRIPTIONS.begin, error: transaction });
-      else if (members.length === 0) await this.#discard(transaction, members);
+      else if (members.length === 0) await this.#abortUnused(transaction, members);
       else if (await this.#publish(transaction, members)) await this.#acknowledgeAndEnd(transaction, members);
     } catch (error) {
       for (const { reject } of members) reject(error);
     }
   }
 
-  async #begin(first: Member): Promise<Transaction | Error> {
+  async #begin(first: TransactionMember): Promise<Transaction | Error> {
     const { transport, transactional } = this.#options;
     let beginning: Promise<Transaction> | undefined;
     const begin = (): Promise<Transaction> => {
@@ -131,18 +131,18 @@ export class TransactionalSettlement {
       return (beginning = transport.newTransaction({ timeoutMs: transactional.timeoutMs }));
     };
     try {
-      return await this.#call('begin', [first], begin);
+      return await this.#callBroker('begin', [first], begin);
     } catch (error) {
       // Abort a transaction that begins after the timeout, so that consumers do not wait for it.
-      containRejection(beginning?.then((late) => late.abort()));
+      catchIfPromise(beginning?.then((late) => late.abort()));
       return toError(error);
     }
   }
 
   /** @returns false if the transaction is aborted. The members that were not at fault then get a new one at once. */
-  async #publish(transaction: Transaction, members: readonly Member[]): Promise<boolean> {
+  async #publish(transaction: Transaction, members: readonly TransactionMember[]): Promise<boolean> {
     const { followUps, transactional, clock } = this.#options;
-    const unconfirmed = new Map<Member, Promise<PublishFailure | undefined>>();
+    const unconfirmed = new Map<TransactionMember, Promise<PublishFailure | undefined>>();
     for (const member of members) unconfirmed.set(member, followUps.publishIn(transaction, member.pending));
     const published = Promise.all(
       Array.from(unconfirmed, async ([member, publishing]) => {
@@ -155,8 +155,8 @@ export class TransactionalSettlement {
       : endsWithin(clock, Promise.allSettled([published]), transactional.timeoutMs));
     if (unconfirmed.size === 0) return true;
 
-    const discarded = this.#discard(transaction, members);
-    this.#groups?.split([...unconfirmed.keys()], PARTS_AFTER_PUBLISH);
+    const discarded = this.#abortUnused(transaction, members);
+    this.#groups?.split([...unconfirmed.keys()], SPLIT_FACTOR_AFTER_PUBLISH_FAILURE);
     for (const [member, publishing] of unconfirmed) {
       Promise.all([publishing, discarded]).then(([failure]) => {
         if (failure === undefined) this.#groups?.add(member);
@@ -164,46 +164,47 @@ export class TransactionalSettlement {
       }, member.reject);
     }
     const confirmed = members.filter((member) => !unconfirmed.has(member));
-    this.#groups?.split(confirmed, PARTS_AFTER_PUBLISH);
+    this.#groups?.split(confirmed, SPLIT_FACTOR_AFTER_PUBLISH_FAILURE);
     for (const member of confirmed) this.#groups?.add(member);
     return false;
   }
 
   /** Aborts a transaction that holds no acknowledgement, so the inputs are unaffected. */
-  async #discard(transaction: Transaction, members: readonly Member[]): Promise<void> {
+  async #abortUnused(transaction: Transaction, members: readonly TransactionMember[]): Promise<void> {
     // If this fails, the broker aborts the transaction when it times out.
-    await this.#call('abort', members, () => transaction.abort()).catch(() => undefined);
+    await this.#callBroker('abort', members, () => transaction.abort()).catch(() => undefined);
   }
 
-  async #acknowledgeAndEnd(transaction: Transaction, members: readonly Member[]): Promise<void> {
+  async #acknowledgeAndEnd(transaction: Transaction, members: readonly TransactionMember[]): Promise<void> {
     const ackCalls = await Promise.all(byInputTopic(members).map((part) => this.#acknowledge(transaction, part)));
     const abortCause = ackCalls.find(({ failure }) => failure !== undefined)?.failure;
-    for (const call of ackCalls) if (call.failure !== undefined) this.#groups?.split(call.members, PARTS_AFTER_ACK);
+    for (const call of ackCalls)
+      if (call.failure !== undefined) this.#groups?.split(call.members, SPLIT_FACTOR_AFTER_ACK_FAILURE);
 
     const acknowledged = ackCalls
-      .filter((call) => !keepsInputs(call))
+      .filter((call) => !canRetryWithoutRedelivery(call))
       .flatMap((call) => acknowledgedMembers(call, transaction, abortCause));
-    if (acknowledged.length === 0) await this.#discard(transaction, members);
-    else await this.#end(transaction, abortCause, acknowledged);
+    if (acknowledged.length === 0) await this.#abortUnused(transaction, members);
+    else await this.#commitOrAbort(transaction, abortCause, acknowledged);
 
     for (const call of ackCalls) {
-      if (!keepsInputs(call)) continue;
+      if (!canRetryWithoutRedelivery(call)) continue;
       // Another member may have caused a rejection, and waiting would not help.
       if (members.length > 1 && isNonRetriable(call.failure))
         for (const member of call.members) this.#groups?.add(member);
-      else resolveAll(call.members, { kind: 'retrying-settlement', call: ACKNOWLEDGING, error: call.failure });
+      else resolveAll(call.members, { kind: 'retrying-settlement', call: ACK_CALL_DESCRIPTION, error: call.failure });
     }
   }
 
   /** The last operation before the commit. A cumulative acknowledgement would include unrelated messages. */
-  async #acknowledge(transaction: Transaction, members: readonly Member[]): Promise<AckCall> {
+  async #acknowledge(transaction: Transaction, members: readonly TransactionMember[]): Promise<AckCall> {
     const { subscription, orderedNegativeAcks, telemetry, calls } = this.#options;
     const copies = members.map(({ record }) => record.message);
     const ids = copies.map(({ id }) => id);
     const observers = members.map(({ pending }) => telemetry.startAcknowledge(pending.observer));
     for (const id of ids) orderedNegativeAcks?.acknowledging(id);
     try {
-      await calls.run(ACKNOWLEDGING, () => subscription.acknowledge(ids, { transaction }));
+      await calls.run(ACK_CALL_DESCRIPTION, () => subscription.acknowledge(ids, { transaction }));
       for (const observer of observers) telemetry.done(observer);
       return { members, copies, failure: undefined };
     } catch (error) {
@@ -214,7 +215,7 @@ export class TransactionalSettlement {
   }
 
   /** Commits, or aborts if an acknowledgement failed. The transaction stays in `pending` until it has ended. */
-  async #end(
+  async #commitOrAbort(
     transaction: Transaction,
     abortCause: Error | undefined,
     acknowledged: readonly AcknowledgedMember[],
@@ -224,7 +225,7 @@ export class TransactionalSettlement {
     const error = await this.#requestEnd(abortCause === undefined ? 'commit' : 'abort', transaction, members);
     // A smaller group may commit before its timeout.
     if (abortCause === undefined && error !== undefined && members.length > 1)
-      this.#groups?.split(members, PARTS_AFTER_PUBLISH);
+      this.#groups?.split(members, SPLIT_FACTOR_AFTER_PUBLISH_FAILURE);
     for (const { member, ack } of acknowledged) {
       const end =
         abortCause === undefined
@@ -239,12 +240,12 @@ export class TransactionalSettlement {
   async #requestEnd(
     call: 'commit' | 'abort',
     transaction: Transaction,
-    members: readonly Member[],
+    members: readonly TransactionMember[],
   ): Promise<Error | undefined> {
     const hasEnded = (): boolean => transaction.state === (call === 'commit' ? 'committed' : 'aborted');
     try {
       // The members of a group retry separately, so another one may have finished the transaction.
-      if (!hasEnded()) await this.#call(call, members, () => transaction[call]());
+      if (!hasEnded()) await this.#callBroker(call, members, () => transaction[call]());
       return undefined;
     } catch (error) {
       // Only the response may have been lost.
@@ -252,21 +253,26 @@ export class TransactionalSettlement {
     }
   }
 
-  #afterCommit(record: DeliveryRecord, ack: TransactionalAck, error: Error | undefined): TransactionEnd {
+  #afterCommit(record: DeliveryRecord, ack: TransactionalAck, error: Error | undefined): TransactionResult {
     if (error === undefined) return COMMITTED;
     if (!isNonRetriable(error)) {
       ack.mayBeCommitted = true;
       return { kind: 'retrying-settlement', call: CALL_DESCRIPTIONS.commit, error };
     }
-    const isAborted = !ack.mayBeCommitted && NOT_COMMITTED.includes(error.code);
+    const isAborted = !ack.mayBeCommitted && NOT_COMMITTED_CODES.includes(error.code);
     return this.#expectRedelivery(record, ack, { isAborted, call: CALL_DESCRIPTIONS.commit, error });
   }
 
-  #afterAbort(record: DeliveryRecord, ack: TransactionalAck, cause: Error, error: Error | undefined): TransactionEnd {
+  #afterAbort(
+    record: DeliveryRecord,
+    ack: TransactionalAck,
+    cause: Error,
+    error: Error | undefined,
+  ): TransactionResult {
     // No commit was requested, so an ended transaction must have been aborted.
     if (error !== undefined && !isNonRetriable(error))
       return { kind: 'retrying-settlement', call: CALL_DESCRIPTIONS.abort, error };
-    return this.#expectRedelivery(record, ack, { isAborted: true, call: ACKNOWLEDGING, error: cause });
+    return this.#expectRedelivery(record, ack, { isAborted: true, call: ACK_CALL_DESCRIPTION, error: cause });
   }
 
   /**
@@ -277,17 +283,21 @@ export class TransactionalSettlement {
     record: DeliveryRecord,
     { message, isHeldByTransaction }: TransactionalAck,
     { isAborted, ...why }: { readonly isAborted: boolean; readonly call: string; readonly error: Error },
-  ): TransactionEnd {
+  ): TransactionResult {
     const { plan, registry } = this.#options;
     // An unrequested copy may belong to an acknowledged message. Run it only after a known abort.
     const isRedelivered = isAborted && record.message !== message;
-    const isRedeliveredByBroker = isAborted && isHeldByTransaction && redeliversSingly(plan.spec.type);
+    const isRedeliveredByBroker = isAborted && isHeldByTransaction && supportsIndividualRedelivery(plan.spec.type);
     if (!isRedelivered && !isRedeliveredByBroker) registry.requestRedelivery(record);
     return { kind: 'awaiting-redelivery', isRedelivered, ...why };
   }
 
   /** One request is observed once, by the run of the first member. */
-  async #call<T>(call: TransactionCall, members: readonly Member[], run: () => Promise<T>): Promise<T> {
+  async #callBroker<T>(
+    call: TransactionCall,
+    members: readonly TransactionMember[],
+    run: () => Promise<T>,
+  ): Promise<T> {
     const { calls, telemetry } = this.#options;
     const observers = members.map(({ pending }) => pending.observer).filter((observer) => observer !== undefined);
     const observed = telemetry.startTransaction(observers, call);
@@ -302,13 +312,13 @@ export class TransactionalSettlement {
   }
 }
 
-function resolveAll(members: readonly Member[], end: TransactionEnd): void {
+function resolveAll(members: readonly TransactionMember[], end: TransactionResult): void {
   for (const { resolve } of members) resolve(end);
 }
 
 /** An acknowledgement is atomic only within one topic or partition, so each gets its own call and result. */
-function byInputTopic(members: readonly Member[]): readonly Member[][] {
-  const parts = new Map<string, Member[]>();
+function byInputTopic(members: readonly TransactionMember[]): readonly TransactionMember[][] {
+  const parts = new Map<string, TransactionMember[]>();
   for (const member of members) {
     const { topic } = member.record.message.id;
     const part = parts.get(topic);
@@ -334,8 +344,8 @@ function acknowledgedMembers(
  * Whether the call left its inputs with this worker, so that their outcomes can be retried in a new transaction. A
  * conflict rejects all inputs of a call for the sake of one. Pulsar would not redeliver the others, even on request.
  */
-function keepsInputs(call: AckCall): call is AckCall & { readonly failure: Error } {
-  return isNotSent(call.failure) || (call.members.length > 1 && isConflict(call.failure));
+function canRetryWithoutRedelivery(call: AckCall): call is AckCall & { readonly failure: Error } {
+  return isUnsentAckError(call.failure) || (call.members.length > 1 && isConflict(call.failure));
 }
 
 function isConflict(failure: Error | undefined): boolean {
@@ -343,7 +353,7 @@ function isConflict(failure: Error | undefined): boolean {
 }
 
 /** The acknowledgement never reached the broker, so ending the transaction will not redeliver the message. */
-function isNotSent(failure: Error | undefined): failure is TransportError {
+function isUnsentAckError(failure: Error | undefined): failure is TransportError {
   return failure instanceof TransportError && !failure.sent;
 }
 

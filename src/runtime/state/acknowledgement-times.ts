@@ -9,8 +9,8 @@ const EMPTY_BLOCK: readonly number[] = Array.from({ length: BLOCK_SIZE }, () => 
 export class AcknowledgementTimes {
   readonly #blocks: EntryMap<number[]> = new EntryMap();
   /** The latest lookup. Consecutive messages usually repeat it. */
-  #key: EntryPosition = { ledgerId: -1, entryId: -1, partition: -1 };
-  #block: number[] | undefined;
+  #lastLookupKey: EntryPosition = { ledgerId: -1, entryId: -1, partition: -1 };
+  #lastLookupBlock: number[] | undefined;
   #size = 0;
 
   /** The number of entries. */
@@ -19,15 +19,15 @@ export class AcknowledgementTimes {
   }
 
   get(entry: EntryPosition): number | undefined {
-    const timeMs = this.#find(entry)?.[offsetOf(entry)];
+    const timeMs = this.#findBlock(entry)?.[offsetOf(entry)];
     return Number.isNaN(timeMs) ? undefined : timeMs;
   }
 
   set(entry: EntryPosition, timeMs: number): void {
-    let block = this.#find(entry);
+    let block = this.#findBlock(entry);
     if (block === undefined) {
-      block = this.#block = EMPTY_BLOCK.slice();
-      this.#blocks.set(this.#key, block);
+      block = this.#lastLookupBlock = EMPTY_BLOCK.slice();
+      this.#blocks.set(this.#lastLookupKey, block);
     }
     const offset = offsetOf(entry);
     if (Number.isNaN(block[offset])) this.#size++;
@@ -36,18 +36,18 @@ export class AcknowledgementTimes {
 
   clear(): void {
     this.#blocks.clear();
-    this.#block = undefined;
+    this.#lastLookupBlock = undefined;
     this.#size = 0;
   }
 
-  #find({ ledgerId, entryId, partition }: EntryPosition): number[] | undefined {
-    const key = this.#key;
+  #findBlock({ ledgerId, entryId, partition }: EntryPosition): number[] | undefined {
+    const key = this.#lastLookupKey;
     const blockId = Math.floor(entryId / BLOCK_SIZE);
     if (blockId !== key.entryId || ledgerId !== key.ledgerId || partition !== key.partition) {
-      this.#key = { ledgerId, entryId: blockId, partition };
-      this.#block = this.#blocks.get(this.#key);
+      this.#lastLookupKey = { ledgerId, entryId: blockId, partition };
+      this.#lastLookupBlock = this.#blocks.get(this.#lastLookupKey);
     }
-    return this.#block;
+    return this.#lastLookupBlock;
   }
 }
 

@@ -5,7 +5,7 @@ import type { MessageId } from '../../core/message/message-id.js';
 export class BatchEntry {
   readonly id: MessageId;
   /** Acknowledged batch indexes. The broker may redeliver them with the entry. */
-  readonly acknowledged = new Set<number>();
+  readonly acknowledgedIndexes = new Set<number>();
   /** Messages that are in this process with their payload, by batch index. */
   readonly records = new Map<number, DeliveryRecord>();
   /** Due times of delayed nacks by batch index, in epoch milliseconds. */
@@ -16,7 +16,7 @@ export class BatchEntry {
   hasSuspendedRetry = false;
   /** The indexes that were acknowledged before the last disconnect. */
   #acknowledgedBeforeDisconnect: ReadonlySet<number> | undefined;
-  #isRepeating = false;
+  #isRerunning = false;
 
   constructor(id: MessageId) {
     this.id = id;
@@ -32,13 +32,13 @@ export class BatchEntry {
 
   /** Whether a redelivery of the entry would repeat work. */
   get hasStarted(): boolean {
-    if (this.acknowledged.size > 0) return true;
+    if (this.acknowledgedIndexes.size > 0) return true;
     return [...this.records.values()].some(({ state }) => state === 'running' || state === 'retrying-settlement');
   }
 
   /** Whether acknowledged messages are running again. Later messages must then run again too, to stay in order. */
-  get isRepeating(): boolean {
-    return this.#isRepeating;
+  get isRerunning(): boolean {
+    return this.#isRerunning;
   }
 
   get hasEarlierAcks(): boolean {
@@ -51,28 +51,28 @@ export class BatchEntry {
 
   /** The disconnect may be a cursor reset, so the acknowledgements so far no longer identify duplicates. */
   connectionLost(): void {
-    if (this.acknowledged.size > 0) this.#acknowledgedBeforeDisconnect = new Set(this.acknowledged);
+    if (this.acknowledgedIndexes.size > 0) this.#acknowledgedBeforeDisconnect = new Set(this.acknowledgedIndexes);
   }
 
   /** Runs the entry again from `first`. Forgets later acknowledgements, and the later records that are outdated. */
-  repeatFrom(first: number, isOutdated: (record: DeliveryRecord) => boolean): void {
-    this.#isRepeating = true;
+  rerunFrom(first: number, isOutdated: (record: DeliveryRecord) => boolean): void {
+    this.#isRerunning = true;
     this.#acknowledgedBeforeDisconnect = undefined;
-    for (const index of this.acknowledged) if (index >= first) this.acknowledged.delete(index);
+    for (const index of this.acknowledgedIndexes) if (index >= first) this.acknowledgedIndexes.delete(index);
     for (const [index, record] of this.records) if (index > first && isOutdated(record)) this.records.delete(index);
   }
 
-  /** @returns false if `repeatFrom` has already removed the record. */
+  /** @returns false if `rerunFrom` has already removed the record. */
   remove(record: DeliveryRecord): boolean {
     const index = record.message.id.batchIndex;
     return this.records.get(index) === record && this.records.delete(index);
   }
 
   hasSeen(index: number): boolean {
-    return this.acknowledged.has(index) || this.records.has(index) || this.nackDueTimes.has(index);
+    return this.acknowledgedIndexes.has(index) || this.records.has(index) || this.nackDueTimes.has(index);
   }
 
   get isComplete(): boolean {
-    return this.acknowledged.size >= this.id.batchSize;
+    return this.acknowledgedIndexes.size >= this.id.batchSize;
   }
 }

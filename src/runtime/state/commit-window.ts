@@ -5,29 +5,29 @@
 export type CommitPace = 'fast' | 'slow' | 'outage';
 
 export class CommitWindow {
-  readonly #maxAllowance: number;
-  #waiting = 0;
-  #allowance = 0;
+  readonly #maxWindowLimit: number;
+  #uncommittedCount = 0;
+  #windowLimit = 0;
 
-  constructor(maxAllowance: number) {
-    this.#maxAllowance = maxAllowance;
+  constructor(maxWindowLimit: number) {
+    this.#maxWindowLimit = maxWindowLimit;
   }
 
   /** The waiting deliveries that need no slot. */
   get size(): number {
-    return Math.min(this.#waiting, this.#allowance);
+    return Math.min(this.#uncommittedCount, this.#windowLimit);
   }
 
   enter(): void {
-    this.#waiting++;
+    this.#uncommittedCount++;
   }
 
   leave(pace: CommitPace): void {
     // Fast commits under a light load say nothing about a burst.
-    const isInUse = this.#waiting * 4 > this.#allowance;
-    this.#waiting--;
-    if (pace === 'outage') this.#allowance = 0;
-    else if (pace === 'slow') this.#allowance = Math.max(0, this.#allowance - 1);
-    else if (isInUse) this.#allowance = Math.min(this.#allowance + 1, this.#maxAllowance);
+    const isInUse = this.#uncommittedCount * 4 > this.#windowLimit;
+    this.#uncommittedCount--;
+    if (pace === 'outage') this.#windowLimit = 0;
+    else if (pace === 'slow') this.#windowLimit = Math.max(0, this.#windowLimit - 1);
+    else if (isInUse) this.#windowLimit = Math.min(this.#windowLimit + 1, this.#maxWindowLimit);
   }
 }

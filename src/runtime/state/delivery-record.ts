@@ -18,7 +18,7 @@ import type { PendingSettlement } from './pending-settlement.js';
  * - `awaiting-redelivery`: acknowledged in a transaction that may not have committed; waiting for redelivery.
  * - `ended`: settled or left for redelivery.
  */
-export type RecordState = 'queued' | 'running' | 'delayed' | 'retrying-settlement' | 'awaiting-redelivery' | 'ended';
+export type DeliveryState = 'queued' | 'running' | 'delayed' | 'retrying-settlement' | 'awaiting-redelivery' | 'ended';
 
 /** The final failure of a message that needs manual intervention. */
 export interface FinalFailure {
@@ -30,7 +30,7 @@ export interface FinalFailure {
 }
 
 /** The states in which a record waits in memory without a slot. */
-export type WaitState = Extract<RecordState, 'delayed' | 'retrying-settlement' | 'awaiting-redelivery'>;
+export type WaitState = Extract<DeliveryState, 'delayed' | 'retrying-settlement' | 'awaiting-redelivery'>;
 
 /** The state that an in-memory retry keeps across a disconnect. */
 export type RetryState = Pick<DeliveryRecord, 'history' | 'probes' | 'pending' | 'blockedBy'>;
@@ -38,12 +38,12 @@ export type RetryState = Pick<DeliveryRecord, 'history' | 'probes' | 'pending' |
 export class DeliveryRecord {
   readonly #usesBrokerCount: boolean;
   #message: ArrivedMessage;
-  #state: RecordState = 'queued';
-  #history: FailureHistory;
-  #probes = 0;
-  #pending: PendingSettlement | undefined;
+  #state: DeliveryState = 'queued';
+  #failureHistory: FailureHistory;
+  #probeCount = 0;
+  #pendingSettlement: PendingSettlement | undefined;
   #blockedBy: FinalFailure | undefined;
-  #mayRepublish = true;
+  #mayUseRetryTopic = true;
   #startedMs = 0;
   #observer: RunObserver | undefined;
   #dueMs = 0;
@@ -53,14 +53,14 @@ export class DeliveryRecord {
   #abandonedRun: Promise<unknown> | undefined;
 
   /** @param usesBrokerCount whether the broker's redelivery count includes only failures. */
-  constructor(message: ArrivedMessage, history: FailureHistory, usesBrokerCount = true) {
+  constructor(message: ArrivedMessage, failureHistory: FailureHistory, usesBrokerCount = true) {
     this.#usesBrokerCount = usesBrokerCount;
     this.#message = message;
-    this.#history = history;
+    this.#failureHistory = failureHistory;
     const { letter } = message;
     if (letter === undefined) return;
     const { attempts: failures, firstFailureMs } = letter;
-    if (history === NO_FAILURES) this.#history = { failures, firstFailureMs, uncountedRedeliveries: 0 };
+    if (failureHistory === NO_FAILURES) this.#failureHistory = { failures, firstFailureMs, uncountedRedeliveries: 0 };
     this.#dueMs = letter.dueMs;
   }
 
@@ -69,23 +69,23 @@ export class DeliveryRecord {
     return this.#message;
   }
 
-  get state(): RecordState {
+  get state(): DeliveryState {
     return this.#state;
   }
 
   /** The failed runs that this process knows of. */
   get history(): FailureHistory {
-    return this.#history;
+    return this.#failureHistory;
   }
 
   /** Number of consecutive probes that found the dependency down. */
   get probes(): number {
-    return this.#probes;
+    return this.#probeCount;
   }
 
   /** The progress of a failed settlement. Undefined if the next step is to run the handler. */
   get pending(): PendingSettlement | undefined {
-    return this.#pending;
+    return this.#pendingSettlement;
   }
 
   /** Set while the message needs manual intervention. */
@@ -95,7 +95,7 @@ export class DeliveryRecord {
 
   /** False once the broker has rejected a retry letter. Further retries then wait in this worker. */
   get mayRepublish(): boolean {
-    return this.#mayRepublish;
+    return this.#mayUseRetryTopic;
   }
 
   /** Start of the current or latest run or settlement, in epoch milliseconds. */
@@ -148,7 +148,7 @@ export class DeliveryRecord {
 
   /** Whether it has neither run nor waited for a retry in this worker. */
   get isUnstarted(): boolean {
-    return this.#state === 'queued' && !this.#hasSlot && this.#dueMs === 0 && this.#pending === undefined;
+    return this.#state === 'queued' && !this.#hasSlot && this.#dueMs === 0 && this.#pendingSettlement === undefined;
   }
 
   get payloadBytes(): number {
@@ -170,9 +170,11 @@ export class DeliveryRecord {
    * worker knows. The delay of an outage probe may be lost.
    */
   needsRetryLetter(nowMs: number): boolean {
-    if (this.#state !== 'delayed' || this.#pending !== undefined || this.#dueMs === Infinity) return false;
+    if (this.#state !== 'delayed' || this.#pendingSettlement !== undefined || this.#dueMs === Infinity) return false;
     const { id, letter, deliverAtMs = 0 } = this.#message;
-    return id.batchSize > 1 || (this.#probes === 0 && this.#dueMs > Math.max(nowMs, letter?.dueMs ?? 0, deliverAtMs));
+    return (
+      id.batchSize > 1 || (this.#probeCount === 0 && this.#dueMs > Math.max(nowMs, letter?.dueMs ?? 0, deliverAtMs))
+    );
   }
 
   /** Fields for every log line about the message. */
@@ -247,41 +249,41 @@ export class DeliveryRecord {
   restore(dueMs: number, retry: RetryState | undefined): void {
     this.#dueMs = dueMs;
     if (retry === undefined) return;
-    this.#history = retry.history;
-    this.#probes = retry.probes;
-    this.#pending = retry.pending;
+    this.#failureHistory = retry.history;
+    this.#probeCount = retry.probes;
+    this.#pendingSettlement = retry.pending;
     this.#blockedBy = retry.blockedBy;
   }
 
   /** Raises the number of failures to a count from the attempt store or from ack timeouts. */
   restoreAttempts(failures: number): void {
-    if (failures > this.#history.failures) this.#history = { ...this.#history, failures };
+    if (failures > this.#failureHistory.failures) this.#failureHistory = { ...this.#failureHistory, failures };
   }
 
   /** Records a redelivery that no failure caused. */
   discountRedelivery(): void {
-    this.#history = withUncountedRedelivery(this.#history);
+    this.#failureHistory = withUncountedRedelivery(this.#failureHistory);
   }
 
   /** The handler runs again after the delay. */
   scheduleRetry(retry: Pick<Redeliver, 'delayMs' | 'spendsAttempt' | 'outage'>, nowMs: number): void {
-    if (retry.spendsAttempt) this.#history = afterFailure(this.#history, this.attempt, nowMs);
-    this.#probes = retry.outage === undefined ? 0 : this.#probes + 1;
-    this.#pending = undefined;
+    if (retry.spendsAttempt) this.#failureHistory = afterFailure(this.#failureHistory, this.attempt, nowMs);
+    this.#probeCount = retry.outage === undefined ? 0 : this.#probeCount + 1;
+    this.#pendingSettlement = undefined;
     this.#dueMs = nowMs + retry.delayMs;
   }
 
   /** The message failed permanently and needs manual intervention. */
   block(reason: Omit<FinalFailure, 'history'>, nowMs: number): void {
-    this.#blockedBy = { ...reason, history: this.#history };
-    this.#history = afterFailure(this.#history, this.attempt, nowMs);
-    this.#pending = undefined;
+    this.#blockedBy = { ...reason, history: this.#failureHistory };
+    this.#failureHistory = afterFailure(this.#failureHistory, this.attempt, nowMs);
+    this.#pendingSettlement = undefined;
     this.#dueMs = Infinity;
   }
 
   /** An operator skipped the blocked message. It is settled as of its final attempt. */
   unblock(): void {
-    this.#history = this.#blockedBy?.history ?? this.#history;
+    this.#failureHistory = this.#blockedBy?.history ?? this.#failureHistory;
     this.#blockedBy = undefined;
   }
 
@@ -289,22 +291,22 @@ export class DeliveryRecord {
   resetAttempts(): void {
     this.#blockedBy = undefined;
     this.#dueMs = 0;
-    this.#history = { ...NO_FAILURES, uncountedRedeliveries: this.#message.redeliveryCount };
+    this.#failureHistory = { ...NO_FAILURES, uncountedRedeliveries: this.#message.redeliveryCount };
   }
 
   /** The next step is to resume `pending` instead of running the handler. */
   settlementFailed(pending: PendingSettlement): void {
-    this.#pending = pending;
+    this.#pendingSettlement = pending;
   }
 
   discardSettlement(): void {
-    this.#pending = undefined;
+    this.#pendingSettlement = undefined;
   }
 
   /** Removes and returns the observer of an unfinished settlement, which continues after a redelivery. */
   detachSettlementObserver(): RunObserver | undefined {
-    const pending = this.#pending;
-    if (pending !== undefined) this.#pending = pending.with({ observer: undefined });
+    const pending = this.#pendingSettlement;
+    if (pending !== undefined) this.#pendingSettlement = pending.with({ observer: undefined });
     return pending?.observer;
   }
 
@@ -313,7 +315,7 @@ export class DeliveryRecord {
   }
 
   retryLetterRejected(): void {
-    this.#mayRepublish = false;
+    this.#mayUseRetryTopic = false;
   }
 
   redeliveryScheduled(): void {
@@ -325,10 +327,10 @@ export class DeliveryRecord {
   }
 }
 
-let lastTopic = { partition: '', topic: '' };
+let topicNameCache = { partition: '', topic: '' };
 
 /** Consecutive messages usually come from the same partition, so the last result is cached. */
 function withoutPartitionCached(partition: string): string {
-  if (partition !== lastTopic.partition) lastTopic = { partition, topic: withoutPartition(partition) };
-  return lastTopic.topic;
+  if (partition !== topicNameCache.partition) topicNameCache = { partition, topic: withoutPartition(partition) };
+  return topicNameCache.topic;
 }

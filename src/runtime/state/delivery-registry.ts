@@ -18,7 +18,7 @@ import { SuspendedDeliveries, type SuspendedDelivery } from './suspended-deliver
  * - `nacked`: a delayed nack is pending.
  * - `in-progress`: an existing record adopted the copy, and can continue if it was waiting for it.
  */
-export type Arrival =
+export type AdmitResult =
   | DeliveryRecord
   | { readonly duplicateOf: 'acknowledged' | 'nacked' }
   | { readonly duplicateOf: 'in-progress'; readonly record: DeliveryRecord };
@@ -32,7 +32,7 @@ export interface WaitingRetry {
 }
 
 /** Why a topic's consumer must stay open: for runs and nacks that end by themselves, or for messages that wait longer. */
-export type TopicPin = 'temporary' | 'lasting';
+export type TopicUsage = 'temporary' | 'lasting';
 
 const DUPLICATE_OF_ACKNOWLEDGED = { duplicateOf: 'acknowledged' } as const;
 const DUPLICATE_OF_NACKED = { duplicateOf: 'nacked' } as const;
@@ -71,7 +71,7 @@ export interface DeliveryRegistryOptions {
 }
 
 export class DeliveryRegistry {
-  readonly histories: FailureHistories = new FailureHistories((id) => this.isUnsettled(id));
+  readonly failureHistories: FailureHistories = new FailureHistories((id) => this.isUnsettled(id));
   readonly #clock: Clock;
   readonly #usesBrokerCount: boolean;
   readonly #isConnected: (message: ArrivedMessage) => boolean;
@@ -79,13 +79,13 @@ export class DeliveryRegistry {
   readonly #canResumeNack: (message: ArrivedMessage) => boolean;
   readonly #confirmsAcks: boolean;
   readonly #isTransactional: boolean;
-  readonly #duplicates: DuplicateFilter;
-  readonly #nacks: NegativeAckTracker;
+  readonly #duplicateFilter: DuplicateFilter;
+  readonly #nackTracker: NegativeAckTracker;
   /** A record for each unbatched message and an entry for each batch. */
-  readonly #live = new EntryMap<DeliveryRecord | BatchEntry>();
+  readonly #unsettledEntries = new EntryMap<DeliveryRecord | BatchEntry>();
   /** Batches without live records, oldest first. */
   readonly #idleBatches = new Set<BatchEntry>();
-  readonly #suspended = new SuspendedDeliveries();
+  readonly #suspendedDeliveries = new SuspendedDeliveries();
 
   constructor(options: DeliveryRegistryOptions) {
     this.#clock = options.clock;
@@ -95,12 +95,12 @@ export class DeliveryRegistry {
     this.#canResumeNack = options.canResumeNack ?? (() => true);
     this.#confirmsAcks = options.confirmsAcks ?? true;
     this.#isTransactional = options.isTransactional ?? false;
-    this.#duplicates = new DuplicateFilter(options.clock, this.#confirmsAcks ? options.duplicateWindowMs : 0);
-    this.#nacks = new NegativeAckTracker({
+    this.#duplicateFilter = new DuplicateFilter(options.clock, this.#confirmsAcks ? options.duplicateWindowMs : 0);
+    this.#nackTracker = new NegativeAckTracker({
       clock: options.clock,
       redeliver: (ids) => {
         const ready = ids.filter((id) => this.#canRequestRedelivery(id));
-        for (const id of ready) this.#markRequested(id);
+        for (const id of ready) this.#markRedeliveryRequested(id);
         return ready.length === 0 ? Promise.resolve() : options.redeliver(ready);
       },
       onReleased: options.onReleased,
@@ -110,7 +110,7 @@ export class DeliveryRegistry {
 
   /** Number of entries with a delayed nack. */
   get delayedNackCount(): number {
-    return this.#nacks.size;
+    return this.#nackTracker.size;
   }
 
   /** Start of the oldest run in progress, in epoch milliseconds. */
@@ -138,7 +138,7 @@ export class DeliveryRegistry {
     for (const { history, pending } of this.#records())
       oldestMs = Math.min(oldestMs, history.firstFailureMs ?? pending?.startedMs ?? Infinity);
     for (const { id } of this.#delayedNacks())
-      oldestMs = Math.min(oldestMs, this.histories.get(id).firstFailureMs ?? Infinity);
+      oldestMs = Math.min(oldestMs, this.failureHistories.get(id).firstFailureMs ?? Infinity);
     return oldestMs === Infinity ? undefined : oldestMs;
   }
 
@@ -146,12 +146,13 @@ export class DeliveryRegistry {
   *waitingRetries(): Generator<WaitingRetry> {
     for (const { state, message, dueMs, history } of this.#records())
       if (state === 'delayed' && dueMs < Infinity) yield { id: message.id, dueMs, failures: history.failures };
-    for (const { id, dueMs } of this.#delayedNacks()) yield { id, dueMs, failures: this.histories.get(id).failures };
+    for (const { id, dueMs } of this.#delayedNacks())
+      yield { id, dueMs, failures: this.failureHistories.get(id).failures };
   }
 
   /** The producer batches that are not known to be fully acknowledged. */
   batches(): readonly BatchEntry[] {
-    return this.#live.values().filter((known) => known instanceof BatchEntry);
+    return this.#unsettledEntries.values().filter((known) => known instanceof BatchEntry);
   }
 
   /**
@@ -159,8 +160,8 @@ export class DeliveryRegistry {
    * @param soonMs nacks that are due by this time pin a topic only temporarily.
    * @param ignoresUnstarted whether messages that have not started may go back to the broker.
    */
-  topicPins(soonMs: number, ignoresUnstarted: boolean): Map<string, TopicPin> {
-    const pins = new Map<string, TopicPin>();
+  topicsInUse(soonMs: number, ignoresUnstarted: boolean): Map<string, TopicUsage> {
+    const pins = new Map<string, TopicUsage>();
     const pin = ({ topic }: MessageId, isTemporary: boolean): void => {
       if (pins.get(topic) !== 'lasting') pins.set(topic, isTemporary ? 'temporary' : 'lasting');
     };
@@ -170,27 +171,28 @@ export class DeliveryRegistry {
       else if (this.isEntryStarted(id)) pin(id, false);
       else if (!ignoresUnstarted) pin(id, true);
     }
-    for (const { id, dueMs } of this.#nacks.pending()) pin(id, dueMs <= soonMs);
+    for (const { id, dueMs } of this.#nackTracker.pending()) pin(id, dueMs <= soonMs);
     return pins;
   }
 
   /** Whether returning the entry to the broker would repeat work or lose a retry delay. */
   isEntryStarted(id: MessageId): boolean {
-    const known = this.#live.get(id);
-    if (!(known instanceof BatchEntry)) return known === undefined ? this.#nacks.isPending(id) : !known.isUnstarted;
-    if (known.acknowledged.size > 0 || known.nackDueTimes.size > 0) return true;
+    const known = this.#unsettledEntries.get(id);
+    if (!(known instanceof BatchEntry))
+      return known === undefined ? this.#nackTracker.isPending(id) : !known.isUnstarted;
+    if (known.acknowledgedIndexes.size > 0 || known.nackDueTimes.size > 0) return true;
     for (const record of known.records.values()) if (!record.isUnstarted) return true;
     return false;
   }
 
   /** Whether the entry has started, or any of its messages is queued in the pipeline. */
   holdsEntry(id: MessageId): boolean {
-    const known = this.#live.get(id);
+    const known = this.#unsettledEntries.get(id);
     return (known instanceof BatchEntry ? known.records.size > 0 : known !== undefined) || this.isEntryStarted(id);
   }
 
-  admit(message: ArrivedMessage): Arrival {
-    const known = this.#live.get(message.id);
+  admit(message: ArrivedMessage): AdmitResult {
+    const known = this.#unsettledEntries.get(message.id);
     if (known === undefined) return this.#admitUnknown(message);
     if (known instanceof BatchEntry) return this.#admitToBatch(known, message);
     return attachDuplicate(known, message);
@@ -198,29 +200,29 @@ export class DeliveryRegistry {
 
   /** Whether the message has a live record or a delayed nack. */
   isUnsettled(id: MessageId): boolean {
-    const known = this.#live.get(id);
+    const known = this.#unsettledEntries.get(id);
     if (known instanceof BatchEntry) return known.records.has(id.batchIndex) || known.nackDueTimes.has(id.batchIndex);
-    return known !== undefined || this.#nacks.isPending(id);
+    return known !== undefined || this.#nackTracker.isPending(id);
   }
 
   /** Marks the message as acknowledged and remembers it for duplicate detection. */
-  settled(record: DeliveryRecord, nowMs: number = this.#clock.now()): void {
+  markAcknowledged(record: DeliveryRecord, nowMs: number = this.#clock.now()): void {
     const { id } = record.message;
     record.end();
-    this.histories.forget(id);
-    const known = this.#live.get(id);
+    this.failureHistories.forget(id);
+    const known = this.#unsettledEntries.get(id);
     if (known instanceof BatchEntry) {
       if (!known.remove(record)) return;
       known.nackDueTimes.delete(id.batchIndex);
-      known.acknowledged.add(id.batchIndex);
+      known.acknowledgedIndexes.add(id.batchIndex);
       if (!known.isComplete) return this.#checkBatchIdle(known);
       this.#idleBatches.delete(known);
     }
-    this.#live.delete(id);
+    this.#unsettledEntries.delete(id);
     if (known instanceof BatchEntry && known.hasEarlierAcks) return;
     // The new connection may have prefetched a copy, which a pause can hold back for longer than the duplicate window.
-    if (this.#confirmsAcks && this.#hasReconnected(record.message)) this.#duplicates.expect(id, true);
-    this.#duplicates.acknowledged(id, nowMs);
+    if (this.#confirmsAcks && this.#hasReconnected(record.message)) this.#duplicateFilter.expectDuplicate(id, true);
+    this.#duplicateFilter.recordAck(id, nowMs);
   }
 
   /** Drops the payload and schedules a nack for `dueMs`. */
@@ -229,23 +231,23 @@ export class DeliveryRegistry {
     // A reconnect does not redeliver a message that is pending in a transaction.
     const needsNack = record.state === 'awaiting-redelivery' || this.#isConnected(record.message);
     record.end();
-    this.histories.remember(id, record.history);
-    const known = this.#live.get(id);
+    this.failureHistories.remember(id, record.history);
+    const known = this.#unsettledEntries.get(id);
     if (known instanceof BatchEntry) {
       known.records.delete(id.batchIndex);
       known.nackDueTimes.set(id.batchIndex, dueMs);
     } else {
-      this.#live.delete(id);
+      this.#unsettledEntries.delete(id);
     }
     // A lost connection needs no nack. The broker redelivers the message, and the delay then resumes.
-    if (needsNack) this.#nacks.add(id, dueMs);
-    else if (!(known instanceof BatchEntry)) this.#suspended.add(id, { dueMs, retryState: undefined });
+    if (needsNack) this.#nackTracker.add(id, dueMs);
+    else if (!(known instanceof BatchEntry)) this.#suspendedDeliveries.add(id, { dueMs, retryState: undefined });
     if (known instanceof BatchEntry) this.#checkBatchIdle(known);
   }
 
   /** The redelivered copy may arrive long after the slow run has acknowledged the message. */
   recordAckTimeout(id: MessageId): void {
-    this.#duplicates.expect(id, true);
+    this.#duplicateFilter.expectDuplicate(id, true);
   }
 
   /**
@@ -254,7 +256,7 @@ export class DeliveryRegistry {
    */
   requestRedelivery(record: DeliveryRecord): void {
     record.redeliveryScheduled();
-    this.#nacks.add(record.message.id, this.#clock.now());
+    this.#nackTracker.add(record.message.id, this.#clock.now());
   }
 
   /** Schedules a nack for a message that arrived early. The redelivery is not an attempt (Y-22). */
@@ -264,8 +266,8 @@ export class DeliveryRegistry {
   }
 
   /** Call when a record becomes idle, so that a due redelivery of its batch can be requested. */
-  recordIdle(record: DeliveryRecord): void {
-    const known = this.#live.get(record.message.id);
+  onRecordIdle(record: DeliveryRecord): void {
+    const known = this.#unsettledEntries.get(record.message.id);
     if (known instanceof BatchEntry) this.#checkBatchIdle(known);
   }
 
@@ -273,12 +275,12 @@ export class DeliveryRegistry {
   leaveUnacked(record: DeliveryRecord): void {
     const { id } = record.message;
     record.end();
-    if (record.history !== NO_FAILURES) this.histories.remember(id, record.history);
-    const known = this.#live.get(id);
+    if (record.history !== NO_FAILURES) this.failureHistories.remember(id, record.history);
+    const known = this.#unsettledEntries.get(id);
     if (known instanceof BatchEntry) {
       if (known.remove(record)) this.#checkBatchIdle(known);
     } else if (known === record) {
-      this.#live.delete(id);
+      this.#unsettledEntries.delete(id);
     }
   }
 
@@ -295,10 +297,10 @@ export class DeliveryRegistry {
       record.redeliveryRequested();
       if (record.state === 'queued') this.leaveUnacked(record);
     }
-    this.#duplicates.connectionLost(topic);
-    for (const { id, dueMs } of this.#nacks.takeAll(topic)) {
+    this.#duplicateFilter.connectionLost(topic);
+    for (const { id, dueMs } of this.#nackTracker.takeAll(topic)) {
       // A BatchEntry keeps its own due times.
-      if (id.batchSize <= 1) this.#suspended.add(id, { dueMs, retryState: undefined });
+      if (id.batchSize <= 1) this.#suspendedDeliveries.add(id, { dueMs, retryState: undefined });
     }
   }
 
@@ -306,87 +308,87 @@ export class DeliveryRegistry {
   suspend(record: DeliveryRecord): void {
     const { history, probes, pending, blockedBy, dueMs } = record;
     const { id, connection } = record.message;
-    const known = this.#live.get(id);
+    const known = this.#unsettledEntries.get(id);
     if (known instanceof BatchEntry) known.hasSuspendedRetry = true;
     this.leaveUnacked(record);
-    this.#suspended.add(id, { connection, dueMs, retryState: { history, probes, pending, blockedBy } });
+    this.#suspendedDeliveries.add(id, { connection, dueMs, retryState: { history, probes, pending, blockedBy } });
   }
 
   close(): void {
-    this.#nacks.close();
-    this.#live.clear();
+    this.#nackTracker.close();
+    this.#unsettledEntries.clear();
     this.#idleBatches.clear();
-    this.#suspended.clear();
-    this.#duplicates.clear();
-    this.histories.clear();
+    this.#suspendedDeliveries.clear();
+    this.#duplicateFilter.clear();
+    this.failureHistories.clear();
   }
 
   *#records(): Generator<DeliveryRecord> {
-    for (const known of this.#live.values())
+    for (const known of this.#unsettledEntries.values())
       if (known instanceof BatchEntry) yield* known.records.values();
       else yield known;
   }
 
   /** Excludes nacks that were already sent, because another worker may own those messages. */
   *#delayedNacks(): Generator<Pick<WaitingRetry, 'id' | 'dueMs'>> {
-    for (const nack of this.#nacks.pending()) {
-      const known = this.#live.get(nack.id);
+    for (const nack of this.#nackTracker.pending()) {
+      const known = this.#unsettledEntries.get(nack.id);
       if (known instanceof BatchEntry)
         for (const [batchIndex, dueMs] of known.nackDueTimes) yield { id: { ...known.id, batchIndex }, dueMs };
       else yield nack;
     }
   }
 
-  #admitUnknown(message: ArrivedMessage): Arrival {
+  #admitUnknown(message: ArrivedMessage): AdmitResult {
     const { id } = message;
-    if (this.#duplicates.isDuplicate(id)) return DUPLICATE_OF_ACKNOWLEDGED;
+    if (this.#duplicateFilter.isDuplicate(id)) return DUPLICATE_OF_ACKNOWLEDGED;
     this.#completeRedeliveryRequest(id);
-    if (this.#nacks.isPending(id)) return DUPLICATE_OF_NACKED;
-    const suspended = this.#suspended.take(id);
+    if (this.#nackTracker.isPending(id)) return DUPLICATE_OF_NACKED;
+    const suspended = this.#suspendedDeliveries.take(id);
     const isNackPending =
       suspended !== undefined && suspended.retryState === undefined && suspended.dueMs > this.#clock.now();
     if (isNackPending && this.#canResumeNack(message)) {
-      this.#nacks.add(id, suspended.dueMs);
+      this.#nackTracker.add(id, suspended.dueMs);
       return DUPLICATE_OF_NACKED;
     }
     if (id.batchSize > 1) {
       const batch = new BatchEntry(id);
-      this.#live.set(id, batch);
+      this.#unsettledEntries.set(id, batch);
       return this.#newBatchRecord(batch, message, suspended);
     }
     const record = this.#newRecord(message, suspended);
-    this.#live.set(id, record);
+    this.#unsettledEntries.set(id, record);
     return record;
   }
 
   /** A copy that arrives during a redelivery request completes that request. */
   #completeRedeliveryRequest(id: MessageId): void {
-    if (this.#nacks.size === 0) return;
+    if (this.#nackTracker.size === 0) return;
     const entry = { ...id, batchIndex: -1 };
-    if (this.#nacks.has(entry) && !this.#nacks.isPending(entry)) this.#nacks.acknowledge(entry);
+    if (this.#nackTracker.has(entry) && !this.#nackTracker.isPending(entry)) this.#nackTracker.acknowledge(entry);
   }
 
-  #admitToBatch(batch: BatchEntry, message: ArrivedMessage): Arrival {
+  #admitToBatch(batch: BatchEntry, message: ArrivedMessage): AdmitResult {
     const index = message.id.batchIndex;
     // A message seen for the first time may have been in the receiver queue, so it is not a redelivery.
     if (batch.hasSeen(index)) this.#completeRedeliveryRequest(message.id);
-    if (batch.acknowledged.has(index)) {
+    if (batch.acknowledgedIndexes.has(index)) {
       if (this.#confirmsAcks && !batch.wasAcknowledgedBeforeDisconnect(index)) return DUPLICATE_OF_ACKNOWLEDGED;
-      batch.repeatFrom(index, (later) => !later.survivesReconnect && !this.#isConnected(later.message));
+      batch.rerunFrom(index, (later) => !later.survivesReconnect && !this.#isConnected(later.message));
     }
     const record = batch.records.get(index);
     if (record !== undefined) return attachDuplicate(record, message);
     const dueMs = batch.nackDueTimes.get(index);
     if (dueMs !== undefined && dueMs > this.#clock.now()) {
-      this.#nacks.add(message.id, dueMs);
+      this.#nackTracker.add(message.id, dueMs);
       return DUPLICATE_OF_NACKED;
     }
     batch.nackDueTimes.delete(index);
-    return this.#newBatchRecord(batch, message, this.#suspended.take(message.id));
+    return this.#newBatchRecord(batch, message, this.#suspendedDeliveries.take(message.id));
   }
 
   #newRecord(message: ArrivedMessage, suspended: SuspendedDelivery | undefined): DeliveryRecord {
-    const record = new DeliveryRecord(message, this.histories.get(message.id), this.#usesBrokerCount);
+    const record = new DeliveryRecord(message, this.failureHistories.get(message.id), this.#usesBrokerCount);
     if (suspended === undefined) return record;
     record.restore(suspended.dueMs, suspended.retryState);
     // The message did not return on the next connection. Another worker may have settled it before a cursor reset.
@@ -400,22 +402,22 @@ export class DeliveryRegistry {
     suspended: SuspendedDelivery | undefined,
   ): DeliveryRecord {
     const record = this.#newRecord(message, suspended);
-    if (batch.isRepeating) record.discardSettlement();
+    if (batch.isRerunning) record.discardSettlement();
     batch.records.set(message.id.batchIndex, record);
     this.#idleBatches.delete(batch);
     return record;
   }
 
   #canRequestRedelivery(id: MessageId): boolean {
-    const known = this.#live.get(id);
+    const known = this.#unsettledEntries.get(id);
     if (!(known instanceof BatchEntry) || known.isIdle) return true;
     known.redeliverWhenIdle = true;
     return false;
   }
 
   /** Copies that arrive from now on may result from the request. */
-  #markRequested(id: MessageId): void {
-    const known = this.#live.get(id);
+  #markRedeliveryRequested(id: MessageId): void {
+    const known = this.#unsettledEntries.get(id);
     if (known instanceof BatchEntry) for (const record of known.records.values()) record.redeliveryRequested();
     else if (known !== undefined) known.redeliveryRequested();
   }
@@ -423,7 +425,7 @@ export class DeliveryRegistry {
   #checkBatchIdle(batch: BatchEntry): void {
     if (batch.redeliverWhenIdle && batch.isIdle) {
       batch.redeliverWhenIdle = false;
-      this.#nacks.add(batch.id, this.#clock.now());
+      this.#nackTracker.add(batch.id, this.#clock.now());
     }
     if (batch.records.size > 0) return;
     this.#idleBatches.add(batch);
@@ -432,11 +434,11 @@ export class DeliveryRegistry {
 
   readonly #forgetBatch = (batch: BatchEntry): void => {
     this.#idleBatches.delete(batch);
-    this.#live.delete(batch.id);
+    this.#unsettledEntries.delete(batch.id);
   };
 }
 
-function attachDuplicate(record: DeliveryRecord, copy: ArrivedMessage): Arrival {
+function attachDuplicate(record: DeliveryRecord, copy: ArrivedMessage): AdmitResult {
   record.replaceMessage(copy);
   return { duplicateOf: 'in-progress', record };
 }

@@ -8,7 +8,7 @@ import { AcknowledgementTimes } from './acknowledgement-times.js';
 /** Above this many entries per window, the oldest are evicted early and a late duplicate runs again. */
 const MAX_PER_GENERATION = 50_000;
 /** Above this limit the oldest expected duplicate is evicted, and would run again. */
-const MAX_EXPECTED = 10_000;
+const MAX_EXPECTED_DUPLICATES = 10_000;
 
 interface ExpectedDuplicate {
   readonly topic: string;
@@ -19,14 +19,14 @@ export class DuplicateFilter {
   readonly #clock: Clock;
   readonly #windowMs: number;
   /** Acknowledgement times in epoch milliseconds. Two generations bound memory and make eviction cheap. */
-  #current: AcknowledgementTimes = new AcknowledgementTimes();
-  #previous: AcknowledgementTimes = new AcknowledgementTimes();
-  #currentSinceMs = 0;
+  #currentGeneration: AcknowledgementTimes = new AcknowledgementTimes();
+  #previousGeneration: AcknowledgementTimes = new AcknowledgementTimes();
+  #generationStartMs = 0;
   /**
    * Entries whose redelivery was requested while they ran. Such a duplicate can stay in the receiver queue for the life
    * of the connection, long after the window.
    */
-  readonly #expected: Map<string, ExpectedDuplicate> = new Map();
+  readonly #expectedDuplicates: Map<string, ExpectedDuplicate> = new Map();
 
   constructor(clock: Clock, windowMs: number) {
     this.#clock = clock;
@@ -34,48 +34,54 @@ export class DuplicateFilter {
   }
 
   isDuplicate(id: MessageId): boolean {
-    return this.#isRecent(id) || this.#findExpected(id)?.isAcknowledged === true;
+    return this.#wasRecentlyAcked(id) || this.#findExpected(id)?.isAcknowledged === true;
   }
 
   /** Call when the whole entry is acknowledged. */
-  acknowledged(id: MessageId, nowMs: number): void {
+  recordAck(id: MessageId, nowMs: number): void {
     const expected = this.#findExpected(id);
     if (expected !== undefined) expected.isAcknowledged = true;
     if (this.#windowMs === 0) return;
-    if (Math.abs(nowMs - this.#currentSinceMs) > this.#windowMs || this.#current.size >= MAX_PER_GENERATION) {
-      this.#previous = this.#current;
-      this.#current = new AcknowledgementTimes();
-      this.#currentSinceMs = nowMs;
+    if (
+      Math.abs(nowMs - this.#generationStartMs) > this.#windowMs ||
+      this.#currentGeneration.size >= MAX_PER_GENERATION
+    ) {
+      this.#previousGeneration = this.#currentGeneration;
+      this.#currentGeneration = new AcknowledgementTimes();
+      this.#generationStartMs = nowMs;
     }
-    this.#current.set(id, nowMs);
+    this.#currentGeneration.set(id, nowMs);
   }
 
   /** Records a redelivery request. @param isLive whether the entry is still being processed. */
-  expect(id: MessageId, isLive: boolean): void {
-    this.#expected.set(positionKey(id), { topic: id.topic, isAcknowledged: !isLive && this.#isRecent(id) });
-    evictOldest(this.#expected, MAX_EXPECTED);
+  expectDuplicate(id: MessageId, isLive: boolean): void {
+    this.#expectedDuplicates.set(positionKey(id), {
+      topic: id.topic,
+      isAcknowledged: !isLive && this.#wasRecentlyAcked(id),
+    });
+    evictOldest(this.#expectedDuplicates, MAX_EXPECTED_DUPLICATES);
   }
 
   /** A cursor reset looks like any other disconnect, so messages that arrive afterwards must run. */
   connectionLost(lost: string): void {
-    this.#current.clear();
-    this.#previous.clear();
-    for (const [key, { topic }] of this.#expected) if (topic === lost) this.#expected.delete(key);
+    this.#currentGeneration.clear();
+    this.#previousGeneration.clear();
+    for (const [key, { topic }] of this.#expectedDuplicates) if (topic === lost) this.#expectedDuplicates.delete(key);
   }
 
   clear(): void {
-    this.#current.clear();
-    this.#previous.clear();
-    this.#expected.clear();
+    this.#currentGeneration.clear();
+    this.#previousGeneration.clear();
+    this.#expectedDuplicates.clear();
   }
 
-  #isRecent(id: MessageId): boolean {
-    const acknowledgedMs = this.#current.get(id) ?? this.#previous.get(id);
+  #wasRecentlyAcked(id: MessageId): boolean {
+    const acknowledgedMs = this.#currentGeneration.get(id) ?? this.#previousGeneration.get(id);
     // A clock that was set back must not stretch the window.
     return acknowledgedMs !== undefined && Math.abs(this.#clock.now() - acknowledgedMs) <= this.#windowMs;
   }
 
   #findExpected(id: MessageId): ExpectedDuplicate | undefined {
-    return this.#expected.size === 0 ? undefined : this.#expected.get(positionKey(id));
+    return this.#expectedDuplicates.size === 0 ? undefined : this.#expectedDuplicates.get(positionKey(id));
   }
 }

@@ -25,8 +25,8 @@ interface StoredHistory {
 export class FailureHistories {
   readonly #isWaiting: (id: MessageId) => boolean;
   /** Two generations allow eviction without tracking age. */
-  #current = new EntryMap<StoredHistory>();
-  #previous = new EntryMap<StoredHistory>();
+  #currentGeneration = new EntryMap<StoredHistory>();
+  #previousGeneration = new EntryMap<StoredHistory>();
 
   constructor(isWaiting: (id: MessageId) => boolean) {
     this.#isWaiting = isWaiting;
@@ -35,35 +35,35 @@ export class FailureHistories {
   get(id: MessageId): FailureHistory {
     if (this.#isEmpty) return NO_FAILURES;
     const key = keyOf(id);
-    return (this.#current.get(key) ?? this.#previous.get(key))?.history ?? NO_FAILURES;
+    return (this.#currentGeneration.get(key) ?? this.#previousGeneration.get(key))?.history ?? NO_FAILURES;
   }
 
   remember(id: MessageId, history: FailureHistory): void {
-    if (this.#current.size >= MAX_PER_GENERATION) this.#evict();
-    this.#current.set(keyOf(id), { id, history });
+    if (this.#currentGeneration.size >= MAX_PER_GENERATION) this.#evict();
+    this.#currentGeneration.set(keyOf(id), { id, history });
   }
 
   forget(id: MessageId): void {
     if (this.#isEmpty) return;
     const key = keyOf(id);
-    this.#current.delete(key);
-    this.#previous.delete(key);
+    this.#currentGeneration.delete(key);
+    this.#previousGeneration.delete(key);
   }
 
   clear(): void {
-    this.#current.clear();
-    this.#previous.clear();
+    this.#currentGeneration.clear();
+    this.#previousGeneration.clear();
   }
 
   #evict(): void {
-    for (const [key, old] of this.#previous.entries())
-      if (!this.#current.has(key) && this.#isWaiting(old.id)) this.#current.set(key, old);
-    this.#previous = this.#current;
-    this.#current = new EntryMap<StoredHistory>();
+    for (const [key, old] of this.#previousGeneration.entries())
+      if (!this.#currentGeneration.has(key) && this.#isWaiting(old.id)) this.#currentGeneration.set(key, old);
+    this.#previousGeneration = this.#currentGeneration;
+    this.#currentGeneration = new EntryMap<StoredHistory>();
   }
 
   get #isEmpty(): boolean {
-    return this.#current.size === 0 && this.#previous.size === 0;
+    return this.#currentGeneration.size === 0 && this.#previousGeneration.size === 0;
   }
 }
 
@@ -78,9 +78,9 @@ export function afterFailure(history: FailureHistory, attempt: number, nowMs: nu
 }
 
 /** Exceeds any batch size or partition count. */
-const MAX_BATCH = 2 ** 24;
+const BATCH_INDEX_RANGE = 2 ** 24;
 
 /** A position for each message of a batch. */
 function keyOf({ ledgerId, entryId, partition, batchIndex }: MessageId): EntryPosition {
-  return { ledgerId, entryId, partition: (partition + 1) * MAX_BATCH + batchIndex + 1 };
+  return { ledgerId, entryId, partition: (partition + 1) * BATCH_INDEX_RANGE + batchIndex + 1 };
 }

@@ -4,7 +4,7 @@ export class GroupPosition {
   readonly index: number;
   readonly #previous: GroupPosition | undefined;
   /** Identifies the latest call of the batch handler that included the message. */
-  call: object | undefined;
+  lastBatchCall: object | undefined;
   /** Whether the handler has returned `success` or `skip` for the message. */
   isHandled = false;
 
@@ -14,10 +14,10 @@ export class GroupPosition {
   }
 
   /** Adds the message to `call`, unless it would overtake its predecessor. Call this in key order. */
-  joinCall(call: object): boolean {
+  tryJoinBatchCall(call: object): boolean {
     const previous = this.#previous;
-    if (previous !== undefined && !previous.isHandled && previous.call !== call) return false;
-    this.call = call;
+    if (previous !== undefined && !previous.isHandled && previous.lastBatchCall !== call) return false;
+    this.lastBatchCall = call;
     return true;
   }
 }

@@ -1,6 +1,6 @@
 // The runtime's side of ordered nacks (PIP-493). Reports a failed message to the broker and returns later messages with
 // its key, so that none has to wait in memory. Without broker support they wait in their key queue.
-import { isClosed } from '../../core/base/errors.js';
+import { isClosedError } from '../../core/base/errors.js';
 import { sameEntry, type MessageId } from '../../core/message/message-id.js';
 import type { ReceivedMessage } from '../../core/message/message.js';
 import type { Clock } from '../../ports/clock.js';
@@ -16,11 +16,11 @@ export interface OrderedNegativeAcksOptions {
 
 export class OrderedNegativeAcks {
   readonly #options: OrderedNegativeAcksOptions;
-  readonly #guards: KeyGuards;
+  readonly #keyGuards: KeyGuards;
 
   constructor(options: OrderedNegativeAcksOptions) {
     this.#options = options;
-    this.#guards = new KeyGuards(options.clock);
+    this.#keyGuards = new KeyGuards(options.clock);
   }
 
   /** Whether an ordered nack can be used. Batched and chunked messages are excluded (K-43). */
@@ -34,8 +34,8 @@ export class OrderedNegativeAcks {
   reportFailure(message: ReceivedMessage, behind: readonly ReceivedMessage[]): void {
     // The expiry of K-46 is not used. Messages can stay in the receiver queue for longer, during a pause or slow runs,
     // and would overtake. A needlessly returned message is redelivered at once, which ends the guard.
-    this.#guards.add(message, Infinity);
-    for (const waiting of behind) this.#guards.wentBack(waiting);
+    this.#keyGuards.add(message, Infinity);
+    for (const waiting of behind) this.#keyGuards.wentBack(waiting);
     this.#send([message.id], onePerEntry(behind.map(({ id }) => id)));
   }
 
@@ -51,7 +51,7 @@ export class OrderedNegativeAcks {
 
   /** Returns `message` to the broker if an unacknowledged failure precedes it (K-44). @returns whether it did. */
   returnIfKeyBlocked(message: ReceivedMessage): boolean {
-    if (!this.#guards.turnsBack(message)) return false;
+    if (!this.#keyGuards.turnsBack(message)) return false;
     this.#send([], [message.id]);
     return true;
   }
@@ -61,15 +61,15 @@ export class OrderedNegativeAcks {
    * the key queue still preserves the order.
    */
   acknowledging(id: MessageId): void {
-    if (this.#guards.size > 0) this.#guards.acknowledged(id);
+    if (this.#keyGuards.size > 0) this.#keyGuards.acknowledged(id);
   }
 
   connectionLost(topic: string): void {
-    this.#guards.connectionLost(topic);
+    this.#keyGuards.connectionLost(topic);
   }
 
   close(): void {
-    this.#guards.clear();
+    this.#keyGuards.clear();
   }
 
   /** A closed subscription has already released all its messages. */
@@ -77,7 +77,7 @@ export class OrderedNegativeAcks {
     try {
       this.#options.subscription.negativeAcknowledgeOrdered?.(nacked, returned);
     } catch (error) {
-      if (!isClosed(error)) throw error;
+      if (!isClosedError(error)) throw error;
     }
   }
 }

@@ -16,14 +16,14 @@ export interface SlotsPlan {
 export class Slots {
   readonly #plan: SlotsPlan;
   readonly #wake: () => void;
-  readonly #maxPublishing: number;
-  #inProgress = 0;
-  #acknowledging = 0;
-  #publishing = 0;
+  readonly #maxPublishingCount: number;
+  #inProgressCount = 0;
+  #pendingAckCount = 0;
+  #publishingCount = 0;
   #outgoingMessages = 0;
   /** Retry letters and dead letters need no allowance, because healthy messages do not depend on their topics. */
-  #letters = 0;
-  #bytes = 0;
+  #pendingLetterCount = 0;
+  #retainedBytes = 0;
   /**
    * How many publishing deliveries may use the window. Grows with each success and restarts at 0 after a failure, so
    * that handlers do not run far ahead of a destination that is down.
@@ -35,84 +35,85 @@ export class Slots {
     this.#plan = plan;
     this.#wake = wake;
     // With one slot, outgoing messages must be stored in input order. A circuit breaker must see results in run order.
-    this.#maxPublishing = plan.concurrency === 1 || plan.deliveryPause !== undefined ? 0 : MAX_OUTGOING_MESSAGES;
-    this.#commits = new CommitWindow(this.#maxPublishing === 0 ? 0 : plan.maxPendingSettlements);
+    this.#maxPublishingCount = plan.concurrency === 1 || plan.deliveryPause !== undefined ? 0 : MAX_OUTGOING_MESSAGES;
+    this.#commits = new CommitWindow(this.#maxPublishingCount === 0 ? 0 : plan.maxPendingSettlements);
   }
 
   /** Deliveries in a slot or in the window. */
   get inProgress(): number {
-    return this.#inProgress;
+    return this.#inProgressCount;
   }
 
   /** Deliveries in progress whose acknowledgement has not been sent. */
-  get unfinished(): number {
-    return this.#inProgress - this.#acknowledging;
+  get unacknowledgedCount(): number {
+    return this.#inProgressCount - this.#pendingAckCount;
   }
 
-  get inSettlementWindow(): number {
-    if (this.#bytes > this.#plan.maxPendingSettlementBytes) return 0;
+  get settlingCount(): number {
+    if (this.#retainedBytes > this.#plan.maxPendingSettlementBytes) return 0;
     const allowance = this.#outgoingMessages > MAX_OUTGOING_MESSAGES ? 0 : this.#publishAllowance;
-    const publishing = Math.min(this.#publishing, allowance) + Math.min(this.#letters, this.#maxPublishing);
-    return Math.min(this.#acknowledging + publishing + this.#commits.size, this.#plan.maxPendingSettlements);
+    const publishing =
+      Math.min(this.#publishingCount, allowance) + Math.min(this.#pendingLetterCount, this.#maxPublishingCount);
+    return Math.min(this.#pendingAckCount + publishing + this.#commits.size, this.#plan.maxPendingSettlements);
   }
 
   /** Can exceed the concurrency, because the window may shrink. */
-  get occupied(): number {
-    return this.#inProgress - this.inSettlementWindow;
+  get occupiedCount(): number {
+    return this.#inProgressCount - this.settlingCount;
   }
 
   take(): void {
-    this.#inProgress++;
+    this.#inProgressCount++;
   }
 
   release(): void {
-    this.#inProgress--;
+    this.#inProgressCount--;
   }
 
-  acknowledgementSent(bytes: number): void {
-    this.#acknowledging++;
-    this.#bytes += bytes;
+  onAckSent(bytes: number): void {
+    this.#pendingAckCount++;
+    this.#retainedBytes += bytes;
     this.#wake();
   }
 
-  acknowledgementEnded(bytes: number): void {
-    this.#acknowledging--;
-    this.#bytes -= bytes;
+  onAckFinished(bytes: number): void {
+    this.#pendingAckCount--;
+    this.#retainedBytes -= bytes;
   }
 
-  letterSent(bytes: number): void {
-    this.#letters++;
-    this.#bytes += bytes;
+  onLetterSent(bytes: number): void {
+    this.#pendingLetterCount++;
+    this.#retainedBytes += bytes;
     this.#wake();
   }
 
-  letterEnded(bytes: number): void {
-    this.#letters--;
-    this.#bytes -= bytes;
+  onLetterFinished(bytes: number): void {
+    this.#pendingLetterCount--;
+    this.#retainedBytes -= bytes;
   }
 
   transactionJoined(bytes: number): void {
     this.#commits.enter();
-    this.#bytes += bytes;
+    this.#retainedBytes += bytes;
     this.#wake();
   }
 
   transactionEnded(bytes: number, pace: CommitPace): void {
     this.#commits.leave(pace);
-    this.#bytes -= bytes;
+    this.#retainedBytes -= bytes;
   }
 
-  publishSent(messages: number, bytes: number): void {
-    this.#publishing++;
+  onPublishSent(messages: number, bytes: number): void {
+    this.#publishingCount++;
     this.#outgoingMessages += messages;
-    this.#bytes += bytes;
+    this.#retainedBytes += bytes;
     this.#wake();
   }
 
-  publishEnded(messages: number, bytes: number, isStored: boolean): void {
-    this.#publishing--;
+  onPublishFinished(messages: number, bytes: number, isStored: boolean): void {
+    this.#publishingCount--;
     this.#outgoingMessages -= messages;
-    this.#bytes -= bytes;
-    this.#publishAllowance = isStored ? Math.min(this.#publishAllowance + 1, this.#maxPublishing) : 0;
+    this.#retainedBytes -= bytes;
+    this.#publishAllowance = isStored ? Math.min(this.#publishAllowance + 1, this.#maxPublishingCount) : 0;
   }
 }

@@ -12,7 +12,7 @@ import { identityOf, type ObservedRunner } from './observed-runner.js';
 import { PauseState } from './pause-state.js';
 import type { Command, Confirmation } from './report-types.js';
 import { CONTROL_TOPIC, decodeCommand, identityKey } from './status-messages.js';
-import { TopicFollower, explained } from './topic-follower.js';
+import { TopicFollower, withRemedy } from './topic-follower.js';
 
 const START_WAIT_MS = seconds(5);
 /** After a disconnect, a key may be blocked by another message than the operator saw. */
@@ -28,7 +28,7 @@ export class CommandListener {
   readonly #onChange: () => void;
   readonly #pauses: PauseState = new PauseState();
   readonly #confirmations: Map<string, Confirmation> = new Map();
-  readonly #follower: TopicFollower;
+  readonly #controlTopicReader: TopicFollower;
   /** The reader reconnects by itself, so only the transport's stalls show that it is cut off. */
   readonly #stalls: Map<Timer, Error | undefined> = new Map();
   #hasWarned = false;
@@ -41,20 +41,20 @@ export class CommandListener {
     this.#topic = fullName(CONTROL_TOPIC);
     this.#runners = runners;
     this.#onChange = onChange;
-    this.#follower = new TopicFollower({
+    this.#controlTopicReader = new TopicFollower({
       transport,
       clock,
       topic: this.#topic,
       start: () => 'earliest',
-      onMessage: (message, isLive) => this.#received(message, isLive),
-      onState: (error) => (error === undefined ? this.#reachedEnd() : this.#warn()),
+      onMessage: (message, isLive) => this.#onMessage(message, isLive),
+      onState: (error) => (error === undefined ? this.#onCaughtUp() : this.#warn()),
     });
-    this.ready = endsWithin(clock, this.#follower.firstResult, START_WAIT_MS).then(() => this.#warn());
+    this.ready = endsWithin(clock, this.#controlTopicReader.firstResult, START_WAIT_MS).then(() => this.#warn());
   }
 
   /** Why the worker does not receive commands. */
   get error(): string | undefined {
-    const { isLive, error } = this.#follower;
+    const { isLive, error } = this.#controlTopicReader;
     if (isLive) return [...this.#stalls.values()].find((stalled) => stalled !== undefined)?.message;
     return error?.message ?? `the broker did not answer within ${START_WAIT_MS / 1_000} s`;
   }
@@ -72,7 +72,7 @@ export class CommandListener {
   stalled(error: Error): () => void {
     if (this.#isClosed) return () => undefined;
     const grace = this.#options.clock.setTimer(STALL_GRACE_MS, () => {
-      this.#stalls.set(grace, explained(error));
+      this.#stalls.set(grace, withRemedy(error));
       this.#warn();
     });
     this.#stalls.set(grace, undefined);
@@ -86,10 +86,10 @@ export class CommandListener {
     this.#isClosed = true;
     for (const grace of this.#stalls.keys()) grace.cancel();
     this.#stalls.clear();
-    return this.#follower.close();
+    return this.#controlTopicReader.close();
   }
 
-  #received({ id, payload }: ReceivedMessage, isLive: boolean): void {
+  #onMessage({ id, payload }: ReceivedMessage, isLive: boolean): void {
     const command = decodeCommand(payload);
     if (command === undefined) {
       const fields = { topic: this.#topic, messageId: formatMessageId(id) };
@@ -120,7 +120,7 @@ export class CommandListener {
     this.#onChange();
   }
 
-  #reachedEnd(): void {
+  #onCaughtUp(): void {
     this.#logRecovery();
     this.applyPauses();
     this.#onChange();

@@ -15,7 +15,7 @@ import type { HandlerReport, Latency, RecentFailure } from './report-types.js';
 import { displayKey, redactedText } from './shown-text.js';
 import { REPORT_INTERVAL_MS } from './status-messages.js';
 
-export const SAMPLE_MS: number = REPORT_INTERVAL_MS;
+export const SAMPLE_INTERVAL_MS: number = REPORT_INTERVAL_MS;
 export const HISTORY_MS: number = minutes(30);
 const RATE_WINDOW_MS = seconds(10);
 const MAX_FAILURES = 10;
@@ -41,7 +41,7 @@ export interface RowLimits {
   readonly blockedKeys: number;
 }
 
-interface Reading {
+interface CounterSnapshot {
   readonly elapsedMs: number;
   readonly counts: OutcomeCounts;
 }
@@ -59,7 +59,7 @@ export class HandlerActivity implements RunListener {
   readonly #fullName: (name: string) => string;
   readonly #clock: Clock;
   /** Those of the last minute, oldest first. */
-  readonly #readings: [Reading, ...Reading[]];
+  readonly #counterSnapshots: [CounterSnapshot, ...CounterSnapshot[]];
   readonly #failures: RawFailure[] = [];
   #finalReason: string | undefined;
   #latency: LatencyHistogram = new LatencyHistogram();
@@ -72,7 +72,7 @@ export class HandlerActivity implements RunListener {
     this.#runner = runner;
     this.#clock = clock;
     this.#fullName = fullName;
-    this.#readings = [{ elapsedMs: sinceMs, counts: NO_OUTCOMES }];
+    this.#counterSnapshots = [{ elapsedMs: sinceMs, counts: NO_OUTCOMES }];
   }
 
   started(): number {
@@ -101,14 +101,14 @@ export class HandlerActivity implements RunListener {
     }
   }
 
-  /** Ends the current interval. Call it every `SAMPLE_MS`. */
+  /** Ends the current interval. Call it every `SAMPLE_INTERVAL_MS`. */
   sample(): void {
-    const now = this.#read();
+    const now = this.#snapshotCounters();
     const latency = this.#latency.summary();
     this.points.push({ atMs: this.#clock.now(), perSecond: this.#rates(now, 0), latency });
-    if (this.points.length > HISTORY_MS / SAMPLE_MS) this.points.shift();
-    this.#readings.push(now);
-    if (this.#readings.length > minutes(1) / SAMPLE_MS) this.#readings.shift();
+    if (this.points.length > HISTORY_MS / SAMPLE_INTERVAL_MS) this.points.shift();
+    this.#counterSnapshots.push(now);
+    if (this.#counterSnapshots.length > minutes(1) / SAMPLE_INTERVAL_MS) this.#counterSnapshots.shift();
     this.#previousLatency = this.#latency;
     this.#latency = new LatencyHistogram();
     this.#startedRuns = this.#timedRuns = 0;
@@ -117,7 +117,7 @@ export class HandlerActivity implements RunListener {
   report(limits: RowLimits): HandlerReport {
     const runner = this.#runner;
     const { plan } = runner;
-    const now = this.#read();
+    const now = this.#snapshotCounters();
     const shown = (text: string | undefined): string | undefined => text && redactedText(text, [plan]);
     const { state, reason, pausedBy, dependenciesDown, running, blocked, fullKey, oldestRunMs } = runner.health();
     return {
@@ -128,7 +128,7 @@ export class HandlerActivity implements RunListener {
         fullKey: fullKey && displayKey(fullKey, plan),
       },
       totals: now.counts,
-      lastMinute: difference(now.counts, this.#readings[0].counts, 1),
+      lastMinute: countsBetween(now.counts, this.#counterSnapshots[0].counts, 1),
       perSecond: this.#rates(now, RATE_WINDOW_MS),
       latency: LatencyHistogram.combine([this.#latency.buckets(), this.#previousLatency.buckets()]).buckets(),
       outputs: [...this.#outputs].map((name) => this.#fullName(name)),
@@ -151,17 +151,19 @@ export class HandlerActivity implements RunListener {
     }));
   }
 
-  #read(): Reading {
+  #snapshotCounters(): CounterSnapshot {
     return { elapsedMs: this.#clock.elapsedMs(), counts: this.#runner.meter.counts() };
   }
 
-  #rates(now: Reading, windowMs: number): OutcomeCounts {
-    const from = this.#readings.findLast(({ elapsedMs }) => now.elapsedMs - elapsedMs >= windowMs) ?? this.#readings[0];
-    return difference(now.counts, from.counts, Math.max(1, (now.elapsedMs - from.elapsedMs) / 1_000));
+  #rates(now: CounterSnapshot, windowMs: number): OutcomeCounts {
+    const from =
+      this.#counterSnapshots.findLast(({ elapsedMs }) => now.elapsedMs - elapsedMs >= windowMs) ??
+      this.#counterSnapshots[0];
+    return countsBetween(now.counts, from.counts, Math.max(1, (now.elapsedMs - from.elapsedMs) / 1_000));
   }
 }
 
-function difference(later: OutcomeCounts, earlier: OutcomeCounts, divisor: number): OutcomeCounts {
+function countsBetween(later: OutcomeCounts, earlier: OutcomeCounts, divisor: number): OutcomeCounts {
   const result = { ...later };
   for (const name of Object.keys(later) as CountedOutcome[]) result[name] = (later[name] - earlier[name]) / divisor;
   return result;

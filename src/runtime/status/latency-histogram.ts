@@ -1,14 +1,14 @@
 // Records durations in constant time and memory. Percentiles are rounded up by at most 5%.
 import type { Latency, LatencyBuckets } from './report-types.js';
 
-const SMALLEST_MS = 0.001;
-const GROWTH = 1.05;
-const PER_LOG = 1 / Math.log(GROWTH);
+const FIRST_BUCKET_MS = 0.001;
+const BUCKET_GROWTH_FACTOR = 1.05;
+const BUCKETS_PER_LOG_UNIT = 1 / Math.log(BUCKET_GROWTH_FACTOR);
 /** The last bucket ends after about three days. */
-const BUCKETS = 540;
+const BUCKET_COUNT = 540;
 
 export class LatencyHistogram {
-  readonly #counts: Uint32Array = new Uint32Array(BUCKETS);
+  readonly #counts: Uint32Array = new Uint32Array(BUCKET_COUNT);
   #maxMs = 0;
 
   static combine(parts: readonly LatencyBuckets[]): LatencyHistogram {
@@ -25,7 +25,10 @@ export class LatencyHistogram {
 
   /** @param weight the number of runs that this sample stands for. */
   add(durationMs: number, weight: number): void {
-    const bucket = Math.min(BUCKETS - 1, Math.ceil(Math.log(Math.max(1, durationMs / SMALLEST_MS)) * PER_LOG));
+    const bucket = Math.min(
+      BUCKET_COUNT - 1,
+      Math.ceil(Math.log(Math.max(1, durationMs / FIRST_BUCKET_MS)) * BUCKETS_PER_LOG_UNIT),
+    );
     this.#counts[bucket] = (this.#counts[bucket] ?? 0) + weight;
     if (durationMs > this.#maxMs) this.#maxMs = durationMs;
   }
@@ -43,7 +46,7 @@ export class LatencyHistogram {
     const percentile = (share: number): number => {
       let seen = 0;
       const bucket = this.#counts.findIndex((count) => (seen += count) >= share * total);
-      return Math.min(this.#maxMs, SMALLEST_MS * GROWTH ** bucket);
+      return Math.min(this.#maxMs, FIRST_BUCKET_MS * BUCKET_GROWTH_FACTOR ** bucket);
     };
     return { p50Ms: percentile(0.5), p99Ms: percentile(0.99), maxMs: this.#maxMs };
   }

@@ -1,6 +1,6 @@
 // Prepares keys and error messages for display.
 import type { MessageKey } from '../../core/message/message.js';
-import { cutText } from '../../core/outcome/failure-report.js';
+import { truncateText } from '../../core/outcome/failure-report.js';
 import { redactText } from '../../core/outcome/redaction.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
 
@@ -8,7 +8,7 @@ const decoder = new TextDecoder();
 
 /** Applies the `redact` option of each handler, then truncates. */
 export function redactedText(text: string, plans: readonly HandlerPlan[]): string {
-  return cutText([...new Set(plans.map(({ redact }) => redact))].reduce(redactText, text));
+  return truncateText([...new Set(plans.map(({ redact }) => redact))].reduce(redactText, text));
 }
 
 /** A binary key is shown in hexadecimal, unless that would reveal text that `redact` removes. */
@@ -16,7 +16,7 @@ export function displayKey(key: MessageKey, plan: HandlerPlan): string {
   if (typeof key === 'string') return redactedText(key, [plan]);
   const text = decoder.decode(key);
   const shown = redactedText(text, [plan]);
-  return isReadable(text) || shown !== text ? shown : cutText(hexadecimal(key));
+  return isReadable(text) || shown !== text ? shown : truncateText(hexadecimal(key));
 }
 
 /** Whether `text` is the key as an operator types it. */

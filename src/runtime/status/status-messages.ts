@@ -13,91 +13,103 @@ export const REPORT_INTERVAL_MS: number = seconds(5);
 export const MAX_MESSAGE_BYTES: number = 1_024 * 1_024;
 
 /** Raise it only for a change that an older reader would misread. Readers ignore unknown fields. */
-const FORMAT = 1;
+const FORMAT_VERSION = 1;
 
-type Guard = (value: unknown) => boolean;
+type TypeGuard = (value: unknown) => boolean;
 
-const text: Guard = (value) => typeof value === 'string';
-const flag: Guard = (value) => typeof value === 'boolean';
-const number: Guard = (value) => typeof value === 'number' && value >= 0 && value < 1e15;
+const isString: TypeGuard = (value) => typeof value === 'string';
+const isBoolean: TypeGuard = (value) => typeof value === 'boolean';
+const isNumber: TypeGuard = (value) => typeof value === 'number' && value >= 0 && value < 1e15;
 const oneOf =
-  (...allowed: readonly unknown[]): Guard =>
+  (...allowed: readonly unknown[]): TypeGuard =>
   (value) =>
     allowed.includes(value);
 const optional =
-  (guard: Guard): Guard =>
+  (guard: TypeGuard): TypeGuard =>
   (value) =>
     value === undefined || guard(value);
 const listOf =
-  (guard: Guard): Guard =>
+  (guard: TypeGuard): TypeGuard =>
   (value) =>
     Array.isArray(value) && value.every(guard);
 const anyOf =
-  (...guards: readonly Guard[]): Guard =>
+  (...guards: readonly TypeGuard[]): TypeGuard =>
   (value) =>
     guards.some((guard) => guard(value));
 
-function shape(fields: Readonly<Record<string, Guard>>): Guard {
+function objectWith(fields: Readonly<Record<string, TypeGuard>>): TypeGuard {
   const entries = Object.entries(fields);
   return (value) =>
     typeof value === 'object' && value !== null && entries.every(([name, guard]) => guard(Reflect.get(value, name)));
 }
 
-const IDENTITY = { handler: text, subscription: text };
-const MESSAGE = { topic: text, messageId: text };
-const outcomeCounts = shape(Object.fromEntries(Object.keys(NO_OUTCOMES).map((name) => [name, number])));
-const excerpt = (row: Readonly<Record<string, Guard>>): Guard =>
-  shape({ total: number, rows: listOf(shape({ ...MESSAGE, ...row })) });
+const HANDLER_IDENTITY_FIELDS = { handler: isString, subscription: isString };
+const MESSAGE_REFERENCE_FIELDS = { topic: isString, messageId: isString };
+const isOutcomeCounts = objectWith(Object.fromEntries(Object.keys(NO_OUTCOMES).map((name) => [name, isNumber])));
+const excerptOf = (row: Readonly<Record<string, TypeGuard>>): TypeGuard =>
+  objectWith({ total: isNumber, rows: listOf(objectWith({ ...MESSAGE_REFERENCE_FIELDS, ...row })) });
 
-const isHandlerReport = shape({
-  ...IDENTITY,
-  health: shape({
-    state: text,
-    reason: optional(text),
-    pausedBy: listOf(text),
-    dependenciesDown: listOf(text),
-    running: number,
-    blocked: number,
-    fullKey: optional(text),
-    oldestRunMs: optional(number),
+const isHandlerReport = objectWith({
+  ...HANDLER_IDENTITY_FIELDS,
+  health: objectWith({
+    state: isString,
+    reason: optional(isString),
+    pausedBy: listOf(isString),
+    dependenciesDown: listOf(isString),
+    running: isNumber,
+    blocked: isNumber,
+    fullKey: optional(isString),
+    oldestRunMs: optional(isNumber),
   }),
-  totals: outcomeCounts,
-  lastMinute: outcomeCounts,
-  perSecond: outcomeCounts,
-  latency: shape({ maxMs: number, counts: listOf(number) }),
-  outputs: listOf(text),
-  finalFailure: optional(text),
+  totals: isOutcomeCounts,
+  lastMinute: isOutcomeCounts,
+  perSecond: isOutcomeCounts,
+  latency: objectWith({ maxMs: isNumber, counts: listOf(isNumber) }),
+  outputs: listOf(isString),
+  finalFailure: optional(isString),
   recentFailures: listOf(
-    shape({ ...MESSAGE, atMs: number, key: optional(text), attempt: number, outcome: text, reason: text }),
+    objectWith({
+      ...MESSAGE_REFERENCE_FIELDS,
+      atMs: isNumber,
+      key: optional(isString),
+      attempt: isNumber,
+      outcome: isString,
+      reason: isString,
+    }),
   ),
-  waitingRetries: excerpt({ dueInMs: Number.isFinite, failures: number }),
-  blockedKeys: excerpt({ key: text, reason: text, waiting: number, stillRunning: flag }),
+  waitingRetries: excerptOf({ dueInMs: Number.isFinite, failures: isNumber }),
+  blockedKeys: excerptOf({ key: isString, reason: isString, waiting: isNumber, stillRunning: isBoolean }),
 });
 
-const isWorkerReport = shape({
-  format: oneOf(FORMAT),
-  id: text,
-  host: text,
-  processId: number,
-  version: optional(text),
-  pulseworkVersion: text,
-  startedMs: number,
+const isWorkerReport = objectWith({
+  format: oneOf(FORMAT_VERSION),
+  id: isString,
+  host: isString,
+  processId: isNumber,
+  version: optional(isString),
+  pulseworkVersion: isString,
+  startedMs: isNumber,
   state: oneOf('running', 'draining', 'stopped'),
-  controlError: optional(text),
+  controlError: optional(isString),
   handlers: listOf(isHandlerReport),
-  stalls: listOf(shape({ kind: text, reason: text, subscription: optional(text), durationMs: number })),
-  outbox: optional(shape({ reason: optional(text), refused: number })),
-  confirmations: listOf(shape({ commandId: text, unblocked: number })),
+  stalls: listOf(
+    objectWith({ kind: isString, reason: isString, subscription: optional(isString), durationMs: isNumber }),
+  ),
+  outbox: optional(objectWith({ reason: optional(isString), refused: isNumber })),
+  confirmations: listOf(objectWith({ commandId: isString, unblocked: isNumber })),
 });
 
-const COMMAND = { format: oneOf(FORMAT), id: text, atMs: number, ...IDENTITY };
-const oneKey = anyOf(shape({ message: shape(MESSAGE) }), shape({ message: oneOf(undefined), key: text }));
-const allKeys = shape({ message: oneOf(undefined), key: oneOf(undefined), all: oneOf(true) });
+const COMMAND_FIELDS = { format: oneOf(FORMAT_VERSION), id: isString, atMs: isNumber, ...HANDLER_IDENTITY_FIELDS };
+const isSingleKeySelection = anyOf(
+  objectWith({ message: objectWith(MESSAGE_REFERENCE_FIELDS) }),
+  objectWith({ message: oneOf(undefined), key: isString }),
+);
+const isAllKeysSelection = objectWith({ message: oneOf(undefined), key: oneOf(undefined), all: oneOf(true) });
 const isCommand = anyOf(
-  shape({ ...COMMAND, action: oneOf('pause'), reason: optional(text) }),
-  shape({ ...COMMAND, action: oneOf('resume') }),
-  shape({ ...COMMAND, action: oneOf('release'), keys: anyOf(oneKey, allKeys) }),
-  shape({ ...COMMAND, action: oneOf('skip'), keys: oneKey }),
+  objectWith({ ...COMMAND_FIELDS, action: oneOf('pause'), reason: optional(isString) }),
+  objectWith({ ...COMMAND_FIELDS, action: oneOf('resume') }),
+  objectWith({ ...COMMAND_FIELDS, action: oneOf('release'), keys: anyOf(isSingleKeySelection, isAllKeysSelection) }),
+  objectWith({ ...COMMAND_FIELDS, action: oneOf('skip'), keys: isSingleKeySelection }),
 );
 
 const encoder = new TextEncoder();
@@ -127,10 +139,10 @@ export function decodeCommand(payload: Uint8Array | null): Command | undefined {
 }
 
 function encode(key: string, body: object): EncodedMessage & { readonly payload: Uint8Array } {
-  return { key, properties: {}, payload: encoder.encode(JSON.stringify({ format: FORMAT, ...body })) };
+  return { key, properties: {}, payload: encoder.encode(JSON.stringify({ format: FORMAT_VERSION, ...body })) };
 }
 
-function decode(payload: Uint8Array | null, isValid: Guard): unknown {
+function decode(payload: Uint8Array | null, isValid: TypeGuard): unknown {
   if (payload === null || payload.length > MAX_MESSAGE_BYTES) return undefined;
   try {
     const value: unknown = JSON.parse(decoder.decode(payload));

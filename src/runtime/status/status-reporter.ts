@@ -14,11 +14,11 @@ import type { ObservedRunner } from './observed-runner.js';
 import type { WorkerReport } from './report-types.js';
 import { redactedText } from './shown-text.js';
 import { CONTROL_TOPIC, MAX_MESSAGE_BYTES, STATUS_TOPIC, encodeReport } from './status-messages.js';
-import { explained } from './topic-follower.js';
+import { withRemedy } from './topic-follower.js';
 import type { WorkerActivity } from './worker-activity.js';
 
-const REPORT_ROWS: RowLimits = { failures: 3, retries: 3, blockedKeys: 10 };
-const NO_ROWS: RowLimits = { failures: 0, retries: 0, blockedKeys: 0 };
+const REPORT_ROW_LIMITS: RowLimits = { failures: 3, retries: 3, blockedKeys: 10 };
+const ZERO_ROW_LIMITS: RowLimits = { failures: 0, retries: 0, blockedKeys: 0 };
 const MAX_STALLS = 20;
 const LAST_REPORT_WAIT_MS = seconds(1);
 
@@ -126,7 +126,7 @@ export class StatusReporter {
       if (this.#isFailing) logger.info('status reports are published again', { topic });
       this.#isFailing = false;
     } catch (thrown) {
-      const error = explained(toError(thrown)).message;
+      const error = withRemedy(toError(thrown)).message;
       if (!this.#isFailing && this.#state !== 'stopped')
         logger.warn('cannot publish the status report; messages are still handled', { topic, error });
       this.#isFailing = true;
@@ -137,7 +137,7 @@ export class StatusReporter {
   }
 
   #encodedReport(): EncodedMessage {
-    const message = encodeReport(this.report(REPORT_ROWS));
-    return message.payload.length <= MAX_MESSAGE_BYTES ? message : encodeReport(this.report(NO_ROWS));
+    const message = encodeReport(this.report(REPORT_ROW_LIMITS));
+    return message.payload.length <= MAX_MESSAGE_BYTES ? message : encodeReport(this.report(ZERO_ROW_LIMITS));
   }
 }

@@ -8,7 +8,7 @@ import type { TopicReader, Transport } from '../../ports/transport.js';
 
 const REOPEN_DELAY_MS = seconds(5);
 /** A reader can skip a message without returning it, so the check for the end also repeats on a timer. */
-const RECHECK_MS = 100;
+const END_OF_TOPIC_CHECK_MS = 100;
 
 export interface TopicFollowerOptions {
   readonly transport: Transport;
@@ -30,7 +30,7 @@ export class TopicFollower {
   readonly #options: TopicFollowerOptions;
   readonly #closing: AbortController = new AbortController();
   readonly #firstResult: Deferred = deferred();
-  #arrival: Deferred | undefined;
+  #nextMessage: Deferred | undefined;
   #reader: TopicReader | undefined;
 
   constructor(options: TopicFollowerOptions) {
@@ -47,14 +47,14 @@ export class TopicFollower {
   async close(): Promise<void> {
     this.#closing.abort();
     this.#firstResult.resolve();
-    this.#arrival?.resolve();
+    this.#nextMessage?.resolve();
     await this.#closeReader();
   }
 
   async #follow(): Promise<void> {
     const { signal } = this.#closing;
     while (!signal.aborted) {
-      await this.#readUntilFailure(signal).catch((error: unknown) => this.#changeState(explained(toError(error))));
+      await this.#readUntilFailure(signal).catch((error: unknown) => this.#changeState(withRemedy(toError(error))));
       await this.#closeReader();
       await sleep(this.#options.clock, REOPEN_DELAY_MS, signal);
     }
@@ -70,7 +70,7 @@ export class TopicFollower {
       const message = await reader.read(signal);
       if (message === undefined) throw new Error('the reader was closed');
       onMessage(message, this.isLive);
-      this.#arrival?.resolve();
+      this.#nextMessage?.resolve();
     }
   }
 
@@ -78,10 +78,10 @@ export class TopicFollower {
   async #awaitEndOfTopic(reader: TopicReader): Promise<void> {
     const isCurrent = (): boolean => this.#reader === reader && !this.#closing.signal.aborted;
     while (isCurrent()) {
-      const { promise: arrived } = (this.#arrival = deferred());
+      const { promise: arrived } = (this.#nextMessage = deferred());
       const hasMore = await reader.hasMessageAvailable().catch(() => true);
       if (!hasMore || !isCurrent()) break;
-      await endsWithin(this.#options.clock, arrived, RECHECK_MS);
+      await endsWithin(this.#options.clock, arrived, END_OF_TOPIC_CHECK_MS);
     }
     if (isCurrent()) this.#changeState(undefined);
   }
@@ -102,7 +102,7 @@ export class TopicFollower {
 }
 
 /** Adds the remedy for a topic that is missing or forbidden. */
-export function explained(error: Error): Error {
+export function withRemedy(error: Error): Error {
   if (!(error instanceof PulseworkError) || (error.code !== 'TOPIC_NOT_FOUND' && error.code !== 'NOT_ALLOWED'))
     return error;
   const remedy = 'run "pulsework provision" to create the topics of "status" and grant access to them';

@@ -1,6 +1,6 @@
 // Records the activity of all handlers of a runtime, for its status reports and its dashboard.
 import type { Clock, Timer } from '../../ports/clock.js';
-import { HandlerActivity, SAMPLE_MS } from './handler-activity.js';
+import { HandlerActivity, SAMPLE_INTERVAL_MS } from './handler-activity.js';
 import type { ObservedRunner } from './observed-runner.js';
 
 export class WorkerActivity {
@@ -19,7 +19,7 @@ export class WorkerActivity {
     this.#clock = clock;
     this.#fullName = fullName;
     this.#sampledMs = clock.elapsedMs();
-    this.#timer = clock.setTimer(SAMPLE_MS, () => this.#sample());
+    this.#timer = clock.setTimer(SAMPLE_INTERVAL_MS, () => this.#sample());
     this.watchNewRunners();
   }
 
@@ -45,7 +45,7 @@ export class WorkerActivity {
   #sample(): void {
     for (const activity of this.#activities.values()) activity.sample();
     this.#sampledMs = this.#clock.elapsedMs();
-    this.#timer = this.#clock.setTimer(SAMPLE_MS, () => this.#sample());
+    this.#timer = this.#clock.setTimer(SAMPLE_INTERVAL_MS, () => this.#sample());
     this.onSample?.();
   }
 }

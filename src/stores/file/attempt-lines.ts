@@ -8,8 +8,8 @@ const VERSION = 1;
 export const HEADER = `${FORMAT} ${VERSION}\n`;
 
 /** `state attempts deaths notBefore "key"`, or `deleted "key"`. JSON leaves U+2028 and U+2029 unescaped, hence the `s` flag. */
-const RECORD = /^(open|alone|closed|suspect) (\d{1,15}) (\d{1,15}) (-|\d{1,16}) (".*")$/s;
-const DELETED = /^deleted (".*")$/s;
+const RECORD_LINE_PATTERN = /^(open|alone|closed|suspect) (\d{1,15}) (\d{1,15}) (-|\d{1,16}) (".*")$/s;
+const DELETED_LINE_PATTERN = /^deleted (".*")$/s;
 
 export function attemptLine(key: string, stored: StoredAttempt | undefined): string {
   if (stored === undefined) return `deleted ${JSON.stringify(key)}\n`;
@@ -50,8 +50,8 @@ function checkHeader(line: string, path: string): void {
 }
 
 function parseLine(line: string): [key: string, stored: StoredAttempt | undefined] | undefined {
-  const deleted = DELETED.exec(line);
-  const record = RECORD.exec(line);
+  const deleted = DELETED_LINE_PATTERN.exec(line);
+  const record = RECORD_LINE_PATTERN.exec(line);
   const key = parseKey(deleted?.[1] ?? record?.[5] ?? '');
   if (key === undefined) return undefined;
   if (record === null) return [key, undefined];

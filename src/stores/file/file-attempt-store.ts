@@ -7,7 +7,7 @@ import {
   type AttemptEnd,
   type AttemptStart,
 } from '../../core/records/attempt-records.js';
-import { SharedOpening } from '../../core/records/shared-opening.js';
+import { RefCountedResource } from '../../core/records/shared-opening.js';
 import { OptionChecker } from '../../core/base/options.js';
 import type { AttemptRecord, AttemptStore, AttemptStoreSummary } from '../../ports/attempt-store.js';
 import type { ProcessTable } from '../../ports/process-table.js';
@@ -38,9 +38,9 @@ export interface FileAttemptStoreOptions {
 
 const DEFAULT_MAX_RECORDS = 100_000;
 /** Files with fewer lines (about 1 MB) are not worth compacting. */
-const MIN_LINES = 10_000;
+const MIN_LINES_TO_COMPACT = 10_000;
 /** Compact at this ratio of lines to records, so that each line is written at most about twice. */
-const LINES_PER_RECORD = 4;
+const COMPACTION_LINE_RATIO = 4;
 
 const NOTHING_TO_WRITE = Promise.resolve();
 
@@ -57,20 +57,20 @@ export class FileAttemptStore implements AttemptStore {
   readonly #processes: ProcessTable;
   readonly #maxRecords: number;
   /** Counts the runtimes that have the store open. */
-  readonly #opening: SharedOpening;
+  readonly #openRefCount: RefCountedResource;
   #records: AttemptRecords;
-  #suspects = 0;
+  #suspectCount = 0;
   #lock: FileLock | undefined;
   #file: AppendFile;
-  #lines = 0;
-  #rewriteAtLines = MIN_LINES;
-  #queued: WriteBatch | undefined;
-  #writing: Promise<void> | undefined;
+  #lineCount = 0;
+  #rewriteAtLines = MIN_LINES_TO_COMPACT;
+  #queuedBatch: WriteBatch | undefined;
+  #activeWrite: Promise<void> | undefined;
 
   /** Expects validated options. */
   constructor(options: FileAttemptStoreOptions, processes: ProcessTable) {
     this.name = `file ${options.path}`;
-    this.#opening = new SharedOpening(`attempt store ${JSON.stringify(options.path)}`);
+    this.#openRefCount = new RefCountedResource(`attempt store ${JSON.stringify(options.path)}`);
     this.#options = options;
     this.#processes = processes;
     this.#maxRecords = options.maxRecords ?? DEFAULT_MAX_RECORDS;
@@ -79,18 +79,18 @@ export class FileAttemptStore implements AttemptStore {
   }
 
   get forgotten(): number {
-    return this.#records.forgotten;
+    return this.#records.evictedCount;
   }
 
   open(): Promise<AttemptStoreSummary> {
-    return this.#opening.open(
+    return this.#openRefCount.open(
       () => this.#lockAndRecover(),
-      () => ({ records: this.#records.size, suspects: this.#suspects }),
+      () => ({ records: this.#records.size, suspects: this.#suspectCount }),
     );
   }
 
   find(key: string): AttemptRecord | undefined {
-    const closed = this.#opening.problem();
+    const closed = this.#openRefCount.notOpenError();
     if (closed !== undefined) throw closed;
     const stored = this.#records.get(key);
     if (stored === undefined) return undefined;
@@ -111,7 +111,7 @@ export class FileAttemptStore implements AttemptStore {
   }
 
   close(): Promise<void> {
-    return this.#opening.close(() => this.#release());
+    return this.#openRefCount.close(() => this.#release());
   }
 
   /** Recovers the records of a crashed process. Rewriting the file also verifies write access. */
@@ -120,7 +120,7 @@ export class FileAttemptStore implements AttemptStore {
       this.#lock = await lockFile(this.#options.path, this.#processes, this.#options.takeOverFromOtherHosts ?? false);
       this.#file = new AppendFile(this.#lock.path);
       const records = new AttemptRecords(this.#maxRecords, parseAttempts(await this.#file.read(), this.#options.path));
-      this.#suspects = records.processDied();
+      this.#suspectCount = records.markRunningAsSuspects();
       records.evictExcess();
       this.#records = records;
       await this.#rewrite();
@@ -134,7 +134,7 @@ export class FileAttemptStore implements AttemptStore {
   async #release(): Promise<void> {
     const closing = this.#records.closeRunning().map((change) => this.#write(change));
     const [failed] = (await Promise.allSettled(closing)).filter(({ status }) => status === 'rejected');
-    await this.#writing;
+    await this.#activeWrite;
     await this.#file.close();
     await this.#lock?.release();
     this.#lock = undefined;
@@ -144,10 +144,10 @@ export class FileAttemptStore implements AttemptStore {
   /** Queues a change. All changes in one write share a promise. */
   #write(change: AttemptChange | undefined): Promise<void> {
     if (change === undefined) return NOTHING_TO_WRITE;
-    const group = (this.#queued ??= newBatch());
+    const group = (this.#queuedBatch ??= newBatch());
     this.#add(group, change);
     for (const forgotten of this.#records.evictExcess()) this.#add(group, forgotten);
-    this.#writing ??= this.#writeAll();
+    this.#activeWrite ??= this.#writeAll();
     return group.written.promise;
   }
 
@@ -159,8 +159,8 @@ export class FileAttemptStore implements AttemptStore {
   async #writeAll(): Promise<void> {
     // Let other changes from this tick join the first write.
     await Promise.resolve();
-    for (let group = this.#queued; group !== undefined; group = this.#queued) {
-      this.#queued = undefined;
+    for (let group = this.#queuedBatch; group !== undefined; group = this.#queuedBatch) {
+      this.#queuedBatch = undefined;
       try {
         await this.#writeBatch(group);
         group.written.resolve();
@@ -169,21 +169,21 @@ export class FileAttemptStore implements AttemptStore {
         group.written.reject(storeError(this.#options.path, 'writing', error));
       }
     }
-    this.#writing = undefined;
+    this.#activeWrite = undefined;
   }
 
   async #writeBatch(group: WriteBatch): Promise<void> {
-    if (this.#lines >= this.#rewriteAtLines && this.#lines >= this.#records.size * LINES_PER_RECORD) {
+    if (this.#lineCount >= this.#rewriteAtLines && this.#lineCount >= this.#records.size * COMPACTION_LINE_RATIO) {
       try {
         await this.#rewrite();
         return;
       } catch {
         // The disk may have room for an append but not for a new file. Postpone compaction.
-        this.#rewriteAtLines = this.#lines * 2;
+        this.#rewriteAtLines = this.#lineCount * 2;
       }
     }
     await this.#file.append(group.text);
-    this.#lines += group.changes.length;
+    this.#lineCount += group.changes.length;
   }
 
   /** Writes all current records, including queued changes. */
@@ -192,12 +192,12 @@ export class FileAttemptStore implements AttemptStore {
     for (const [key, stored] of this.#records.entries()) text += attemptLine(key, stored);
     const lines = this.#records.size;
     await this.#file.replace(text);
-    this.#lines = lines;
-    this.#rewriteAtLines = MIN_LINES;
+    this.#lineCount = lines;
+    this.#rewriteAtLines = MIN_LINES_TO_COMPACT;
   }
 
   #notOpenError(): Promise<never> | undefined {
-    const error = this.#opening.problem();
+    const error = this.#openRefCount.notOpenError();
     return error === undefined ? undefined : Promise.reject(error);
   }
 }

@@ -47,8 +47,8 @@ class MemoryAttemptStore implements AttemptStore {
   readonly #memory: AttemptMemory;
   readonly #maxRecords: number;
   #records: AttemptRecords | undefined;
-  #opened = 0;
-  #suspects = 0;
+  #openCount = 0;
+  #suspectCount = 0;
   #wasOpen = false;
 
   constructor(memory: AttemptMemory, maxRecords: number) {
@@ -57,7 +57,7 @@ class MemoryAttemptStore implements AttemptStore {
   }
 
   get forgotten(): number {
-    return this.#records?.forgotten ?? 0;
+    return this.#records?.evictedCount ?? 0;
   }
 
   async open(): Promise<AttemptStoreSummary> {
@@ -66,8 +66,8 @@ class MemoryAttemptStore implements AttemptStore {
       throw new PulseworkError('STORE_LOCKED', 'the attempt store is open in another process; close it there first');
     }
     if (owner === undefined) this.#lockAndRecover();
-    this.#opened += 1;
-    return { records: this.#open().size, suspects: this.#suspects };
+    this.#openCount += 1;
+    return { records: this.#open().size, suspects: this.#suspectCount };
   }
 
   find(key: string): AttemptRecord | undefined {
@@ -90,9 +90,9 @@ class MemoryAttemptStore implements AttemptStore {
   }
 
   async close(): Promise<void> {
-    if (this.#opened === 0) return;
-    this.#opened -= 1;
-    if (this.#opened > 0) return;
+    if (this.#openCount === 0) return;
+    this.#openCount -= 1;
+    if (this.#openCount > 0) return;
     if (this.#memory.owner === this) {
       this.#write((records) => records.closeRunning());
       this.#memory.owner = undefined;
@@ -102,12 +102,12 @@ class MemoryAttemptStore implements AttemptStore {
 
   #lockAndRecover(): void {
     const records = new AttemptRecords(this.#maxRecords, this.#memory.records?.entries());
-    this.#suspects = records.processDied();
+    this.#suspectCount = records.markRunningAsSuspects();
     this.#records = records;
     this.#memory.records = records;
     this.#memory.owner = this;
     this.#wasOpen = true;
-    this.#opened = 0;
+    this.#openCount = 0;
   }
 
   #write(change: (records: AttemptRecords) => unknown): void {

@@ -12,10 +12,10 @@ interface MemoryTransaction {
 export class MemoryEffectStore<Tx extends MemoryTransaction> implements EffectStore<Tx> {
   readonly name = 'memory';
   readonly #begin: () => Tx;
-  readonly #recorded = new Map<string, RecordedOutcome>();
+  readonly #recordedOutcomes = new Map<string, RecordedOutcome>();
   readonly #clock: Clock;
   /** For each key with an open transaction, a promise that resolves when it ends. */
-  readonly #open = new Map<string, Promise<void>>();
+  readonly #openTransactions = new Map<string, Promise<void>>();
 
   constructor(begin: () => Tx, clock: Clock) {
     this.#begin = begin;
@@ -26,22 +26,22 @@ export class MemoryEffectStore<Tx extends MemoryTransaction> implements EffectSt
 
   async begin(key: string, { waitMs }: EffectTimes): Promise<EffectAnswer<Tx>> {
     const untilMs = this.#clock.now() + waitMs;
-    for (let open = this.#open.get(key); open !== undefined; open = this.#open.get(key)) {
+    for (let open = this.#openTransactions.get(key); open !== undefined; open = this.#openTransactions.get(key)) {
       if (!(await endsWithin(this.#clock, open, untilMs - this.#clock.now())))
         return { kind: 'busy', remainingMs: waitMs };
     }
-    const outcome = this.#recorded.get(key);
+    const outcome = this.#recordedOutcomes.get(key);
     return outcome === undefined ? this.#startTransaction(key) : { kind: 'recorded', outcome };
   }
 
   #startTransaction(key: string): EffectAnswer<Tx> {
     const { promise, resolve: ended } = deferred();
-    this.#open.set(key, promise);
+    this.#openTransactions.set(key, promise);
     const tx = this.#begin();
     let isOpen = true;
     const end = (): void => {
       // Another transaction may hold the key by now.
-      if (isOpen) this.#open.delete(key);
+      if (isOpen) this.#openTransactions.delete(key);
       isOpen = false;
       ended();
     };
@@ -50,7 +50,7 @@ export class MemoryEffectStore<Tx extends MemoryTransaction> implements EffectSt
       transaction: {
         tx,
         commit: async (recorded) => {
-          this.#recorded.set(key, recorded);
+          this.#recordedOutcomes.set(key, recorded);
           tx.commit();
           end();
         },

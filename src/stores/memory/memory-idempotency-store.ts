@@ -29,7 +29,7 @@ interface Claim {
   readonly untilMs: number;
 }
 
-interface Recorded {
+interface OutcomeRecord {
   readonly owner: string;
   readonly outcome: RecordedOutcome;
   readonly expiresMs: number;
@@ -61,9 +61,9 @@ class InMemoryIdempotencyStore implements MemoryIdempotencyStore {
   readonly #maxBytes: number;
   readonly #claims = new Map<string, Claim>();
   /** Oldest first. */
-  readonly #recorded = new Map<string, Recorded>();
+  readonly #recordedOutcomes = new Map<string, OutcomeRecord>();
   #bytes = 0;
-  #forgotten = 0;
+  #evictedCount = 0;
 
   constructor(maxEntries: number, maxBytes: number) {
     this.#maxEntries = maxEntries;
@@ -71,15 +71,15 @@ class InMemoryIdempotencyStore implements MemoryIdempotencyStore {
   }
 
   get size(): number {
-    return this.#claims.size + this.#recorded.size;
+    return this.#claims.size + this.#recordedOutcomes.size;
   }
 
   get forgotten(): number {
-    return this.#forgotten;
+    return this.#evictedCount;
   }
 
   async claim(key: string, owner: string, { nowMs, leaseMs }: LeaseTimes): Promise<ClaimAnswer> {
-    const recorded = this.#recorded.get(key);
+    const recorded = this.#recordedOutcomes.get(key);
     if (recorded !== undefined && recorded.expiresMs > nowMs) return { kind: 'recorded', outcome: recorded.outcome };
     this.#drop(key);
     const claim = this.#claims.get(key);
@@ -96,13 +96,13 @@ class InMemoryIdempotencyStore implements MemoryIdempotencyStore {
   }
 
   async record(key: string, owner: string, outcome: RecordedOutcome, times: RecordTimes): Promise<boolean> {
-    if (this.#recorded.get(key)?.owner === owner) return true;
+    if (this.#recordedOutcomes.get(key)?.owner === owner) return true;
     if (this.#claims.get(key)?.owner !== owner) return false;
     const bytes = bytesOf(key, outcome);
     if (bytes > this.#maxBytes)
       throw storeFullError(`an outcome of ${bytes} bytes is larger than "maxBytes", ${this.#maxBytes}`);
     this.#claims.delete(key);
-    this.#recorded.set(key, { owner, outcome, expiresMs: times.nowMs + times.ttlMs, bytes });
+    this.#recordedOutcomes.set(key, { owner, outcome, expiresMs: times.nowMs + times.ttlMs, bytes });
     this.#bytes += bytes;
     this.#evictExpired(times.nowMs);
     while (this.#bytes > this.#maxBytes) this.#evictOldest();
@@ -117,7 +117,7 @@ class InMemoryIdempotencyStore implements MemoryIdempotencyStore {
   #ensureCapacity(nowMs: number): void {
     if (this.size < this.#maxEntries) return;
     this.#evictExpired(nowMs);
-    if (this.size >= this.#maxEntries && this.#recorded.size > 0) this.#evictOldest();
+    if (this.size >= this.#maxEntries && this.#recordedOutcomes.size > 0) this.#evictOldest();
     if (this.size < this.#maxEntries) return;
     for (const [key, { untilMs }] of this.#claims) if (untilMs <= nowMs) this.#claims.delete(key);
     if (this.size >= this.#maxEntries)
@@ -126,23 +126,23 @@ class InMemoryIdempotencyStore implements MemoryIdempotencyStore {
 
   /** Stops at the first unexpired entry. Later entries with shorter TTLs may remain, which only costs memory. */
   #evictExpired(nowMs: number): void {
-    for (const [key, { expiresMs }] of this.#recorded) {
+    for (const [key, { expiresMs }] of this.#recordedOutcomes) {
       if (expiresMs > nowMs) return;
       this.#drop(key);
     }
   }
 
   #evictOldest(): void {
-    const oldest = this.#recorded.keys().next();
+    const oldest = this.#recordedOutcomes.keys().next();
     if (oldest.done === true) return;
     this.#drop(oldest.value);
-    this.#forgotten += 1;
+    this.#evictedCount += 1;
   }
 
   #drop(key: string): void {
-    const recorded = this.#recorded.get(key);
+    const recorded = this.#recordedOutcomes.get(key);
     if (recorded === undefined) return;
-    this.#recorded.delete(key);
+    this.#recordedOutcomes.delete(key);
     this.#bytes -= recorded.bytes;
   }
 }

@@ -7,7 +7,7 @@ import {
   checkMetadataWrite,
   compareMetadataNames,
   distinctIndexKeys,
-  nameBelow,
+  childNameOf,
   sequencePath,
 } from '../../core/records/metadata-rules.js';
 import type {
@@ -99,9 +99,9 @@ class MemoryMetadataStore implements MetadataStore {
     if (path !== '/') checkMetadataPath(path);
     const above = path === '/' ? path : `${path}/`;
     const names = new Set<string>();
-    for (const below of this.#paths.from((other) => compareMetadataNames(other, above) >= 0)) {
+    for (const below of this.#paths.iterateFrom((other) => compareMetadataNames(other, above) >= 0)) {
       if (!below.startsWith(above)) break;
-      names.add(nameBelow(above, below));
+      names.add(childNameOf(above, below));
     }
     return [...names].sort(compareMetadataNames);
   }
@@ -113,7 +113,7 @@ class MemoryMetadataStore implements MetadataStore {
     const found: MetadataEntry[] = [];
     const isReached = (path: string): boolean =>
       compareMetadataNames(path, from) >= 0 && (after === undefined || compareMetadataNames(path, after) > 0);
-    for (const path of this.#paths.from(isReached)) {
+    for (const path of this.#paths.iterateFrom(isReached)) {
       if (found.length >= limit || (to !== undefined && compareMetadataNames(path, to) >= 0)) break;
       found.push(this.#read(path));
     }
@@ -128,7 +128,7 @@ class MemoryMetadataStore implements MetadataStore {
     const found: IndexedEntry[] = [];
     const isReached = (place: IndexPosition): boolean =>
       compareMetadataNames(place.key, from) >= 0 && (after === undefined || comparePositions(place, after) > 0);
-    for (const { key, path } of this.#indexes.get(index)?.from(isReached) ?? []) {
+    for (const { key, path } of this.#indexes.get(index)?.iterateFrom(isReached) ?? []) {
       if (found.length >= limit || (to !== undefined && compareMetadataNames(key, to) >= 0)) break;
       if (range.key !== undefined && key !== range.key) break;
       found.push({ key, ...this.#read(path) });
@@ -195,7 +195,7 @@ class MemoryWatch implements SequenceWatch {
   readonly #onNewer: () => void;
   readonly #unregister: () => void;
   #isClosed = false;
-  #isCalling = false;
+  #isNotifyPending = false;
 
   constructor(onNewer: () => void, leave: () => void) {
     this.#onNewer = onNewer;
@@ -203,10 +203,10 @@ class MemoryWatch implements SequenceWatch {
   }
 
   notify(): void {
-    if (this.#isCalling) return;
-    this.#isCalling = true;
+    if (this.#isNotifyPending) return;
+    this.#isNotifyPending = true;
     inMicrotask(() => {
-      this.#isCalling = false;
+      this.#isNotifyPending = false;
       if (!this.#isClosed) this.#onNewer();
     });
   }

@@ -2,11 +2,11 @@
 import { MAX_WAITING_COUNTED, nextOutboxNumber, type OutboxRecord } from '../../core/records/outbox-record.js';
 import { PulseworkError } from '../../core/base/errors.js';
 import type { ClaimedRow, OutboxLead, OutboxStore, OutboxSummary, RefusedRow } from '../../ports/outbox-store.js';
-import { takeBytes } from '../../core/records/outbox-size.js';
+import { takeRowsUpToBytes } from '../../core/records/outbox-size.js';
 import type { Clock } from '../../ports/clock.js';
 
 /** Counter for unique store ids. */
-let stores = 0;
+let storeIdCounter = 0;
 
 interface Row extends OutboxRecord {
   readonly id: number;
@@ -18,7 +18,7 @@ interface Row extends OutboxRecord {
 /** Returned by `MemoryOutboxStore.begin()`. Appended messages become visible on commit. */
 export class MemoryOutboxTransaction {
   readonly #rows: Row[] = [];
-  readonly #effects: (() => void)[] = [];
+  readonly #commitCallbacks: (() => void)[] = [];
   readonly #commit: (rows: readonly Row[]) => void;
   #ended = false;
 
@@ -35,13 +35,13 @@ export class MemoryOutboxTransaction {
 
   /** Calls `effect` on commit. Use it to simulate database writes in a test. */
   onCommit(effect: () => void): void {
-    this.#effects.push(effect);
+    this.#commitCallbacks.push(effect);
   }
 
   commit(): void {
     if (this.#ended) return;
     this.#ended = true;
-    for (const effect of this.#effects) effect();
+    for (const effect of this.#commitCallbacks) effect();
     this.#commit(this.#rows);
   }
 
@@ -56,13 +56,13 @@ export class MemoryOutboxStore implements OutboxStore<MemoryOutboxTransaction> {
   readonly #clock: Clock;
   #rows: readonly Row[] = [];
   #lastId = 0;
-  #lastNumber = 0;
-  #leader: MemoryLead | undefined;
+  #lastSequenceId = 0;
+  #leader: MemoryOutboxLeader | undefined;
 
   constructor(clock: Clock) {
     this.#clock = clock;
-    stores += 1;
-    this.outboxId = `memory-${stores}`;
+    storeIdCounter += 1;
+    this.outboxId = `memory-${storeIdCounter}`;
   }
 
   async open(): Promise<void> {}
@@ -84,13 +84,13 @@ export class MemoryOutboxStore implements OutboxStore<MemoryOutboxTransaction> {
 
   async lead(): Promise<OutboxLead | undefined> {
     if (this.#leader !== undefined) return undefined;
-    this.#leader = new MemoryLead(this, () => (this.#leader = undefined));
+    this.#leader = new MemoryOutboxLeader(this, () => (this.#leader = undefined));
     return this.#leader;
   }
 
   /** Simulates a crash of the relay leader. */
   leaderDies(): void {
-    this.#leader?.lose();
+    this.#leader?.markLeadershipLost();
     this.#leader = undefined;
   }
 
@@ -128,8 +128,8 @@ export class MemoryOutboxStore implements OutboxStore<MemoryOutboxTransaction> {
       row.number === undefined &&
       !exceptTopics.includes(row.topic) &&
       !refused.some((other) => other === row || isSameKey(other, row));
-    const rows = takeBytes(this.#rows.filter(isFree).slice(0, limit), maxBytes);
-    for (const row of rows) row.number = this.#lastNumber = nextOutboxNumber(this.#lastNumber, nowMs);
+    const rows = takeRowsUpToBytes(this.#rows.filter(isFree).slice(0, limit), maxBytes);
+    for (const row of rows) row.number = this.#lastSequenceId = nextOutboxNumber(this.#lastSequenceId, nowMs);
     return copiesOf(rows.filter(isClaimed));
   }
 
@@ -164,11 +164,11 @@ export class MemoryOutboxStore implements OutboxStore<MemoryOutboxTransaction> {
   }
 }
 
-class MemoryLead implements OutboxLead {
+class MemoryOutboxLeader implements OutboxLead {
   readonly outboxId: string;
   readonly #store: MemoryOutboxStore;
   readonly #release: () => void;
-  #report: () => void = () => undefined;
+  #onNewRows: () => void = () => undefined;
   #state: 'leading' | 'lost' | 'ended' = 'leading';
 
   constructor(store: MemoryOutboxStore, release: () => void) {
@@ -178,10 +178,10 @@ class MemoryLead implements OutboxLead {
   }
 
   notify(): void {
-    this.#report();
+    this.#onNewRows();
   }
 
-  lose(): void {
+  markLeadershipLost(): void {
     this.#state = 'lost';
   }
 
@@ -206,7 +206,7 @@ class MemoryLead implements OutboxLead {
   }
 
   onNews(report: () => void): void {
-    this.#report = report;
+    this.#onNewRows = report;
   }
 
   async end(): Promise<void> {

@@ -26,10 +26,10 @@ import type {
 } from '../../ports/workflow-store.js';
 import type { WorkflowCount } from '../../ports/workflow-progress.js';
 import {
-  CONSUMED_IDS_KEPT,
+  MAX_CONSUMED_EVENT_IDS,
   endsLease,
   hasVersion,
-  isRejected,
+  isWriteRejected,
   isCacheCurrent,
   mayRestore,
 } from '../../ports/workflow-state.js';
@@ -44,7 +44,7 @@ import {
   wakeOf,
   type BufferedSignals,
   type StoredWorkflow,
-  type Wake,
+  type WakeIndexEntry,
 } from './stored-workflow.js';
 import { OutgoingQueue } from './outgoing-queue.js';
 import { SortedList } from './sorted-list.js';
@@ -67,22 +67,22 @@ class MemoryWorkflowStore implements WorkflowStore {
   readonly #listeners: Map<string, Set<(news: WorkflowNews) => void>> = new Map();
   readonly #workflows = new Map<string, StoredWorkflow>();
   /** Signals for workflows that have not started. */
-  readonly #signals = new Map<string, BufferedSignals>();
-  readonly #wakes = new SortedList<Wake>(compareWakes);
+  readonly #bufferedSignals = new Map<string, BufferedSignals>();
+  readonly #wakeIndex = new SortedList<WakeIndexEntry>(compareWakes);
   readonly #outgoing = new OutgoingQueue();
-  #opened = 0;
+  #openCount = 0;
   #wasOpened = false;
   #lastSeq = 0;
   /** Shared by all workflows, so that a reused id never repeats an epoch. */
   #lastEpoch = 0;
 
   async open(): Promise<void> {
-    this.#opened += 1;
+    this.#openCount += 1;
     this.#wasOpened = true;
   }
 
   async close(): Promise<void> {
-    this.#opened = Math.max(0, this.#opened - 1);
+    this.#openCount = Math.max(0, this.#openCount - 1);
   }
 
   async start(key: WorkflowKey, workflow: NewWorkflow, nowMs: number): Promise<boolean> {
@@ -90,9 +90,9 @@ class MemoryWorkflowStore implements WorkflowStore {
     const text = keyText(key);
     if (this.#workflows.has(text)) return false;
     const stored = newWorkflow(key, structuredClone(workflow), nowMs);
-    for (const { event, untilMs } of this.#signals.get(text)?.events ?? [])
-      if (untilMs > nowMs) this.#put(stored, event);
-    this.#signals.delete(text);
+    for (const { event, untilMs } of this.#bufferedSignals.get(text)?.events ?? [])
+      if (untilMs > nowMs) this.#addToInbox(stored, event);
+    this.#bufferedSignals.delete(text);
     this.#workflows.set(text, stored);
     this.#setWakeTime(stored, nowMs);
     return true;
@@ -106,10 +106,11 @@ class MemoryWorkflowStore implements WorkflowStore {
     this.#requireOpen();
     const stored = this.#workflows.get(keyText(key));
     const arrived = { ...structuredClone(event), seq: ++this.#lastSeq, atMs: nowMs };
-    if (stored === undefined) return event.kind === 'signal' ? this.#buffer(key, arrived, nowMs + keepMs) : 'unknown';
+    if (stored === undefined)
+      return event.kind === 'signal' ? this.#bufferSignal(key, arrived, nowMs + keepMs) : 'unknown';
     if (stored.eventIds.has(event.eventId)) return 'known';
     if (hasEnded(stored.state.status)) return 'ended';
-    this.#put(stored, arrived);
+    this.#addToInbox(stored, arrived);
     this.#setWakeTime(stored, Math.max(nowMs, stored.leaseUntilMs));
     this.#notify(key, { ended: false, inboxSeq: arrived.seq });
     return 'added';
@@ -157,12 +158,12 @@ class MemoryWorkflowStore implements WorkflowStore {
     if (stored.writeVersion === write.expectedVersion + 1 && stored.lastWrite?.epoch === write.epoch)
       return stored.lastWrite.answer;
     if (stored.writeVersion !== write.expectedVersion || hasEnded(stored.state.status)) throw leaseLost(key);
-    if (isRejected(write, () => newestSeq(stored))) return { writeVersion: stored.writeVersion, released: false };
+    if (isWriteRejected(write, () => newestSeq(stored))) return { writeVersion: stored.writeVersion, released: false };
     changeWorkflow(stored, structuredClone(write));
     this.#outgoing.add(key, structuredClone(write.outgoing));
     const answer = {
       writeVersion: ++stored.writeVersion,
-      released: this.#released(stored, write),
+      released: this.#releaseLeaseIfDone(stored, write),
       ...(write.keepsInbox === true && { inboxSeq: newestSeq(stored) }),
     };
     stored.lastWrite = { epoch: write.epoch, answer };
@@ -173,7 +174,7 @@ class MemoryWorkflowStore implements WorkflowStore {
   async due({ names, versions, beforeMs, limit }: DueQuestion): Promise<readonly DueWorkflow[]> {
     this.#requireOpen();
     const found: DueWorkflow[] = [];
-    for (const { wakeMs, stored } of this.#wakes.from(() => true)) {
+    for (const { wakeMs, stored } of this.#wakeIndex.iterateFrom(() => true)) {
       if (found.length === limit || wakeMs > beforeMs) break;
       if (names.includes(stored.key.name) && hasVersion(stored.state, versions)) found.push({ ...stored.key, wakeMs });
     }
@@ -235,9 +236,9 @@ class MemoryWorkflowStore implements WorkflowStore {
       this.#workflows.delete(text);
       purged += 1;
     }
-    for (const [text, stored] of this.#signals) {
+    for (const [text, stored] of this.#bufferedSignals) {
       stored.events = stored.events.filter(({ untilMs }) => untilMs > times.nowMs);
-      if (stored.events.length === 0) this.#signals.delete(text);
+      if (stored.events.length === 0) this.#bufferedSignals.delete(text);
     }
     return purged;
   }
@@ -250,10 +251,10 @@ class MemoryWorkflowStore implements WorkflowStore {
     const stored = existing ?? newWorkflow(record, record, record.createdMs);
     stored.state = record;
     stored.journal = [...journal];
-    const keptIds = keepsEventIds === true ? [...stored.eventIds].slice(-CONSUMED_IDS_KEPT) : [];
+    const keptIds = keepsEventIds === true ? [...stored.eventIds].slice(-MAX_CONSUMED_EVENT_IDS) : [];
     clearInbox(stored);
     for (const id of keptIds) stored.eventIds.add(id);
-    for (const event of inbox) this.#put(stored, { ...event, seq: ++this.#lastSeq, atMs: record.runStartedMs });
+    for (const event of inbox) this.#addToInbox(stored, { ...event, seq: ++this.#lastSeq, atMs: record.runStartedMs });
     stored.writeVersion += 1;
     stored.lastWrite = undefined;
     this.#workflows.set(keyText(record), stored);
@@ -279,22 +280,22 @@ class MemoryWorkflowStore implements WorkflowStore {
     for (const listener of this.#listeners.get(keyText(key)) ?? []) listener(news);
   }
 
-  #buffer(key: WorkflowKey, event: InboxEvent, untilMs: number): 'added' | 'known' {
+  #bufferSignal(key: WorkflowKey, event: InboxEvent, untilMs: number): 'added' | 'known' {
     const text = keyText(key);
-    const stored = this.#signals.get(text) ?? { events: [] };
+    const stored = this.#bufferedSignals.get(text) ?? { events: [] };
     if (stored.events.some((other) => other.event.eventId === event.eventId && other.untilMs > event.atMs))
       return 'known';
     stored.events.push({ event, untilMs });
-    this.#signals.set(text, stored);
+    this.#bufferedSignals.set(text, stored);
     return 'added';
   }
 
-  #put(stored: StoredWorkflow, event: InboxEvent): void {
+  #addToInbox(stored: StoredWorkflow, event: InboxEvent): void {
     stored.inbox.push(event);
     stored.eventIds.add(event.eventId);
   }
 
-  #released(stored: StoredWorkflow, { release }: WorkflowWrite): boolean {
+  #releaseLeaseIfDone(stored: StoredWorkflow, { release }: WorkflowWrite): boolean {
     const hasEventBehind = (seen: number): boolean => stored.inbox.some(({ seq }) => seq > seen);
     if (!endsLease(stored.state, release, hasEventBehind)) return false;
     this.#setWakeTime(stored, hasEnded(stored.state.status) ? Infinity : (release?.wakeMs ?? Infinity));
@@ -304,13 +305,13 @@ class MemoryWorkflowStore implements WorkflowStore {
   }
 
   #setWakeTime(stored: StoredWorkflow, wakeMs: number): void {
-    this.#wakes.delete(wakeOf(stored));
+    this.#wakeIndex.delete(wakeOf(stored));
     stored.wakeMs = wakeMs;
-    if (wakeMs !== Infinity) this.#wakes.add(wakeOf(stored));
+    if (wakeMs !== Infinity) this.#wakeIndex.add(wakeOf(stored));
   }
 
   #requireOpen(): void {
-    if (this.#opened > 0) return;
+    if (this.#openCount > 0) return;
     throw this.#wasOpened
       ? new PulseworkError('ALREADY_CLOSED', 'the workflow store (in memory) is closed')
       : new PulseworkError('ILLEGAL_STATE', 'the workflow store (in memory) is not open yet; call open() first');

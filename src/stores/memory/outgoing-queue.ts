@@ -2,24 +2,25 @@
 import type { OutgoingRequest, OutgoingRow, TakenOutgoing, WorkflowKey } from '../../ports/workflow-store.js';
 import { keyText } from './stored-workflow.js';
 
-interface Waiting extends TakenOutgoing {
+interface QueuedMessage extends TakenOutgoing {
   takenBy: string | undefined;
   untilMs: number;
 }
 
 export class OutgoingQueue {
   /** By message id, in order. */
-  readonly #waiting = new Map<string, Waiting>();
+  readonly #messagesById = new Map<string, QueuedMessage>();
 
   add(key: WorkflowKey, rows: readonly OutgoingRow[]): void {
-    for (const row of rows) this.#waiting.set(row.messageId, { key, ...row, takenBy: undefined, untilMs: -Infinity });
+    for (const row of rows)
+      this.#messagesById.set(row.messageId, { key, ...row, takenBy: undefined, untilMs: -Infinity });
   }
 
   take({ owner, nowMs, leaseMs, limit, exceptWorkflows = [] }: OutgoingRequest): readonly TakenOutgoing[] {
     /** Workflows to skip: excluded by the caller, or another worker holds an earlier message. */
     const busy = new Set(exceptWorkflows.map(keyText));
     const taken: TakenOutgoing[] = [];
-    for (const waiting of this.#waiting.values()) {
+    for (const waiting of this.#messagesById.values()) {
       if (taken.length === limit) break;
       const isOthers = waiting.takenBy !== undefined && waiting.takenBy !== owner && waiting.untilMs > nowMs;
       if (isOthers) busy.add(keyText(waiting.key));
@@ -32,6 +33,6 @@ export class OutgoingQueue {
   }
 
   remove(messageIds: readonly string[]): void {
-    for (const id of messageIds) this.#waiting.delete(id);
+    for (const id of messageIds) this.#messagesById.delete(id);
   }
 }

@@ -1,7 +1,7 @@
 // A sorted list stored in chunks, so that an insert or delete shifts only one chunk.
 
 /** Maximum chunk size. Shifting half a chunk costs less than the search. */
-const MAX_CHUNK = 512;
+const MAX_CHUNK_SIZE = 512;
 
 export class SortedList<T> {
   readonly #compare: (a: T, b: T) => number;
@@ -39,8 +39,8 @@ export class SortedList<T> {
    * Iterates from the first item that satisfies `isReached`, which must also hold for all later items. Do not modify
    * the list while iterating.
    */
-  *from(isReached: (item: T) => boolean): Generator<T, void> {
-    let [at, within] = this.#first(isReached);
+  *iterateFrom(isReached: (item: T) => boolean): Generator<T, void> {
+    let [at, within] = this.#findFirst(isReached);
     for (; at < this.#chunks.length; at++, within = 0) {
       const chunk = this.#chunks[at] as T[];
       for (; within < chunk.length; within++) yield chunk[within] as T;
@@ -48,11 +48,11 @@ export class SortedList<T> {
   }
 
   #find(item: T): [chunk: number, within: number] {
-    return this.#first((other) => this.#compare(other, item) >= 0);
+    return this.#findFirst((other) => this.#compare(other, item) >= 0);
   }
 
   /** Locates the first match. If there is none, the chunk index equals the number of chunks. */
-  #first(isReached: (item: T) => boolean): [chunk: number, within: number] {
+  #findFirst(isReached: (item: T) => boolean): [chunk: number, within: number] {
     const at = firstWhere(this.#chunks, (chunk) => isReached(chunk.at(-1) as T));
     const chunk = this.#chunks[at];
     return [at, chunk === undefined ? 0 : firstWhere(chunk, isReached)];
@@ -61,7 +61,7 @@ export class SortedList<T> {
   #insert(at: number, chunk: T[], within: number, item: T): void {
     if (within < chunk.length && this.#compare(chunk[within] as T, item) === 0) return;
     chunk.splice(within, 0, item);
-    if (chunk.length > MAX_CHUNK) this.#chunks.splice(at + 1, 0, chunk.splice(MAX_CHUNK / 2));
+    if (chunk.length > MAX_CHUNK_SIZE) this.#chunks.splice(at + 1, 0, chunk.splice(MAX_CHUNK_SIZE / 2));
   }
 
   #firstChunk(): T[] {

@@ -1,6 +1,6 @@
 // The in-memory store's representation of a workflow.
 import { hasEnded, type JournalEntry } from '../../core/records/workflow-journal.js';
-import { CONSUMED_IDS_KEPT, changedState, newState, type WorkflowState } from '../../ports/workflow-state.js';
+import { MAX_CONSUMED_EVENT_IDS, changedState, newState, type WorkflowState } from '../../ports/workflow-state.js';
 import type {
   InboxEvent,
   NewWorkflow,
@@ -34,9 +34,9 @@ export interface BufferedSignals {
 }
 
 /** An entry in the wake time index. */
-export interface Wake {
+export interface WakeIndexEntry {
   readonly wakeMs: number;
-  readonly text: string;
+  readonly keyString: string;
   readonly stored: StoredWorkflow;
 }
 
@@ -45,12 +45,12 @@ export function keyText({ name, id }: WorkflowKey): string {
   return `${name.length}:${name}${id}`;
 }
 
-export function wakeOf(stored: StoredWorkflow): Wake {
-  return { wakeMs: stored.wakeMs, text: keyText(stored.key), stored };
+export function wakeOf(stored: StoredWorkflow): WakeIndexEntry {
+  return { wakeMs: stored.wakeMs, keyString: keyText(stored.key), stored };
 }
 
-export function compareWakes(a: Wake, b: Wake): number {
-  return a.wakeMs - b.wakeMs || (a.text < b.text ? -1 : a.text > b.text ? 1 : 0);
+export function compareWakes(a: WakeIndexEntry, b: WakeIndexEntry): number {
+  return a.wakeMs - b.wakeMs || (a.keyString < b.keyString ? -1 : a.keyString > b.keyString ? 1 : 0);
 }
 
 export function newWorkflow(key: WorkflowKey, workflow: NewWorkflow, nowMs: number): StoredWorkflow {
@@ -81,7 +81,7 @@ export function changeWorkflow(
   stored.inbox = stored.inbox.filter(({ seq }) => !consumed.includes(seq));
   if (change.status === 'continued') {
     stored.journal = [];
-    forgetConsumed(stored);
+    trimConsumedEventIds(stored);
   }
   if (hasEnded(stored.state.status) && keepsInbox !== true) clearInbox(stored);
 }
@@ -91,10 +91,10 @@ export function clearInbox(stored: StoredWorkflow): void {
   stored.eventIds.clear();
 }
 
-function forgetConsumed({ eventIds, inbox }: StoredWorkflow): void {
+function trimConsumedEventIds({ eventIds, inbox }: StoredWorkflow): void {
   const unread = new Set(inbox.map(({ eventId }) => eventId));
   const consumed = [...eventIds].filter((id) => !unread.has(id));
-  for (const id of consumed.slice(0, -CONSUMED_IDS_KEPT)) eventIds.delete(id);
+  for (const id of consumed.slice(0, -MAX_CONSUMED_EVENT_IDS)) eventIds.delete(id);
 }
 
 export function recordOf({ state, wakeMs }: StoredWorkflow): WorkflowRecord {

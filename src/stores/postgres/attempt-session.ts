@@ -4,17 +4,22 @@ import { RemoteTime } from '../../core/base/remote-time.js';
 import type { Timer } from '../../ports/clock.js';
 import type { AttemptStatements } from './attempt-statements.js';
 import { serverTime } from './database-facts.js';
-import { HEARTBEAT_MS, HEARTBEAT_TIMEOUT_MS, limitSession, type PostgresConnection } from './postgres-connection.js';
+import {
+  HEARTBEAT_MS,
+  HEARTBEAT_TIMEOUT_MS,
+  sessionIdleTimeoutSql,
+  type PostgresConnection,
+} from './postgres-connection.js';
 import type { PostgresDatabase } from './postgres-database.js';
 
 /** Delay between reconnection attempts. */
 const RETRY_MS = 1_000;
 
 /** Records must survive a worker crash but not a server crash, so commits are asynchronous. */
-const SETTINGS = `
+const SESSION_SETTINGS_SQL = `
   SET SESSION CHARACTERISTICS AS TRANSACTION ISOLATION LEVEL READ COMMITTED, READ WRITE;
   SET synchronous_commit = off;
-  SELECT ${limitSession(HEARTBEAT_TIMEOUT_MS)}`;
+  SELECT ${sessionIdleTimeoutSql(HEARTBEAT_TIMEOUT_MS)}`;
 
 /** A connection and the process number that it holds. */
 interface Session {
@@ -48,19 +53,19 @@ export class AttemptSession {
   /** @throws PulseworkError STORE_* */
   async open(): Promise<void> {
     await this.#database.ready();
-    await this.#database.requireOwnSessions('postgresAttemptStore');
+    await this.#database.requireDedicatedSessions('postgresAttemptStore');
     await this.#ensureConnected();
   }
 
   /** Calls `act`, and retries once if the connection broke. @throws PulseworkError STORE_* */
   async run<T>(doing: string, act: (connection: PostgresConnection, processNumber: number) => Promise<T>): Promise<T> {
-    this.#database.connections.checkWaiting();
+    this.#database.connections.checkPoolNotExhausted();
     for (let tries = 1; ; tries++) {
       const { connection, processNumber } = await this.#ensureConnected();
       try {
         return await act(connection, processNumber);
       } catch (error) {
-        if (connection.isOpen || tries > 1) throw this.#database.failed(doing, error);
+        if (connection.isOpen || tries > 1) throw this.#database.toStoreError(doing, error);
       }
     }
   }
@@ -79,40 +84,40 @@ export class AttemptSession {
 
   async #connect(): Promise<Session> {
     const connection = await this.#database.connect('connecting');
-    this.#database.connections.hold(connection);
+    this.#database.connections.markReserved(connection);
     try {
-      await connection.query(SETTINGS);
+      await connection.query(SESSION_SETTINGS_SQL);
       await this.#serverTime.sync(() => serverTime(connection));
-      const processNumber = await this.#statements.newProcess(connection);
+      const processNumber = await this.#statements.allocateProcessNumber(connection);
       if (this.#session !== undefined)
         await this.#statements.moveRunning(connection, this.#session.processNumber, processNumber);
       this.#session = { connection, processNumber };
     } catch (error) {
       connection.close();
-      throw this.#database.failed('connecting', error);
+      throw this.#database.toStoreError('connecting', error);
     }
     // Reconnects eagerly, so that long-running attempts are not mistaken for crashed ones.
-    connection.onLost = () => void this.#beat();
+    connection.onLost = () => void this.#sendHeartbeat();
     if (this.#isClosed) connection.close();
-    this.#beatAfter(HEARTBEAT_MS);
+    this.#scheduleHeartbeat(HEARTBEAT_MS);
     return this.#session;
   }
 
-  async #beat(): Promise<void> {
+  async #sendHeartbeat(): Promise<void> {
     if (this.#isClosed) return;
     try {
       const connection = this.#session?.connection;
       if (connection?.isOpen === true) await this.#serverTime.sync(() => serverTime(connection));
       else await this.#ensureConnected();
-      this.#beatAfter(HEARTBEAT_MS);
+      this.#scheduleHeartbeat(HEARTBEAT_MS);
     } catch {
       // The next call of the store reports the failure.
-      this.#beatAfter(RETRY_MS);
+      this.#scheduleHeartbeat(RETRY_MS);
     }
   }
 
-  #beatAfter(delayMs: number): void {
+  #scheduleHeartbeat(delayMs: number): void {
     this.#timer?.cancel();
-    if (!this.#isClosed) this.#timer = this.#database.clock.setTimer(delayMs, () => void this.#beat());
+    if (!this.#isClosed) this.#timer = this.#database.clock.setTimer(delayMs, () => void this.#sendHeartbeat());
   }
 }

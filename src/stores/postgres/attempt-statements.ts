@@ -15,31 +15,31 @@ export interface AttemptPut {
   readonly notBeforeMs: number | undefined;
 }
 
-const RUNNING = `state IN ('open', 'alone')`;
+const IS_RUNNING_SQL = `state IN ('open', 'alone')`;
 /** A crash counts as an attempt only if the message was running alone. */
-const RAN_ALONE = `(state = 'alone')::integer`;
+const RAN_ALONE_SQL = `(state = 'alone')::integer`;
 
 export class AttemptStatements {
   readonly #table: string;
-  readonly #processes: string;
-  readonly #touched: string;
+  readonly #processSequence: string;
+  readonly #updateOrderSequence: string;
   /** The schema's advisory lock namespace. Each process locks its own number; 0 guards crash recovery. */
-  readonly #lock: string;
+  readonly #lockNamespace: string;
 
   constructor(schema: string) {
     const quoted = quotedName(schema);
     this.#table = `${quoted}.attempt`;
-    this.#processes = `${quoted}.attempt_process`.replaceAll("'", "''");
-    this.#touched = `${quoted}.attempt_touched`.replaceAll("'", "''");
-    this.#lock = `hashtext('pulsework attempts of ${schema.replaceAll("'", "''")}')`;
+    this.#processSequence = `${quoted}.attempt_process`.replaceAll("'", "''");
+    this.#updateOrderSequence = `${quoted}.attempt_touched`.replaceAll("'", "''");
+    this.#lockNamespace = `hashtext('pulsework attempts of ${schema.replaceAll("'", "''")}')`;
   }
 
   /** Allocates a process number, which stays locked while this connection is open. */
-  async newProcess(client: PostgresQuerier): Promise<number> {
+  async allocateProcessNumber(client: PostgresQuerier): Promise<number> {
     for (;;) {
       const { rows } = await client.query(
-        `SELECT number, pg_try_advisory_lock(${this.#lock}, number) AS is_ours
-         FROM (SELECT nextval('${this.#processes}')::integer AS number OFFSET 0) AS next`,
+        `SELECT number, pg_try_advisory_lock(${this.#lockNamespace}, number) AS is_ours
+         FROM (SELECT nextval('${this.#processSequence}')::integer AS number OFFSET 0) AS next`,
       );
       // The sequence wraps at about two billion, so the number may be in use.
       if (rows[0]?.['is_ours'] === true) return Number(rows[0]['number']);
@@ -56,7 +56,7 @@ export class AttemptStatements {
     const sorted = [...puts].sort((one, other) => (one.key < other.key ? -1 : 1));
     await client.query(
       `INSERT INTO ${this.#table} AS known (key, state, attempts, deaths, not_before_ms, process, touched)
-       SELECT key, state, attempts, 0, not_before_ms, $5, nextval('${this.#touched}')
+       SELECT key, state, attempts, 0, not_before_ms, $5, nextval('${this.#updateOrderSequence}')
        FROM unnest($1::text[], $2::text[], $3::bigint[], $4::double precision[]) AS put (key, state, attempts, not_before_ms)
        ON CONFLICT (key) DO UPDATE SET state = excluded.state, attempts = greatest(known.attempts, excluded.attempts),
          deaths = CASE WHEN excluded.state = 'closed' THEN 0 ELSE known.deaths END, judged = NULL,
@@ -78,14 +78,14 @@ export class AttemptStatements {
   /** Marks the running attempts of dead processes as suspect. Serialized, so that a waiting process sees the result. */
   async markCrashedAttempts(client: PostgresConnection, processNumber: number): Promise<void> {
     await client.transaction(async () => {
-      await client.query(`SELECT pg_advisory_xact_lock(${this.#lock}, 0)`);
+      await client.query(`SELECT pg_advisory_xact_lock(${this.#lockNamespace}, 0)`);
       await client.query(
         `WITH gone AS MATERIALIZED (
-           SELECT process FROM (SELECT DISTINCT process FROM ${this.#table} WHERE ${RUNNING} AND process <> $1) AS others
-           WHERE pg_try_advisory_xact_lock(${this.#lock}, process))
+           SELECT process FROM (SELECT DISTINCT process FROM ${this.#table} WHERE ${IS_RUNNING_SQL} AND process <> $1) AS others
+           WHERE pg_try_advisory_xact_lock(${this.#lockNamespace}, process))
          UPDATE ${this.#table} AS known SET judged = state, state = 'suspect', not_before_ms = NULL,
-           attempts = attempts + ${RAN_ALONE}, deaths = deaths + ${RAN_ALONE}
-         FROM gone WHERE known.process = gone.process AND ${RUNNING}`,
+           attempts = attempts + ${RAN_ALONE_SQL}, deaths = deaths + ${RAN_ALONE_SQL}
+         FROM gone WHERE known.process = gone.process AND ${IS_RUNNING_SQL}`,
         [processNumber],
       );
     });
@@ -97,7 +97,7 @@ export class AttemptStatements {
     await client.query(
       `UPDATE ${this.#table} SET process = $2, state = coalesce(judged, state), judged = NULL,
          attempts = attempts - coalesce(${convicted}, 0), deaths = deaths - coalesce(${convicted}, 0)
-       WHERE process = $1 AND (${RUNNING} OR judged IS NOT NULL)`,
+       WHERE process = $1 AND (${IS_RUNNING_SQL} OR judged IS NOT NULL)`,
       [from, to],
     );
   }
@@ -105,7 +105,7 @@ export class AttemptStatements {
   /** Closes running attempts on a clean shutdown, without counting them. */
   async closeRunning(client: PostgresQuerier, processNumber: number): Promise<void> {
     const closed = `state = 'closed', deaths = 0, not_before_ms = NULL`;
-    await client.query(`UPDATE ${this.#table} SET ${closed} WHERE process = $1 AND ${RUNNING}`, [processNumber]);
+    await client.query(`UPDATE ${this.#table} SET ${closed} WHERE process = $1 AND ${IS_RUNNING_SQL}`, [processNumber]);
   }
 
   async count(client: PostgresQuerier): Promise<{ readonly records: number; readonly suspects: number }> {
@@ -118,7 +118,7 @@ export class AttemptStatements {
   /** Evicts the least recently updated records above the limit, except running ones. @returns the number evicted */
   async evictExcess(client: PostgresQuerier, maxRecords: number): Promise<number> {
     const { rowCount } = await client.query(
-      `DELETE FROM ${this.#table} WHERE key = ANY (ARRAY(SELECT key FROM ${this.#table} WHERE NOT ${RUNNING}
+      `DELETE FROM ${this.#table} WHERE key = ANY (ARRAY(SELECT key FROM ${this.#table} WHERE NOT ${IS_RUNNING_SQL}
        ORDER BY touched LIMIT greatest(0, (SELECT count(*) FROM ${this.#table}) - $1)))`,
       [maxRecords],
     );

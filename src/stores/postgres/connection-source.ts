@@ -13,28 +13,29 @@ const STATEMENT_TIMEOUT_MS = seconds(15);
 /** Shorter than the runtime's call timeout, so that the caller learns the cause. `connectionTimeoutMillis` replaces it. */
 const CHECKOUT_TIMEOUT_MS = seconds(25);
 /** How often a waiting checkout looks for connection attempts that hang. */
-const SWEEP_MS = seconds(5);
+const HANG_CHECK_INTERVAL_MS = seconds(5);
 /** A connection attempt is aborted this long after a sweep first saw it. */
 const CONNECT_TIMEOUT_MS = seconds(10);
 /** `txid_status` does not know the id, so the server is a replica that never received the transaction. */
-const UNKNOWN_TRANSACTION = '22023';
+const UNKNOWN_TRANSACTION_SQLSTATE = '22023';
 
 /** The state that all stores on one pool share. */
 class PoolState {
   /** Connections that a store holds permanently. */
-  readonly held: Set<PostgresConnection> = new Set();
+  readonly reservedConnections: Set<PostgresConnection> = new Set();
   /** The generation in which each client connected. */
   readonly generations: WeakMap<PostgresClient, number> = new WeakMap();
   readonly connectingSinceMs: WeakMap<PostgresClient, number> = new WeakMap();
   /** Requests whose caller timed out. The pool cannot withdraw them, so later callers take them over. */
-  readonly abandoned: Set<{ caller: Deferred<PgClient> }> = new Set();
+  readonly timedOutCheckouts: Set<{ caller: Deferred<PgClient> }> = new Set();
   /** Counts the suspected failovers. */
-  generation = 0;
+  failoverGeneration = 0;
   /** Transaction checks run one at a time, so that they need only one extra connection. */
-  lastCheck: Promise<unknown> = Promise.resolve();
+  lastTransactionCheck: Promise<unknown> = Promise.resolve();
 
   constructor(pool: PgPool) {
-    if (pool.Client !== undefined) pool.on?.('connect', (client) => this.generations.set(client, this.generation));
+    if (pool.Client !== undefined)
+      pool.on?.('connect', (client) => this.generations.set(client, this.failoverGeneration));
   }
 }
 
@@ -81,19 +82,19 @@ export class ConnectionSource implements ConnectionOwner {
   }
 
   /** Marks a connection as held until it closes. If such connections fill the pool, no other caller gets one. */
-  hold(connection: PostgresConnection): void {
-    this.#state.held.add(connection);
+  markReserved(connection: PostgresConnection): void {
+    this.#state.reservedConnections.add(connection);
     this.#dropClosed();
   }
 
   /** @throws PulseworkError STORE_UNREACHABLE if a caller waits although no connection can become free */
-  checkWaiting(): void {
+  checkPoolNotExhausted(): void {
     if ((this.#pool.waitingCount ?? 0) > 0) this.#checkCapacity();
   }
 
   /** The other connections of that age probably lead to the same server, and each would cost another timeout. */
   suspectFailover(client: PostgresClient): void {
-    if (this.#isCurrent(client)) this.#state.generation += 1;
+    if (this.#isCurrent(client)) this.#state.failoverGeneration += 1;
   }
 
   hasTransactionEnded(id: string): Promise<boolean> {
@@ -106,44 +107,46 @@ export class ConnectionSource implements ConnectionOwner {
         connection.close();
       }
     };
-    const answer = this.#state.lastCheck.then(check).catch((error: unknown) => sqlState(error) === UNKNOWN_TRANSACTION);
-    this.#state.lastCheck = answer;
+    const answer = this.#state.lastTransactionCheck
+      .then(check)
+      .catch((error: unknown) => sqlState(error) === UNKNOWN_TRANSACTION_SQLSTATE);
+    this.#state.lastTransactionCheck = answer;
     return answer;
   }
 
   #isCurrent(client: PostgresClient): boolean {
-    const { generations, generation } = this.#state;
+    const { generations, failoverGeneration } = this.#state;
     // A pool from `pg` reports each new client, so an unknown one is older than the store.
-    if (!generations.has(client)) generations.set(client, this.#pool.Client === undefined ? generation : 0);
-    return generations.get(client) === generation;
+    if (!generations.has(client)) generations.set(client, this.#pool.Client === undefined ? failoverGeneration : 0);
+    return generations.get(client) === failoverGeneration;
   }
 
   #checkOut(): Promise<PgClient> {
     const pool = this.#pool;
     if (pool.options?.connectionTimeoutMillis) return pool.connect();
-    const { abandoned } = this.#state;
+    const { timedOutCheckouts } = this.#state;
     const caller = deferred<PgClient>();
     // A pool with room has no queue, so its abandoned requests are connection attempts that may hang.
-    const [queued] = pool.waitingCount === 0 ? [] : abandoned;
+    const [queued] = pool.waitingCount === 0 ? [] : timedOutCheckouts;
     const request = Object.assign(queued ?? {}, { caller });
-    if (queued !== undefined) abandoned.delete(queued);
+    if (queued !== undefined) timedOutCheckouts.delete(queued);
     else
       pool.connect().then(
-        (client) => (abandoned.delete(request) ? client.release() : request.caller.resolve(client)),
-        (error: unknown) => abandoned.delete(request) || request.caller.reject(error),
+        (client) => (timedOutCheckouts.delete(request) ? client.release() : request.caller.resolve(client)),
+        (error: unknown) => timedOutCheckouts.delete(request) || request.caller.reject(error),
       );
     let waitedMs = 0;
     const sweep = (): void => {
-      waitedMs += SWEEP_MS;
+      waitedMs += HANG_CHECK_INTERVAL_MS;
       this.#abortHangingAttempts();
       if (waitedMs < CHECKOUT_TIMEOUT_MS) {
-        timer = this.clock.setTimer(SWEEP_MS, sweep);
+        timer = this.clock.setTimer(HANG_CHECK_INTERVAL_MS, sweep);
         return;
       }
-      abandoned.add(request);
+      timedOutCheckouts.add(request);
       caller.reject(new Error(NO_FREE_CONNECTION));
     };
-    let timer = this.clock.setTimer(SWEEP_MS, sweep);
+    let timer = this.clock.setTimer(HANG_CHECK_INTERVAL_MS, sweep);
     return caller.promise.finally(() => timer.cancel());
   }
 
@@ -162,7 +165,7 @@ export class ConnectionSource implements ConnectionOwner {
   #checkCapacity(): void {
     const max = this.#pool.options?.max ?? Infinity;
     this.#dropClosed();
-    if (this.#state.held.size < max) return;
+    if (this.#state.reservedConnections.size < max) return;
     throw new PulseworkError(
       'STORE_UNREACHABLE',
       `store "${this.#store}": the connection pool is too small; the outbox relay and the attempt store each hold one connection permanently, which leaves none for other queries; raise the "max" pool option above ${max}`,
@@ -170,6 +173,7 @@ export class ConnectionSource implements ConnectionOwner {
   }
 
   #dropClosed(): void {
-    for (const connection of this.#state.held) if (!connection.isOpen) this.#state.held.delete(connection);
+    for (const connection of this.#state.reservedConnections)
+      if (!connection.isOpen) this.#state.reservedConnections.delete(connection);
   }
 }

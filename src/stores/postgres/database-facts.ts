@@ -1,11 +1,11 @@
 // Reads what `pulsework doctor` checks about a PostgreSQL database. Changes nothing.
 import { RemoteTime } from '../../core/base/remote-time.js';
 import type { Clock } from '../../ports/clock.js';
-import type { DatabaseFacts } from '../../ports/store-database.js';
+import type { DatabaseInspection } from '../../ports/store-database.js';
 import type { PostgresQuerier } from './postgres-client.js';
-import { ADDITIONS, MIGRATIONS, checkedFormat } from './postgres-format.js';
+import { ADDITIVE_MIGRATIONS, MIGRATIONS, readSchemaVersion } from './postgres-format.js';
 
-const FACTS = `WITH own AS (SELECT oid FROM pg_catalog.pg_namespace WHERE nspname = $1),
+const INSPECTION_SQL = `WITH own AS (SELECT oid FROM pg_catalog.pg_namespace WHERE nspname = $1),
   relations AS (SELECT oid, relkind, relowner FROM pg_catalog.pg_class WHERE relnamespace IN (SELECT oid FROM own))
   SELECT current_user::text AS role, current_setting('server_version_num')::integer / 10000 AS version,
     current_setting('transaction_read_only') = 'on' AS is_read_only,
@@ -28,10 +28,10 @@ export async function serverTime(querier: PostgresQuerier): Promise<number> {
 export async function readDatabaseFacts(
   querier: PostgresQuerier,
   { schema, name, clock }: { readonly schema: string; readonly name: string; readonly clock: Clock },
-): Promise<Omit<DatabaseFacts, 'sharesSessions' | 'poolSize' | 'lacksErrorListener'>> {
-  const [row = {}] = (await querier.query(FACTS, [schema])).rows;
+): Promise<Omit<DatabaseInspection, 'sharesSessions' | 'poolSize' | 'lacksErrorListener'>> {
+  const [row = {}] = (await querier.query(INSPECTION_SQL, [schema])).rows;
   const lacksTableRights = row['lacks_table_rights'] === true;
-  const format = lacksTableRights ? undefined : await checkedFormat(querier, schema, name, MIGRATIONS);
+  const format = lacksTableRights ? undefined : await readSchemaVersion(querier, schema, name, MIGRATIONS);
   const time = new RemoteTime(clock);
   await time.sync(() => serverTime(querier));
   return {
@@ -43,7 +43,7 @@ export async function readDatabaseFacts(
     lacksTableRights,
     lacksSequenceRights: row['lacks_sequence_rights'] === true,
     lacksTables: format !== undefined && format.version < MIGRATIONS.length,
-    lacksIndexes: format !== undefined && format.additions < ADDITIONS.length,
+    lacksIndexes: format !== undefined && format.additions < ADDITIVE_MIGRATIONS.length,
     skewMs: time.skewMs,
   };
 }

@@ -1,6 +1,6 @@
 // SQL for the idempotency table. Each statement can run in the caller's transaction.
 import type { RecordedOutcome } from '../../core/records/recorded-outcome.js';
-import { storedText } from '../../core/records/stored-text.js';
+import { toStorableText } from '../../core/records/stored-text.js';
 import type { ClaimAnswer } from '../../ports/idempotency-store.js';
 import { keyColumn } from './key-column.js';
 import type { PostgresResult } from './postgres-client.js';
@@ -43,7 +43,7 @@ export class IdempotencyStatements {
 
   async claim(run: RunStatement, key: string, owner: string, leaseMs: number): Promise<ClaimAnswer> {
     for (;;) {
-      const taken = await run('claiming a key', this.#sql.claim, [keyColumn(key), storedText(owner), leaseMs]);
+      const taken = await run('claiming a key', this.#sql.claim, [keyColumn(key), toStorableText(owner), leaseMs]);
       if (taken.rows.length > 0) return { kind: 'claimed' };
       const { rows } = await run('claiming a key', this.#sql.look, [keyColumn(key)]);
       const answer = rows[0] === undefined ? undefined : toClaimAnswer(rows[0]);
@@ -53,7 +53,9 @@ export class IdempotencyStatements {
   }
 
   async renew(run: RunStatement, key: string, owner: string, leaseMs: number): Promise<boolean> {
-    return changed(await run('renewing a claim', this.#sql.renew, [keyColumn(key), storedText(owner), leaseMs]));
+    return hasChangedRows(
+      await run('renewing a claim', this.#sql.renew, [keyColumn(key), toStorableText(owner), leaseMs]),
+    );
   }
 
   async record(
@@ -63,16 +65,16 @@ export class IdempotencyStatements {
     outcome: RecordedOutcome,
     ttlMs: number,
   ): Promise<boolean> {
-    const values = [keyColumn(key), storedText(owner), JSON.stringify(outcome), ttlMs];
-    return changed(await run('recording an outcome', this.#sql.record, values));
+    const values = [keyColumn(key), toStorableText(owner), JSON.stringify(outcome), ttlMs];
+    return hasChangedRows(await run('recording an outcome', this.#sql.record, values));
   }
 
   async release(run: RunStatement, key: string, owner: string): Promise<void> {
-    await run('releasing a key', this.#sql.release, [keyColumn(key), storedText(owner)]);
+    await run('releasing a key', this.#sql.release, [keyColumn(key), toStorableText(owner)]);
   }
 
   /** Deletes one batch of expired rows. */
-  async remove(run: RunStatement): Promise<void> {
+  async purgeExpired(run: RunStatement): Promise<void> {
     await run('deleting expired keys', this.#sql.remove, [PURGE_BATCH_SIZE]);
   }
 }
@@ -86,6 +88,6 @@ function toClaimAnswer(row: Readonly<Record<string, unknown>>): ClaimAnswer | un
     : { kind: 'busy', remainingMs };
 }
 
-function changed({ rowCount }: PostgresResult): boolean {
+function hasChangedRows({ rowCount }: PostgresResult): boolean {
   return (rowCount ?? 0) > 0;
 }

@@ -1,7 +1,7 @@
 // SQL for the outbox tables.
 import { createHash } from 'node:crypto';
 import { MAX_WAITING_COUNTED, type OutboxRecord } from '../../core/records/outbox-record.js';
-import { storedText } from '../../core/records/stored-text.js';
+import { toStorableText } from '../../core/records/stored-text.js';
 import type { ClaimedRow, OutboxLead, OutboxRow, OutboxSummary, RefusedRow } from '../../ports/outbox-store.js';
 import type { PostgresQuerier, PostgresRow } from './postgres-client.js';
 import type { RunStatement } from './idempotency-statements.js';
@@ -9,7 +9,7 @@ import { quotedName } from './postgres-format.js';
 
 /** The payload is read as text, because the pool may have its own parser for `bytea`. */
 const COLUMNS = `o.id, o.topic, o.ordered_by, encode(o.payload, 'base64') AS payload, o.headers`;
-const WAITING = 'o.number IS NULL AND o.refused IS NULL';
+const IS_WAITING_SQL = 'o.number IS NULL AND o.refused IS NULL';
 /** In microseconds, like `nextOutboxNumber`. */
 const NOW_MICROS = '(extract(epoch FROM clock_timestamp()) * 1000000)::bigint';
 
@@ -40,7 +40,7 @@ export class OutboxStatements {
     this.channel = `pulsework_${createHash('sha256').update(schema).digest('hex').slice(0, 32)}`;
     this.#notifies = notifies;
     const claimable = `SELECT o.id, coalesce(octet_length(o.payload), 0) + octet_length(o.headers) AS bytes
-      FROM ${outbox} o WHERE ${WAITING} AND (o.ordered_by IS NULL OR (o.topic, o.ordered_by) NOT IN (
+      FROM ${outbox} o WHERE ${IS_WAITING_SQL} AND (o.ordered_by IS NULL OR (o.topic, o.ordered_by) NOT IN (
         SELECT topic, ordered_by FROM ${outbox} WHERE refused IS NOT NULL AND ordered_by IS NOT NULL))`;
     const claim = (candidates: string): string => `WITH picked AS (
         SELECT id, place FROM (
@@ -65,9 +65,9 @@ export class OutboxStatements {
       // Jumps from topic to topic in the index, so that the backlog of an excluded topic is not read. With `topic = name`
       // the planner could choose the index on `id` instead.
       claimExcept: claim(`WITH RECURSIVE topics (name) AS (
-          (SELECT topic FROM ${outbox} o WHERE ${WAITING} ORDER BY topic LIMIT 1)
+          (SELECT topic FROM ${outbox} o WHERE ${IS_WAITING_SQL} ORDER BY topic LIMIT 1)
           UNION ALL
-          SELECT (SELECT topic FROM ${outbox} o WHERE ${WAITING} AND topic > name ORDER BY topic LIMIT 1)
+          SELECT (SELECT topic FROM ${outbox} o WHERE ${IS_WAITING_SQL} AND topic > name ORDER BY topic LIMIT 1)
           FROM topics WHERE name IS NOT NULL)
         SELECT id, bytes FROM topics,
           LATERAL (${claimable} AND o.topic BETWEEN name AND name ORDER BY o.topic, o.id LIMIT $1) AS of_topic
@@ -107,7 +107,7 @@ export class OutboxStatements {
     await tx.query(this.#withNotify(this.#sql.append), [JSON.stringify(rows)]);
   }
 
-  async claimed(run: RunStatement): Promise<readonly ClaimedRow[]> {
+  async listClaimed(run: RunStatement): Promise<readonly ClaimedRow[]> {
     const { rows } = await run('reading', this.#sql.claimed, []);
     return rows.map(claimedRow);
   }
@@ -128,7 +128,7 @@ export class OutboxStatements {
   }
 
   async refuse(run: RunStatement, id: number, reason: string): Promise<void> {
-    await run('recording a rejected message', this.#sql.refuse, [id, storedText(reason)]);
+    await run('recording a rejected message', this.#sql.refuse, [id, toStorableText(reason)]);
   }
 
   /** @param nowMs the caller's time, which may differ from the server's */
@@ -142,7 +142,7 @@ export class OutboxStatements {
     };
   }
 
-  async refused(run: RunStatement, limit: number): Promise<readonly RefusedRow[]> {
+  async listRefused(run: RunStatement, limit: number): Promise<readonly RefusedRow[]> {
     const { rows } = await run('reading rejected messages', this.#sql.refused, [limit]);
     return rows.map((row) => ({
       ...outboxRow(row),
@@ -152,14 +152,14 @@ export class OutboxStatements {
   }
 
   async release(run: RunStatement, id: number): Promise<boolean> {
-    return this.#changes(run, 'releasing a rejected message', this.#sql.release, id);
+    return this.#runAndCheckChanged(run, 'releasing a rejected message', this.#sql.release, id);
   }
 
   async skip(run: RunStatement, id: number): Promise<boolean> {
-    return this.#changes(run, 'skipping a rejected message', this.#sql.skip, id);
+    return this.#runAndCheckChanged(run, 'skipping a rejected message', this.#sql.skip, id);
   }
 
-  async #changes(run: RunStatement, doing: string, statement: string, id: number): Promise<boolean> {
+  async #runAndCheckChanged(run: RunStatement, doing: string, statement: string, id: number): Promise<boolean> {
     const { rows } = await run(doing, this.#withNotify(statement), [id]);
     return Number(rows[0]?.['changed']) > 0;
   }

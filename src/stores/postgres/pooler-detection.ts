@@ -7,7 +7,7 @@ import type { PostgresQuerier } from './postgres-client.js';
 import type { PostgresConnection } from './postgres-connection.js';
 
 /** An idle pooler is detected in the first round. On a busy one, a client can get the same session again by chance. */
-const ROUNDS = 8;
+const DETECTION_ROUNDS = 8;
 /** A pooler in session mode keeps a second client waiting if it has no free session. */
 const SECOND_CLIENT_WAIT_MS = 5_000;
 
@@ -19,7 +19,7 @@ export async function sharesSessions(source: ConnectionSource, first: PostgresCo
   const connecting = source.connectExtra();
   connecting.catch(ignore);
   try {
-    for (let round = 0; round < ROUNDS; round++) {
+    for (let round = 0; round < DETECTION_ROUNDS; round++) {
       // Ask twice, because two clients that alternate can stay in step with a round-robin pooler.
       if ((await sessionOf(first)) !== session || (await sessionOf(first)) !== session) return true;
       const other = connecting.then(sessionOf);

@@ -1,7 +1,7 @@
 // A PostgreSQL AttemptStore shared by several processes. An open connection shows that a process is alive, and any
 // process can recover the attempts of a dead one. Concurrent calls are batched.
 import type { AttemptEnd, AttemptStart } from '../../core/records/attempt-records.js';
-import { SharedOpening } from '../../core/records/shared-opening.js';
+import { RefCountedResource } from '../../core/records/shared-opening.js';
 import { attemptOfRow } from '../../ports/attempt-row.js';
 import type { AttemptRecord, AttemptStore, AttemptStoreSummary } from '../../ports/attempt-store.js';
 import { STORE_DATABASE, type StoreDatabase } from '../../ports/store-database.js';
@@ -13,9 +13,9 @@ import type { PostgresConnection } from './postgres-connection.js';
 import type { PostgresDatabase } from './postgres-database.js';
 
 /** Maximum keys per statement. */
-const MAX_GROUP = 500;
+const MAX_KEYS_PER_STATEMENT = 500;
 /** Check for excess records this many times per `maxRecords` writes. */
-const CHECKS_PER_LIMIT = 100;
+const EVICTION_CHECKS_PER_LIMIT = 100;
 
 /** A pending call. */
 interface QueuedCall {
@@ -40,26 +40,26 @@ export class PostgresAttemptStore implements AttemptStore {
   #session: AttemptSession | undefined;
   #summary: AttemptStoreSummary = { records: 0, suspects: 0 };
   /** Counts the runtimes that have the store open. */
-  readonly #opening: SharedOpening;
-  #queued: QueuedCall[] = [];
-  #working: Promise<void> | undefined;
+  readonly #openRefCount: RefCountedResource;
+  #queuedCalls: QueuedCall[] = [];
+  #queueWorker: Promise<void> | undefined;
   #putsSinceCheck = 0;
-  #forgotten = 0;
+  #evictedCount = 0;
 
   constructor(options: PostgresAttemptStoreOptions) {
     this.name = options.database.name;
     this[STORE_DATABASE] = options.database;
-    this.#opening = new SharedOpening(`attempt store "${this.name}"`);
+    this.#openRefCount = new RefCountedResource(`attempt store "${this.name}"`);
     this.#options = options;
     this.#statements = new AttemptStatements(options.schema);
   }
 
   get forgotten(): number {
-    return this.#forgotten;
+    return this.#evictedCount;
   }
 
   open(): Promise<AttemptStoreSummary> {
-    return this.#opening.open(
+    return this.#openRefCount.open(
       () => this.#openSession(),
       () => this.#summary,
     );
@@ -85,7 +85,7 @@ export class PostgresAttemptStore implements AttemptStore {
   }
 
   close(): Promise<void> {
-    return this.#opening.close(() => this.#release());
+    return this.#openRefCount.close(() => this.#release());
   }
 
   async #openSession(): Promise<void> {
@@ -101,12 +101,12 @@ export class PostgresAttemptStore implements AttemptStore {
       throw error;
     }
     this.#session = session;
-    this.#forgotten = 0;
+    this.#evictedCount = 0;
     this.#putsSinceCheck = Infinity;
   }
 
   async #release(): Promise<void> {
-    await this.#working;
+    await this.#queueWorker;
     const session = this.#session;
     this.#session = undefined;
     try {
@@ -119,48 +119,48 @@ export class PostgresAttemptStore implements AttemptStore {
   #enqueue(key: string, put: QueuedCall['put']): Promise<AttemptRecord | undefined> {
     return new Promise((resolve, reject) => {
       this.#checkOpen();
-      this.#queued.push({ key: keyColumn(key), put, resolve, reject });
-      this.#working ??= this.#processQueue();
+      this.#queuedCalls.push({ key: keyColumn(key), put, resolve, reject });
+      this.#queueWorker ??= this.#processQueue();
     });
   }
 
   async #processQueue(): Promise<void> {
     // Let other calls from this tick join the first batch.
     await Promise.resolve();
-    while (this.#queued.length > 0) {
+    while (this.#queuedCalls.length > 0) {
       const group = this.#nextGroup();
-      await this.#perform(
+      await this.#runGroup(
         group.filter(({ put }) => put === undefined),
         'reading',
         (client, processNumber, steps) => this.#find(client, processNumber, steps),
       );
-      await this.#perform(
+      await this.#runGroup(
         group.filter(({ put }) => put !== undefined && put !== null),
         'writing',
         (client, processNumber, steps) => this.#put(client, processNumber, steps),
       );
-      await this.#perform(
+      await this.#runGroup(
         group.filter(({ put }) => put === null),
         'deleting',
         (client, _processNumber, steps) => this.#delete(client, steps),
       );
       await this.#evictExcess();
     }
-    this.#working = undefined;
+    this.#queueWorker = undefined;
   }
 
   /** Takes calls in order until a key repeats, so that the calls in a group are independent. */
   #nextGroup(): readonly QueuedCall[] {
     const keys = new Set<string>();
-    for (const { key } of this.#queued) {
-      if (keys.has(key) || keys.size === MAX_GROUP) break;
+    for (const { key } of this.#queuedCalls) {
+      if (keys.has(key) || keys.size === MAX_KEYS_PER_STATEMENT) break;
       keys.add(key);
     }
-    return this.#queued.splice(0, keys.size);
+    return this.#queuedCalls.splice(0, keys.size);
   }
 
   /** The calls succeed or fail together. */
-  async #perform(
+  async #runGroup(
     steps: readonly QueuedCall[],
     doing: string,
     act: (
@@ -216,9 +216,9 @@ export class PostgresAttemptStore implements AttemptStore {
   /** A failed eviction is retried after the next call. */
   async #evictExcess(): Promise<void> {
     const { maxRecords } = this.#options;
-    if (this.#putsSinceCheck < maxRecords / CHECKS_PER_LIMIT) return;
+    if (this.#putsSinceCheck < maxRecords / EVICTION_CHECKS_PER_LIMIT) return;
     try {
-      this.#forgotten += await (this.#session as AttemptSession).run('evicting old records', (client) =>
+      this.#evictedCount += await (this.#session as AttemptSession).run('evicting old records', (client) =>
         this.#statements.evictExcess(client, maxRecords),
       );
       this.#putsSinceCheck = 0;
@@ -234,7 +234,7 @@ export class PostgresAttemptStore implements AttemptStore {
   }
 
   #checkOpen(): void {
-    const problem = this.#opening.problem();
+    const problem = this.#openRefCount.notOpenError();
     if (problem !== undefined) throw problem;
   }
 }

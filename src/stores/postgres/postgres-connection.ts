@@ -8,8 +8,8 @@ import type { PostgresClient, PostgresQuerier, PostgresResult } from './postgres
 import { isConnectionError, isQueryTimeout, isReadOnly } from './postgres-errors.js';
 
 /** The server ends a short transaction after this long without a statement. */
-const SHORT_IDLE_MS = seconds(10);
-/** Shorter than `SHORT_IDLE_MS`, so that the waiting statements of a lost worker never inherit its lock. */
+const SHORT_TRANSACTION_IDLE_TIMEOUT_MS = seconds(10);
+/** Shorter than `SHORT_TRANSACTION_IDLE_TIMEOUT_MS`, so that the waiting statements of a lost worker never inherit its lock. */
 const LOCK_TIMEOUT_MS = seconds(5);
 /** The server ends a long transaction or a session that holds a lock after this long without a heartbeat. */
 export const HEARTBEAT_TIMEOUT_MS: number = seconds(30);
@@ -27,11 +27,11 @@ const TCP_SETTINGS = [
 ];
 
 /** Begins a transaction of a few quick statements. Its settings end with it. */
-export const BEGIN_SHORT: string = `${beginSql('ISOLATION LEVEL READ COMMITTED', SHORT_IDLE_MS)}
+export const BEGIN_SHORT_TRANSACTION_SQL: string = `${beginSql('ISOLATION LEVEL READ COMMITTED', SHORT_TRANSACTION_IDLE_TIMEOUT_MS)}
   SET LOCAL lock_timeout = ${LOCK_TIMEOUT_MS};`;
 
 /** Begins a transaction of any duration, which needs `keepTransactionAlive`. Its settings end with it. */
-export function beginLong(mode: string = ''): string {
+export function beginLongTransactionSql(mode: string = ''): string {
   return beginSql(mode, HEARTBEAT_TIMEOUT_MS);
 }
 
@@ -39,7 +39,7 @@ export function beginLong(mode: string = ''): string {
  * An SQL expression that makes the server end the session after `idleMs` without a statement. Such a session must not
  * return to the pool. PostgreSQL 13 lacks the idle timeout and relies on TCP keepalive.
  */
-export function limitSession(idleMs: number): string {
+export function sessionIdleTimeoutSql(idleMs: number): string {
   const rows = [...TCP_SETTINGS, `idle_session_timeout = ${idleMs}`].map(
     (each) => `('${each.replace(' = ', "', '")}')`,
   );
@@ -51,7 +51,7 @@ export function limitSession(idleMs: number): string {
  * An SQL expression for a single statement that locks rows and may return a large result. The server commits only after
  * sending the result, which blocks if the worker is lost.
  */
-export const LIMIT_SENDING: string = `set_config('tcp_user_timeout', '${HEARTBEAT_TIMEOUT_MS}', true)`;
+export const SEND_TIMEOUT_SQL: string = `set_config('tcp_user_timeout', '${HEARTBEAT_TIMEOUT_MS}', true)`;
 
 /** One message, so that the transaction is never open without its limits. */
 function beginSql(mode: string, idleMs: number): string {
@@ -80,8 +80,8 @@ export class PostgresConnection implements PostgresQuerier {
   /** Called once if the connection fails. It is already closed by then. */
   onLost: (() => void) | undefined;
   readonly #owner: ConnectionOwner;
-  readonly #pending: Set<(error: Error) => void> = new Set();
-  readonly #lose = (error: Error): void => {
+  readonly #pendingRejecters: Set<(error: Error) => void> = new Set();
+  readonly #onConnectionError = (error: Error): void => {
     this.#failure ??= error;
     if (this.#isReleased) return;
     this.close();
@@ -94,7 +94,7 @@ export class PostgresConnection implements PostgresQuerier {
   constructor(client: PostgresClient, owner: ConnectionOwner) {
     this.client = client;
     this.#owner = owner;
-    client.on('error', this.#lose);
+    client.on('error', this.#onConnectionError);
   }
 
   /** False after a failure or a release. */
@@ -115,13 +115,13 @@ export class PostgresConnection implements PostgresQuerier {
         timeoutMs === Infinity ? undefined : this.#owner.clock.setTimer(timeoutMs, () => this.#timeOut(timeoutMs));
       const stopWaiting = (): void => {
         timer?.cancel();
-        this.#pending.delete(fail);
+        this.#pendingRejecters.delete(fail);
       };
       const fail = (error: Error): void => {
         stopWaiting();
         reject(error);
       };
-      this.#pending.add(fail);
+      this.#pendingRejecters.add(fail);
       answer.then(
         (result) => {
           stopWaiting();
@@ -132,14 +132,14 @@ export class PostgresConnection implements PostgresQuerier {
           if (isQueryTimeout(error)) return this.#timeOut(this.#owner.statementTimeoutMs);
           fail(this.#failure ?? error);
           if (isReadOnly(error)) this.#owner.suspectFailover(this.client);
-          if (isReadOnly(error) || isConnectionError(error)) this.#lose(error);
+          if (isReadOnly(error) || isConnectionError(error)) this.#onConnectionError(error);
         },
       );
     });
   }
 
-  /** @param begin `BEGIN_SHORT`, optionally followed by more statements */
-  async transaction<T>(act: () => Promise<T>, begin: string = BEGIN_SHORT): Promise<T> {
+  /** @param begin `BEGIN_SHORT_TRANSACTION_SQL`, optionally followed by more statements */
+  async transaction<T>(act: () => Promise<T>, begin: string = BEGIN_SHORT_TRANSACTION_SQL): Promise<T> {
     try {
       await this.query(begin);
       const result = await act();
@@ -160,7 +160,7 @@ export class PostgresConnection implements PostgresQuerier {
   async rollback(): Promise<void> {
     this.#heartbeat?.cancel();
     await this.query('ROLLBACK', undefined, ROLLBACK_TIMEOUT_MS).catch((error: unknown) => {
-      if (this.isOpen) this.#lose(toError(error));
+      if (this.isOpen) this.#onConnectionError(toError(error));
     });
   }
 
@@ -181,7 +181,9 @@ export class PostgresConnection implements PostgresQuerier {
         this.client.query('-- pulsework heartbeat').then(answered, answered);
       } else if (sent.hasEnded) {
         this.#owner.suspectFailover(this.client);
-        this.#lose(new Error('the connection stopped responding, and the server has ended its transaction'));
+        this.#onConnectionError(
+          new Error('the connection stopped responding, and the server has ended its transaction'),
+        );
       } else if (++sent.intervals % HEARTBEATS_PER_CHECK === 0 && !sent.isChecking) {
         sent.isChecking = true;
         void this.#owner
@@ -207,10 +209,10 @@ export class PostgresConnection implements PostgresQuerier {
     if (this.#isReleased) return;
     this.#isReleased = true;
     this.#heartbeat?.cancel();
-    this.client.off('error', this.#lose);
+    this.client.off('error', this.#onConnectionError);
     if (closes) closeSocket(this.client);
     else this.client.release();
-    for (const fail of this.#pending) fail(this.#failure ?? new Error('the connection was closed'));
+    for (const fail of this.#pendingRejecters) fail(this.#failure ?? new Error('the connection was closed'));
   }
 
   /** The server does not notice a closed connection while it runs a statement, so retries would pile up there. */
@@ -218,6 +220,6 @@ export class PostgresConnection implements PostgresQuerier {
     if (!this.isOpen) return;
     const error = (this.#failure = new Error(`no response from the server within ${timeoutMs} ms`));
     this.#owner.suspectFailover(this.client);
-    cancelStatement(this.client, this.#owner.clock, () => this.#lose(error));
+    cancelStatement(this.client, this.#owner.clock, () => this.#onConnectionError(error));
   }
 }

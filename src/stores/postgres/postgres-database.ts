@@ -3,7 +3,7 @@
 import { PulseworkError } from '../../core/base/errors.js';
 import { sleep } from '../../core/base/waits.js';
 import type { Clock } from '../../ports/clock.js';
-import type { DatabaseFacts, StoreDatabase } from '../../ports/store-database.js';
+import type { DatabaseInspection, StoreDatabase } from '../../ports/store-database.js';
 import { ConnectionSource } from './connection-source.js';
 import { readDatabaseFacts } from './database-facts.js';
 import type { PgPool } from './pg-driver.js';
@@ -35,7 +35,7 @@ export class PostgresDatabase implements StoreDatabase {
   readonly connections: ConnectionSource;
   readonly followsServerTime: boolean;
   readonly #options: PostgresDatabaseOptions;
-  readonly #prepared: PreparedStatements;
+  readonly #preparedStatements: PreparedStatements;
   #ready: Promise<void> | undefined;
   #sharesSessions: Promise<boolean> | undefined;
 
@@ -44,7 +44,7 @@ export class PostgresDatabase implements StoreDatabase {
     this.connections = new ConnectionSource(options.pool, this.name, options.clock);
     this.followsServerTime = options.followsServerTime === true;
     this.#options = options;
-    this.#prepared = new PreparedStatements(options.clock);
+    this.#preparedStatements = new PreparedStatements(options.clock);
   }
 
   get clock(): Clock {
@@ -65,7 +65,7 @@ export class PostgresDatabase implements StoreDatabase {
         return result;
       });
     } catch (error) {
-      throw this.failed('migrating', error);
+      throw this.toStoreError('migrating', error);
     }
   }
 
@@ -73,7 +73,7 @@ export class PostgresDatabase implements StoreDatabase {
     return migrationScript(this.#options.schema, role);
   }
 
-  async inspect(): Promise<DatabaseFacts> {
+  async inspect(): Promise<DatabaseInspection> {
     const { schema, clock } = this.#options;
     const pool: PgPool = this.pool;
     try {
@@ -86,7 +86,7 @@ export class PostgresDatabase implements StoreDatabase {
         lacksErrorListener: pool.listenerCount?.('error') === 0,
       };
     } catch (error) {
-      throw this.failed('inspecting', error);
+      throw this.toStoreError('inspecting', error);
     }
   }
 
@@ -108,8 +108,8 @@ export class PostgresDatabase implements StoreDatabase {
   }
 
   /** Lets `preparedQuery` prepare statements, unless the driver or a pooler rules that out. */
-  enablePreparing(): Promise<void> {
-    return this.#prepared.enableIfSupported(this.#options.pool, () => this.sharesSessions());
+  enablePreparedStatements(): Promise<void> {
+    return this.#preparedStatements.enableIfSupported(this.#options.pool, () => this.sharesSessions());
   }
 
   /**
@@ -118,7 +118,7 @@ export class PostgresDatabase implements StoreDatabase {
    */
   preparedQuery(doing: string, text: string, values: unknown[], begin?: string): Promise<PostgresResult> {
     return this.#withRetries(doing, (connection) => {
-      const act = (): Promise<PostgresResult> => this.#prepared.query(connection, text, values);
+      const act = (): Promise<PostgresResult> => this.#preparedStatements.query(connection, text, values);
       return begin === undefined ? act() : connection.transaction(act, begin);
     });
   }
@@ -138,7 +138,7 @@ export class PostgresDatabase implements StoreDatabase {
       await this.ready();
       return await this.connections.connect();
     } catch (error) {
-      throw this.failed(doing, error);
+      throw this.toStoreError(doing, error);
     }
   }
 
@@ -147,7 +147,7 @@ export class PostgresDatabase implements StoreDatabase {
     this.#sharesSessions ??= this.#withConnection((connection) => sharesSessions(this.connections, connection)).catch(
       (error: unknown) => {
         this.#sharesSessions = undefined;
-        throw this.failed('connecting', error);
+        throw this.toStoreError('connecting', error);
       },
     );
     return this.#sharesSessions;
@@ -158,7 +158,7 @@ export class PostgresDatabase implements StoreDatabase {
    * @param factory the function that created the store, for the error message
    * @throws PulseworkError NOT_SUPPORTED behind a pooler in transaction mode, or STORE_*
    */
-  async requireOwnSessions(factory: string): Promise<void> {
+  async requireDedicatedSessions(factory: string): Promise<void> {
     if (!(await this.sharesSessions())) return;
     throw new PulseworkError(
       'NOT_SUPPORTED',
@@ -167,7 +167,7 @@ export class PostgresDatabase implements StoreDatabase {
   }
 
   /** Converts a server or driver error. */
-  failed(doing: string, thrown: unknown): PulseworkError {
+  toStoreError(doing: string, thrown: unknown): PulseworkError {
     return postgresError(this.name, doing, thrown);
   }
 
@@ -176,7 +176,7 @@ export class PostgresDatabase implements StoreDatabase {
     try {
       await this.#withConnection((connection) => migrate(connection, schema, this.name, migrations));
     } catch (error) {
-      throw this.failed('opening', error);
+      throw this.toStoreError('opening', error);
     }
   }
 
@@ -186,7 +186,7 @@ export class PostgresDatabase implements StoreDatabase {
       try {
         return await this.#withConnection(act);
       } catch (error) {
-        const mayRetry = isConflict(error) || this.#prepared.disableAfter(error);
+        const mayRetry = isConflict(error) || this.#preparedStatements.disableAfter(error);
         if (!mayRetry || tries === MAX_TRIES) throw postgresError(this.name, doing, error, tries);
         await sleep(this.clock, tries * RETRY_MS);
       }

@@ -8,7 +8,7 @@ import type { ClaimAnswer } from '../../ports/idempotency-store.js';
 import { STORE_DATABASE, type StoreDatabase } from '../../ports/store-database.js';
 import { IdempotencyStatements, type RunStatement } from './idempotency-statements.js';
 import type { PostgresQuerier } from './postgres-client.js';
-import { beginLong, type PostgresConnection } from './postgres-connection.js';
+import { beginLongTransactionSql, type PostgresConnection } from './postgres-connection.js';
 import type { PostgresDatabase } from './postgres-database.js';
 import type { PostgresSettings } from './postgres-options.js';
 import { isConflict, isCommitUnknown, postgresError } from './postgres-errors.js';
@@ -16,7 +16,7 @@ import { isConflict, isCommitUnknown, postgresError } from './postgres-errors.js
 /** A constant owner is enough, because other transactions see the row only after its outcome is recorded. */
 const OWNER = 'effects';
 /** Delete expired rows after this many outcomes. Each pass can delete more rows than were added. */
-const PURGE_EVERY = 100;
+const COMMITS_PER_PURGE = 100;
 /** A claim may wait for a lock. The server has this much longer to respond. */
 const CLAIM_MARGIN_MS = seconds(10);
 /**
@@ -32,7 +32,7 @@ export class PostgresEffectStore implements EffectStore<PostgresQuerier> {
   readonly [STORE_DATABASE]: StoreDatabase;
   readonly #database: PostgresDatabase;
   readonly #statements: IdempotencyStatements;
-  #committed = 0;
+  #commitCount = 0;
 
   constructor({ database, schema }: PostgresSettings) {
     this.name = database.name;
@@ -50,7 +50,7 @@ export class PostgresEffectStore implements EffectStore<PostgresQuerier> {
     const transaction = new PostgresTransaction(connection, {
       store: this.name,
       record: (run, outcome) => this.#statements.record(run, key, OWNER, outcome, ttlMs),
-      committed: () => this.#purgePeriodically(),
+      onCommitted: () => this.#purgePeriodically(),
     });
     try {
       const answer = await this.#claimIn(connection, key, { ttlMs, waitMs });
@@ -59,7 +59,7 @@ export class PostgresEffectStore implements EffectStore<PostgresQuerier> {
       return answer;
     } catch (thrown) {
       await transaction.rollback();
-      const error = this.#database.failed('beginning a transaction', thrown);
+      const error = this.#database.toStoreError('beginning a transaction', thrown);
       const remainingMs = remainingMsOf(error, waitMs);
       if (remainingMs === undefined) throw error;
       return { kind: 'busy', remainingMs };
@@ -67,7 +67,7 @@ export class PostgresEffectStore implements EffectStore<PostgresQuerier> {
   }
 
   async #claimIn(connection: PostgresConnection, key: string, { ttlMs, waitMs }: EffectTimes): Promise<ClaimAnswer> {
-    await connection.query(beginLong());
+    await connection.query(beginLongTransactionSql());
     // A value of 0 would disable the timeout.
     const { rows } = await connection.query(SET_LOCAL_SETTINGS, [String(Math.max(1, Math.ceil(waitMs)))]);
     const run: RunStatement = (_doing, text, values) => connection.query(text, values, waitMs + CLAIM_MARGIN_MS);
@@ -80,10 +80,10 @@ export class PostgresEffectStore implements EffectStore<PostgresQuerier> {
 
   /** Runs in the background. The next pass makes up for a failure. */
   #purgePeriodically(): void {
-    this.#committed += 1;
-    if (this.#committed % PURGE_EVERY !== 0) return;
+    this.#commitCount += 1;
+    if (this.#commitCount % COMMITS_PER_PURGE !== 0) return;
     const run: RunStatement = (doing, text, values) => this.#database.query(doing, text, values);
-    void this.#statements.remove(run).catch(() => undefined);
+    void this.#statements.purgeExpired(run).catch(() => undefined);
   }
 }
 
@@ -94,20 +94,20 @@ function remainingMsOf(error: PulseworkError, waitMs: number): number | undefine
   return error.code === 'STORE_LOCKED' ? waitMs : undefined;
 }
 
-interface TransactionParts {
+interface TransactionDependencies {
   readonly store: string;
   readonly record: (run: RunStatement, outcome: RecordedOutcome) => Promise<boolean>;
-  readonly committed: () => void;
+  readonly onCommitted: () => void;
 }
 
 class PostgresTransaction implements EffectTransaction<PostgresQuerier> {
   readonly #connection: PostgresConnection;
-  readonly #parts: TransactionParts;
+  readonly #deps: TransactionDependencies;
   #isCommitting = false;
 
-  constructor(connection: PostgresConnection, parts: TransactionParts) {
+  constructor(connection: PostgresConnection, deps: TransactionDependencies) {
     this.#connection = connection;
-    this.#parts = parts;
+    this.#deps = deps;
   }
 
   get tx(): PostgresQuerier {
@@ -117,10 +117,10 @@ class PostgresTransaction implements EffectTransaction<PostgresQuerier> {
   async commit(outcome: RecordedOutcome): Promise<void> {
     const run: RunStatement = (doing, text, values) =>
       this.#connection.query(text, values).catch((error: unknown) => {
-        throw postgresError(this.#parts.store, doing, error);
+        throw postgresError(this.#deps.store, doing, error);
       });
     // This also fails if the handler swallowed a statement error, because PostgreSQL has aborted the transaction.
-    if (!(await this.#parts.record(run, outcome))) throw this.#rolledBackByHandlerError();
+    if (!(await this.#deps.record(run, outcome))) throw this.#rolledBackByHandlerError();
     this.#isCommitting = true;
     try {
       await this.#connection.commit();
@@ -129,7 +129,7 @@ class PostgresTransaction implements EffectTransaction<PostgresQuerier> {
       throw this.#commitError(error);
     }
     this.#connection.release();
-    this.#parts.committed();
+    this.#deps.onCommitted();
   }
 
   async rollback(): Promise<void> {
@@ -141,7 +141,7 @@ class PostgresTransaction implements EffectTransaction<PostgresQuerier> {
 
   /** Converts the error from a failed COMMIT. */
   #commitError(thrown: unknown): PulseworkError {
-    const known = postgresError(this.#parts.store, 'committing', thrown);
+    const known = postgresError(this.#deps.store, 'committing', thrown);
     if (!isCommitUnknown(thrown)) return known;
     return new PulseworkError(
       'STORE_COMMIT_UNKNOWN',
@@ -155,6 +155,6 @@ class PostgresTransaction implements EffectTransaction<PostgresQuerier> {
   #rolledBackByHandlerError(): PulseworkError {
     const rule =
       'the handler must not roll back its effects transaction; throw an error or return a failure outcome instead';
-    return new PulseworkError('STORE_FAILED', `store "${this.#parts.store}": ${rule}`);
+    return new PulseworkError('STORE_FAILED', `store "${this.#deps.store}": ${rule}`);
   }
 }

@@ -3,7 +3,7 @@
 import { PulseworkError, toError, type ErrorCode } from '../../core/base/errors.js';
 
 /** Keyed by SQLSTATE or its two-character class. */
-const CODES: Readonly<Record<string, ErrorCode>> = {
+const ERROR_CODE_BY_SQLSTATE: Readonly<Record<string, ErrorCode>> = {
   '08': 'STORE_UNREACHABLE', // connection exceptions
   '25P03': 'STORE_UNREACHABLE', // idle in a transaction for too long
   '28': 'STORE_UNREACHABLE', // authentication failed
@@ -33,7 +33,7 @@ const REMEDIES: Readonly<Partial<Record<ErrorCode, string>>> = {
 export const NO_FREE_CONNECTION = 'timeout exceeded when trying to connect';
 
 /** Matches connection strings and passwords in driver messages. */
-const SECRETS = /\b(postgres(?:ql)?:\/\/|password=)\S+/gi;
+const SECRET_PATTERN = /\b(postgres(?:ql)?:\/\/|password=)\S+/gi;
 
 /**
  * Converts an error from the operation `doing`, with credentials redacted.
@@ -75,7 +75,9 @@ export function isQueryTimeout(error: Error): boolean {
 
 function codeOf(thrown: unknown): ErrorCode {
   const state = sqlState(thrown);
-  return state === undefined ? 'STORE_UNREACHABLE' : (CODES[state] ?? CODES[state.slice(0, 2)] ?? 'STORE_FAILED');
+  return state === undefined
+    ? 'STORE_UNREACHABLE'
+    : (ERROR_CODE_BY_SQLSTATE[state] ?? ERROR_CODE_BY_SQLSTATE[state.slice(0, 2)] ?? 'STORE_FAILED');
 }
 
 /** Returns undefined for driver errors. */
@@ -99,7 +101,7 @@ function remedyOf(code: ErrorCode, cause: Error): string | undefined {
 }
 
 function withoutSecrets(error: Error): Error {
-  const message = error.message.replace(SECRETS, '$1[redacted]');
+  const message = error.message.replace(SECRET_PATTERN, '$1[redacted]');
   // An invalid URL error holds the URL in `input`.
   if (message === error.message && !('input' in error)) return error;
   return Object.assign(new Error(message), { code: (error as { readonly code?: unknown }).code });

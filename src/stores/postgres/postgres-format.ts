@@ -1,12 +1,12 @@
 // Detects, creates and migrates the Pulsework schema. Safe when several processes start at once.
 import { PulseworkError } from '../../core/base/errors.js';
 import type { PostgresQuerier } from './postgres-client.js';
-import { beginLong, type PostgresConnection } from './postgres-connection.js';
+import { beginLongTransactionSql, type PostgresConnection } from './postgres-connection.js';
 import { postgresError } from './postgres-errors.js';
 
 /**
  * Migration n upgrades version n to n + 1; version 0 is an empty schema. Unqualified names resolve to that schema.
- * Never edit a released migration. A new one locks older releases out, so prefer `ADDITIONS`.
+ * Never edit a released migration. A new one locks older releases out, so prefer `ADDITIVE_MIGRATIONS`.
  */
 export const MIGRATIONS: readonly string[] = [
   `CREATE TABLE idempotency (
@@ -122,22 +122,22 @@ export const MIGRATIONS: readonly string[] = [
  * Changes that older releases can ignore, such as a table, an index or a column with a default. They are counted apart
  * from the format version, which allows a rolling deploy and a rollback. They run after all migrations. Only append.
  */
-export const ADDITIONS: readonly string[] = [
+export const ADDITIVE_MIGRATIONS: readonly string[] = [
   'CREATE INDEX outbox_topic ON outbox (topic, id) WHERE number IS NULL AND refused IS NULL',
   'CREATE INDEX workflow_unfinished ON workflow (name) WHERE ended_ms IS NULL',
   'CREATE INDEX workflow_name ON workflow (name, status, created_ms)',
 ];
 
 /** How many migrations and additions a schema has. */
-export interface Format {
+export interface SchemaVersion {
   readonly version: number;
   readonly additions: number;
 }
 
 /** How long to wait for another process's migration. */
 const LOCK_TIMEOUT = '30s';
-const CREATE_FORMAT = 'CREATE TABLE format (version integer NOT NULL); INSERT INTO format VALUES (0)';
-const ADD_ADDITIONS = 'ALTER TABLE format ADD COLUMN IF NOT EXISTS additions integer';
+const CREATE_FORMAT_TABLE_SQL = 'CREATE TABLE format (version integer NOT NULL); INSERT INTO format VALUES (0)';
+const ADD_ADDITIONS_COLUMN_SQL = 'ALTER TABLE format ADD COLUMN IF NOT EXISTS additions integer';
 
 /**
  * Migrates the schema atomically, one process at a time. A current schema needs no DDL privileges.
@@ -151,21 +151,21 @@ export async function migrate(
   schema: string,
   name: string,
   migrations: readonly string[] = MIGRATIONS,
-  additions: readonly string[] = ADDITIONS,
+  additions: readonly string[] = ADDITIVE_MIGRATIONS,
 ): Promise<boolean | PulseworkError> {
-  const seen = await checkedFormat(client, schema, name, migrations);
+  const seen = await readSchemaVersion(client, schema, name, migrations);
   if (seen.version === migrations.length && seen.additions >= additions.length) return false;
   try {
     // Statements must see what other processes committed while this one waited for the lock.
     await client.query(
-      `${beginLong('ISOLATION LEVEL READ COMMITTED READ WRITE')} SET LOCAL lock_timeout = '${LOCK_TIMEOUT}'`,
+      `${beginLongTransactionSql('ISOLATION LEVEL READ COMMITTED READ WRITE')} SET LOCAL lock_timeout = '${LOCK_TIMEOUT}'`,
     );
     const { rows } = await client.query('SELECT txid_current()::text AS id');
     client.keepTransactionAlive?.(String(rows[0]?.['id']));
     await client.query('SELECT pg_advisory_xact_lock(hashtext($1))', [migrationLock(schema)]);
-    const found = await checkedFormat(client, schema, name, migrations);
+    const found = await readSchemaVersion(client, schema, name, migrations);
     if (found.version < migrations.length) await applyMigrations(client, schema, found.version, migrations);
-    if (found.additions < additions.length) await applyAdditions(client, schema, found.additions, additions);
+    if (found.additions < additions.length) await applyAdditiveMigrations(client, schema, found.additions, additions);
     await client.query('COMMIT');
     return true;
   } catch (error) {
@@ -202,11 +202,11 @@ IF to_regclass('format') IS NULL THEN
   IF EXISTS (${relationsOf(text)}) THEN
     RAISE 'the schema contains tables that Pulsework did not create';
   END IF;
-  ${CREATE_FORMAT};
+  ${CREATE_FORMAT_TABLE_SQL};
 END IF;
 ${steps('version', MIGRATIONS).join('\n')}
-${ADD_ADDITIONS};
-${steps('additions', ADDITIONS).join('\n')}
+${ADD_ADDITIONS_COLUMN_SQL};
+${steps('additions', ADDITIVE_MIGRATIONS).join('\n')}
 END $pulsework$;
 ${role === undefined ? '' : `${grantStatements(schema, role)}\n`}COMMIT;`;
 }
@@ -249,12 +249,12 @@ async function applyMigrations(
   const { rows } = await client.query('SELECT 1 FROM pg_catalog.pg_namespace WHERE nspname = $1', [schema]);
   if (rows.length === 0) await client.query(`CREATE SCHEMA ${quoted}`);
   await client.query(`SET LOCAL search_path = ${quoted}`);
-  if (version === 0) await client.query(CREATE_FORMAT);
+  if (version === 0) await client.query(CREATE_FORMAT_TABLE_SQL);
   for (const migration of migrations.slice(version)) await client.query(migration);
   await client.query('UPDATE format SET version = $1', [migrations.length]);
 }
 
-async function applyAdditions(
+async function applyAdditiveMigrations(
   client: PostgresQuerier,
   schema: string,
   applied: number,
@@ -262,17 +262,17 @@ async function applyAdditions(
 ): Promise<void> {
   await client.query(`SET LOCAL search_path = ${quotedName(schema)}`);
   for (const addition of additions.slice(applied)) await client.query(addition);
-  await client.query(ADD_ADDITIONS);
+  await client.query(ADD_ADDITIONS_COLUMN_SQL);
   await client.query('UPDATE format SET additions = $1', [additions.length]);
 }
 
 /** Returns version 0 for an empty schema. Rejects another application's schema before any write. */
-export async function checkedFormat(
+export async function readSchemaVersion(
   client: PostgresQuerier,
   schema: string,
   name: string,
   migrations: readonly string[],
-): Promise<Format> {
+): Promise<SchemaVersion> {
   const { rows } = await client.query(relationsOf('$1'), [schema]);
   if (rows.length === 0) return { version: 0, additions: 0 };
   if (!rows.some((row) => row['name'] === 'format'))

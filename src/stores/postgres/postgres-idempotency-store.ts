@@ -6,7 +6,7 @@ import { IdempotencyStatements } from './idempotency-statements.js';
 import type { PostgresDatabase } from './postgres-database.js';
 
 /** Delete expired rows after this many outcomes. Each pass can delete more rows than were added. */
-const PURGE_EVERY = 100;
+const OUTCOMES_PER_PURGE = 100;
 
 export class PostgresIdempotencyStore implements IdempotencyStore {
   readonly name: string;
@@ -14,7 +14,7 @@ export class PostgresIdempotencyStore implements IdempotencyStore {
   readonly #database: PostgresDatabase;
   readonly #statements: IdempotencyStatements;
   readonly #run: PostgresDatabase['query'];
-  #recorded = 0;
+  #recordedCount = 0;
 
   /** @param now SQL expression for the current time, for tests */
   constructor(database: PostgresDatabase, schema: string, now?: string) {
@@ -35,10 +35,10 @@ export class PostgresIdempotencyStore implements IdempotencyStore {
 
   async record(key: string, owner: string, outcome: RecordedOutcome, { ttlMs }: RecordTimes): Promise<boolean> {
     const isRecorded = await this.#statements.record(this.#run, key, owner, outcome, ttlMs);
-    if (isRecorded) this.#recorded += 1;
+    if (isRecorded) this.#recordedCount += 1;
     // Runs in the background. The next pass makes up for a failure.
-    if (isRecorded && this.#recorded % PURGE_EVERY === 0)
-      void this.#statements.remove(this.#run).catch(() => undefined);
+    if (isRecorded && this.#recordedCount % OUTCOMES_PER_PURGE === 0)
+      void this.#statements.purgeExpired(this.#run).catch(() => undefined);
     return isRecorded;
   }
 

@@ -7,7 +7,7 @@ import { STORE_DATABASE, type StoreDatabase } from '../../ports/store-database.j
 import type { RunStatement } from './idempotency-statements.js';
 import { OutboxStatements } from './outbox-statements.js';
 import type { PostgresQuerier } from './postgres-client.js';
-import { limitSession, type PostgresConnection } from './postgres-connection.js';
+import { sessionIdleTimeoutSql, type PostgresConnection } from './postgres-connection.js';
 import type { PostgresDatabase } from './postgres-database.js';
 
 /** The server ends the session of a dead or stalled leader after this long. A healthy relay queries every second. */
@@ -22,8 +22,8 @@ const DURABLE_COMMITS = `SELECT set_config(name, 'on', false) FROM pg_catalog.pg
 const USE_INDEXES = `SET enable_seqscan = off; SET enable_bitmapscan = off; SET enable_sort = off;
   SET enable_hashjoin = off; SET enable_mergejoin = off; SET jit = off`;
 /** One statement, so that the lock is never held without its limit. A standby's session does not change. */
-const LOCK = `SELECT CASE WHEN pg_try_advisory_lock(hashtextextended($1, 0))
-  THEN ${limitSession(IDLE_TIMEOUT_MS)} >= 0 END AS taken`;
+const LEADER_LOCK_SQL = `SELECT CASE WHEN pg_try_advisory_lock(hashtextextended($1, 0))
+  THEN ${sessionIdleTimeoutSql(IDLE_TIMEOUT_MS)} >= 0 END AS taken`;
 
 export interface PostgresOutboxSettings {
   readonly database: PostgresDatabase;
@@ -36,7 +36,7 @@ export class PostgresOutboxStore implements OutboxStore<PostgresQuerier> {
   readonly [STORE_DATABASE]: StoreDatabase;
   readonly #database: PostgresDatabase;
   readonly #statements: OutboxStatements;
-  readonly #lock: string;
+  readonly #leaderLockName: string;
   readonly #run: RunStatement;
 
   constructor({ database, schema, notifies }: PostgresOutboxSettings) {
@@ -44,7 +44,7 @@ export class PostgresOutboxStore implements OutboxStore<PostgresQuerier> {
     this[STORE_DATABASE] = database;
     this.#database = database;
     this.#statements = new OutboxStatements(schema, notifies);
-    this.#lock = `pulsework outbox of ${schema}`;
+    this.#leaderLockName = `pulsework outbox of ${schema}`;
     this.#run = (doing, text, values) => database.query(doing, text, values);
   }
 
@@ -53,7 +53,7 @@ export class PostgresOutboxStore implements OutboxStore<PostgresQuerier> {
   }
 
   checkRelay(): Promise<void> {
-    return this.#database.requireOwnSessions('postgresOutbox');
+    return this.#database.requireDedicatedSessions('postgresOutbox');
   }
 
   isPool(tx: PostgresQuerier): boolean {
@@ -73,22 +73,22 @@ export class PostgresOutboxStore implements OutboxStore<PostgresQuerier> {
     const doing = 'becoming the leader of the outbox';
     const connection = await this.#database.connect(doing);
     try {
-      const { rows } = await connection.query(LOCK, [this.#lock]);
+      const { rows } = await connection.query(LEADER_LOCK_SQL, [this.#leaderLockName]);
       if (rows[0]?.['taken'] !== true) {
         connection.release();
         return undefined;
       }
       await connection.query(`${DURABLE_COMMITS}; ${USE_INDEXES}; LISTEN ${this.#statements.channel}`);
       const outboxId = await this.#statements.outboxId((_doing, text, values) => connection.query(text, values));
-      return new PostgresLead(connection, outboxId, this.#statements, this.#database);
+      return new PostgresOutboxLeader(connection, outboxId, this.#statements, this.#database);
     } catch (error) {
       connection.close();
-      throw this.#database.failed(doing, error);
+      throw this.#database.toStoreError(doing, error);
     }
   }
 
   refused(limit: number): Promise<readonly RefusedRow[]> {
-    return this.#statements.refused(this.#run, limit);
+    return this.#statements.listRefused(this.#run, limit);
   }
 
   release(id: number): Promise<boolean> {
@@ -100,13 +100,13 @@ export class PostgresOutboxStore implements OutboxStore<PostgresQuerier> {
   }
 }
 
-class PostgresLead implements OutboxLead {
+class PostgresOutboxLeader implements OutboxLead {
   readonly outboxId: string;
   readonly #connection: PostgresConnection;
   readonly #statements: OutboxStatements;
   readonly #database: PostgresDatabase;
   readonly #run: RunStatement;
-  #report: () => void = () => undefined;
+  #onNewRows: () => void = () => undefined;
   #isEnded = false;
 
   /** @param connection holds the lock and listens for new rows */
@@ -121,13 +121,13 @@ class PostgresLead implements OutboxLead {
     this.#statements = statements;
     this.#database = database;
     this.#run = (doing, text, values) => this.#query(doing, text, values);
-    connection.onLost = () => this.#report();
-    connection.client.on('notification', () => this.#report());
-    database.connections.hold(connection);
+    connection.onLost = () => this.#onNewRows();
+    connection.client.on('notification', () => this.#onNewRows());
+    database.connections.markReserved(connection);
   }
 
   claimed(): Promise<readonly ClaimedRow[]> {
-    return this.#statements.claimed(this.#run);
+    return this.#statements.listClaimed(this.#run);
   }
 
   claim(options: Parameters<OutboxLead['claim']>[0]): Promise<readonly ClaimedRow[]> {
@@ -144,33 +144,33 @@ class PostgresLead implements OutboxLead {
 
   async summary(): Promise<OutboxSummary> {
     // The error ends the leadership, which frees the connection for the waiting caller.
-    this.#database.connections.checkWaiting();
+    this.#database.connections.checkPoolNotExhausted();
     return this.#statements.summary(this.#run, this.#database.clock.now());
   }
 
   onNews(report: () => void): void {
-    this.#report = report;
+    this.#onNewRows = report;
   }
 
   async end(): Promise<void> {
     this.#isEnded = true;
-    this.#report = () => undefined;
+    this.#onNewRows = () => undefined;
     // Unlock explicitly, so that the next leader need not wait. Closing also unlocks, and discards the session's settings.
     await this.#connection.query('SELECT pg_advisory_unlock_all()').catch(() => undefined);
     this.#connection.close();
   }
 
   async #query(doing: string, text: string, values: unknown[]): ReturnType<RunStatement> {
-    if (this.#isEnded || !this.#connection.isOpen) throw this.#leadLost();
+    if (this.#isEnded || !this.#connection.isOpen) throw this.#leadershipLostError();
     try {
       return await this.#connection.query(text, values);
     } catch (error) {
-      const known = this.#database.failed(doing, error);
-      throw known.code === 'STORE_UNREACHABLE' ? this.#leadLost(known) : known;
+      const known = this.#database.toStoreError(doing, error);
+      throw known.code === 'STORE_UNREACHABLE' ? this.#leadershipLostError(known) : known;
     }
   }
 
-  #leadLost(cause?: Error): PulseworkError {
+  #leadershipLostError(cause?: Error): PulseworkError {
     const rule = 'the connection holding the relay leader lock was lost; another process may take over';
     return new PulseworkError('OUTBOX_LEAD_LOST', `outbox "${this.#database.name}": ${rule}`, { cause });
   }

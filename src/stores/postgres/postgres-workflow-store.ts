@@ -2,8 +2,8 @@
 // early signals have no row yet and use an advisory lock on the key. Callers pass the times, which they take
 // from `now`. Writes are fenced by epoch, not by time.
 import { toError } from '../../core/base/errors.js';
-import { SharedOpening } from '../../core/records/shared-opening.js';
-import { storedText } from '../../core/records/stored-text.js';
+import { RefCountedResource } from '../../core/records/shared-opening.js';
+import { toStorableText } from '../../core/records/stored-text.js';
 import type { WorkflowStatus } from '../../core/records/workflow-journal.js';
 import { PolledWorkflowChanges } from '../../ports/workflow-changes.js';
 import type { WorkflowCount } from '../../ports/workflow-progress.js';
@@ -46,7 +46,7 @@ import {
   type WorkflowCall,
 } from './workflow-calls.js';
 import type { GroupOperation } from './workflow-group-statements.js';
-import { WorkflowGroups, lockedBegin } from './workflow-groups.js';
+import { WorkflowGroups, beginWithLocksSql } from './workflow-groups.js';
 import { eventsOf, recordOf, snapshotOf, takenOutgoing, workflowKey } from './workflow-rows.js';
 import { WorkflowStatements, type Statement } from './workflow-statements.js';
 import { leaseLost } from '../../core/records/lease-lost.js';
@@ -72,11 +72,11 @@ export class PostgresWorkflowStore implements WorkflowStore {
   readonly #statements: WorkflowStatements;
   readonly #groups: WorkflowGroups;
   /** Counts the runtimes that have the store open. */
-  readonly #opening: SharedOpening;
+  readonly #openRefCount: RefCountedResource;
 
   /** @param turn resolves in the next turn of the real event loop */
   constructor(database: PostgresDatabase, schema: string, turn: () => Promise<void>) {
-    this.changes = new PolledWorkflowChanges(database.clock, (keys) => this.#news(keys));
+    this.changes = new PolledWorkflowChanges(database.clock, (keys) => this.#readUpdates(keys));
     this.name = database.name;
     this[STORE_DATABASE] = database;
     this.#database = database;
@@ -88,25 +88,25 @@ export class PostgresWorkflowStore implements WorkflowStore {
     this.#schema = schema;
     this.#statements = new WorkflowStatements(schema);
     this.#groups = new WorkflowGroups(database, schema, turn);
-    this.#opening = new SharedOpening(`workflow store "${this.name}"`);
+    this.#openRefCount = new RefCountedResource(`workflow store "${this.name}"`);
   }
 
   open(): Promise<void> {
-    return this.#opening.open(
-      () => this.#database.ready().then(() => this.#database.enablePreparing()),
+    return this.#openRefCount.open(
+      () => this.#database.ready().then(() => this.#database.enablePreparedStatements()),
       () => undefined,
     );
   }
 
   /** Leaves the user's pool open. */
   close(): Promise<void> {
-    return this.#opening.close(async () => undefined);
+    return this.#openRefCount.close(async () => undefined);
   }
 
   async start(key: WorkflowKey, workflow: NewWorkflow, nowMs: number): Promise<boolean> {
     // Every workflow with limits starts its limiter again. Taking that one lock each time would serialize all workers.
     if (key.name.startsWith(CONTROLLER_PREFIX) && (await this.#isUnfinished(key))) return false;
-    return (await this.#grouped('start', startCall(newState(key, workflow, nowMs), nowMs))).length > 0;
+    return (await this.#runGrouped('start', startCall(newState(key, workflow, nowMs), nowMs))).length > 0;
   }
 
   async append(
@@ -117,12 +117,15 @@ export class PostgresWorkflowStore implements WorkflowStore {
     const call = appendCall(key, event, nowMs);
     for (;;) {
       if (await this.#isAppended(call)) return 'added';
-      const [found] = await this.#query('storing a workflow event', this.#statements.look(key, event.eventId));
+      const [found] = await this.#query(
+        'storing a workflow event',
+        this.#statements.diagnoseAppend(key, event.eventId),
+      );
       if (found?.['known'] === true) return 'known';
       if (found?.['ended'] === true) return 'ended';
       if (found === undefined) {
         if (event.kind !== 'signal') return 'unknown';
-        const kept = await this.#keep(key, event.eventId, eventText(event, nowMs), { nowMs, keepMs });
+        const kept = await this.#bufferSignal(key, event.eventId, eventText(event, nowMs), { nowMs, keepMs });
         if (kept !== undefined) return kept;
       }
       // The workflow started between the two statements, so retry.
@@ -131,14 +134,14 @@ export class PostgresWorkflowStore implements WorkflowStore {
 
   async acquire(key: WorkflowKey, lease: AcquireRequest): Promise<AcquiredWorkflow | undefined> {
     const doing = 'acquiring a workflow';
-    const [row] = await this.#grouped('acquire', acquireCall(key, lease));
+    const [row] = await this.#runGrouped('acquire', acquireCall(key, lease));
     if (row === undefined) return undefined;
     const [epoch, writeVersion] = [Number(row['epoch']), Number(row['write_version'])];
     const record = recordOf(row);
     if (row['is_current'] === true) return { ...snapshotOf(record, row), epoch, writeVersion };
     // A separate read is safe, because only the lease holder changes the journal.
     const isKnown = isCacheCurrent(lease.known, { ...record, writeVersion });
-    const [found = {}] = await this.#query(doing, this.#statements.contents(row['number'], !isKnown));
+    const [found = {}] = await this.#query(doing, this.#statements.readInboxAndJournal(row['number'], !isKnown));
     return { ...snapshotOf(record, found), epoch, writeVersion };
   }
 
@@ -152,15 +155,15 @@ export class PostgresWorkflowStore implements WorkflowStore {
   }
 
   async inbox(key: WorkflowKey, afterSeq: number): Promise<readonly InboxEvent[]> {
-    const [row] = await this.#grouped('inbox', keyCall(key, { seen: afterSeq }));
+    const [row] = await this.#runGrouped('inbox', keyCall(key, { seen: afterSeq }));
     return eventsOf(row?.['inbox']);
   }
 
   async write(key: WorkflowKey, write: WorkflowWrite): Promise<WriteAnswer> {
     const doing = 'writing a workflow';
     // A separate read is safe, because any change in between makes the write stale.
-    const [current] = write.attributes === undefined ? [] : await this.#grouped('get', keyCall(key));
-    const [written] = await this.#grouped('write', writeCall(key, write, current && String(current['beginning'])));
+    const [current] = write.attributes === undefined ? [] : await this.#runGrouped('get', keyCall(key));
+    const [written] = await this.#runGrouped('write', writeCall(key, write, current && String(current['beginning'])));
     if (written !== undefined) return answerOf(write, written);
     const [last] = await this.#query(doing, this.#statements.lastWrite(key));
     if (last === undefined || Number(last['epoch']) !== write.epoch) throw leaseLost(key);
@@ -173,7 +176,7 @@ export class PostgresWorkflowStore implements WorkflowStore {
   }
 
   async due(question: DueQuestion): Promise<readonly DueWorkflow[]> {
-    const rows = await this.#query('scanning for due workflows', this.#statements.due(question));
+    const rows = await this.#query('scanning for due workflows', this.#statements.listDue(question));
     return rows.map((row) => {
       const { name, id } = JSON.parse(String(row['beginning'])) as WorkflowKey;
       return { name, id, wakeMs: Number(row['wake_ms']) };
@@ -190,11 +193,11 @@ export class PostgresWorkflowStore implements WorkflowStore {
   }
 
   async sent(messageIds: readonly string[]): Promise<void> {
-    await this.#query('deleting published workflow messages', this.#statements.sent(messageIds));
+    await this.#query('deleting published workflow messages', this.#statements.deleteSentMessages(messageIds));
   }
 
   async get(key: WorkflowKey): Promise<WorkflowRecord | undefined> {
-    const [row] = await this.#grouped('get', keyCall(key));
+    const [row] = await this.#runGrouped('get', keyCall(key));
     return row && recordOf(row);
   }
 
@@ -208,7 +211,7 @@ export class PostgresWorkflowStore implements WorkflowStore {
   }
 
   async count(names: readonly string[]): Promise<readonly WorkflowCount[]> {
-    const byText = new Map(names.map((name) => [storedText(name), name]));
+    const byText = new Map(names.map((name) => [toStorableText(name), name]));
     return (await this.#query('counting workflows', this.#statements.count(names))).map((row) => ({
       name: byText.get(String(row['name'])) ?? '',
       status: String(row['status']) as WorkflowStatus,
@@ -235,9 +238,9 @@ export class PostgresWorkflowStore implements WorkflowStore {
     return (await this.#query('deleting a workflow', deleteStatement(this.#schema, key))).length > 0;
   }
 
-  async #news(keys: readonly WorkflowKey[]): Promise<readonly (WorkflowNews | undefined)[]> {
+  async #readUpdates(keys: readonly WorkflowKey[]): Promise<readonly (WorkflowNews | undefined)[]> {
     const texts = keys.map(workflowKey);
-    const rows = await this.#query('watching workflows', this.#statements.news(texts));
+    const rows = await this.#query('watching workflows', this.#statements.readUpdates(texts));
     const byKey = new Map(
       rows.map((row) => [row['key'], { ended: row['ended_ms'] !== null, inboxSeq: Number(row['last_event']) }]),
     );
@@ -245,12 +248,12 @@ export class PostgresWorkflowStore implements WorkflowStore {
   }
 
   async #isUnfinished(key: WorkflowKey): Promise<boolean> {
-    return (await this.#grouped('inbox', keyCall(key, { seen: Number.MAX_SAFE_INTEGER }))).length > 0;
+    return (await this.#runGrouped('inbox', keyCall(key, { seen: Number.MAX_SAFE_INTEGER }))).length > 0;
   }
 
   async #isAppended(call: WorkflowCall): Promise<boolean> {
     try {
-      return (await this.#grouped('append', call)).length > 0;
+      return (await this.#runGrouped('append', call)).length > 0;
     } catch (error) {
       const { code } = toError(toError(error).cause) as Error & { readonly code?: unknown };
       if (code === UNIQUE_VIOLATION) return false;
@@ -259,7 +262,7 @@ export class PostgresWorkflowStore implements WorkflowStore {
   }
 
   /** Buffers an early signal. Returns undefined if the workflow has started in the meantime. */
-  #keep(
+  #bufferSignal(
     key: WorkflowKey,
     eventId: string,
     event: string,
@@ -267,7 +270,7 @@ export class PostgresWorkflowStore implements WorkflowStore {
   ): Promise<'added' | 'known' | undefined> {
     return this.#underLock('buffering an early signal', workflowKey(key), async (client) => {
       if ((await run(client, this.#statements.get(key))).length > 0) return undefined;
-      const statement = this.#statements.keepSignal(key, eventId, event, nowMs, nowMs + keepMs);
+      const statement = this.#statements.bufferSignal(key, eventId, event, nowMs, nowMs + keepMs);
       return (await run(client, statement)).length > 0 ? 'added' : 'known';
     });
   }
@@ -275,7 +278,7 @@ export class PostgresWorkflowStore implements WorkflowStore {
   /** Runs `act` under an advisory lock. It sees the changes of all earlier lock holders. */
   async #underLock<T>(doing: string, what: string, act: (client: PostgresQuerier) => Promise<T>): Promise<T> {
     this.#requireOpen();
-    return this.#database.transaction(doing, act, lockedBegin(this.#schema, [what]));
+    return this.#database.transaction(doing, act, beginWithLocksSql(this.#schema, [what]));
   }
 
   async #query(doing: string, { text, values }: Statement): Promise<readonly PostgresRow[]> {
@@ -283,13 +286,13 @@ export class PostgresWorkflowStore implements WorkflowStore {
     return (await this.#database.query(doing, text, values)).rows;
   }
 
-  #grouped(operation: GroupOperation, call: WorkflowCall): Promise<readonly PostgresRow[]> {
+  #runGrouped(operation: GroupOperation, call: WorkflowCall): Promise<readonly PostgresRow[]> {
     this.#requireOpen();
     return this.#groups.run(operation, call);
   }
 
   #requireOpen(): void {
-    const problem = this.#opening.problem();
+    const problem = this.#openRefCount.notOpenError();
     if (problem !== undefined) throw problem;
   }
 }

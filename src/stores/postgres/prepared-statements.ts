@@ -8,12 +8,12 @@ import type { PostgresConnection } from './postgres-connection.js';
 /** A plan made for a small table scans it. PostgreSQL would keep that plan until the next ANALYZE, despite any growth. */
 const MAX_PLAN_AGE_MS = 1_000;
 /** The statement does not exist, or exists already: the session was reset or replaced. */
-const SESSION_CHANGED: readonly unknown[] = ['26000', '42P05'];
+const SESSION_CHANGED_SQLSTATES: readonly unknown[] = ['26000', '42P05'];
 
 export class PreparedStatements {
   readonly #clock: Clock;
   readonly #names: Map<string, string> = new Map();
-  readonly #plannedMs: WeakMap<PostgresClient, number> = new WeakMap();
+  readonly #lastPlannedMs: WeakMap<PostgresClient, number> = new WeakMap();
   #isEnabled = false;
 
   constructor(clock: Clock) {
@@ -27,7 +27,7 @@ export class PreparedStatements {
 
   /** Stops preparing if `error` shows that sessions do not keep statements. @returns whether to retry the call */
   disableAfter(error: unknown): boolean {
-    const hasChanged = SESSION_CHANGED.includes(Reflect.get(toError(error), 'code'));
+    const hasChanged = SESSION_CHANGED_SQLSTATES.includes(Reflect.get(toError(error), 'code'));
     if (hasChanged) this.#isEnabled = false;
     return hasChanged;
   }
@@ -36,9 +36,9 @@ export class PreparedStatements {
   async query(connection: PostgresConnection, text: string, values: unknown[]): Promise<PostgresResult> {
     if (!this.#isEnabled) return connection.query(text, values);
     const nowMs = this.#clock.elapsedMs();
-    const plannedMs = this.#plannedMs.get(connection.client);
+    const plannedMs = this.#lastPlannedMs.get(connection.client);
     if (plannedMs === undefined || nowMs - plannedMs > MAX_PLAN_AGE_MS) {
-      this.#plannedMs.set(connection.client, nowMs);
+      this.#lastPlannedMs.set(connection.client, nowMs);
       if (plannedMs !== undefined) await connection.query('DISCARD PLANS');
     }
     return connection.query({ name: this.#nameOf(text), text }, values);

@@ -1,5 +1,5 @@
 // SQL that retries, forks or deletes one workflow. Each statement returns a row if it took effect.
-import { CONSUMED_IDS_KEPT } from '../../ports/workflow-state.js';
+import { MAX_CONSUMED_EVENT_IDS } from '../../ports/workflow-state.js';
 import type { RestoredWorkflow, WorkflowKey } from '../../ports/workflow-store.js';
 import { keyColumn } from './key-column.js';
 import { quotedName } from './postgres-format.js';
@@ -27,7 +27,7 @@ export function restoreStatement(schema: string, workflow: RestoredWorkflow): St
   );
   const events = inbox.map((event) => eventText(event, record.runStartedMs));
   const count = put(inbox.length, 'bigint');
-  const keptIds = put(keepsEventIds ? CONSUMED_IDS_KEPT : 0, 'bigint');
+  const keptIds = put(keepsEventIds ? MAX_CONSUMED_EVENT_IDS : 0, 'bigint');
   const isForgotten = `(event_id = ANY (${eventIds}) OR seq <= coalesce((SELECT seq FROM ${table}_event
     WHERE workflow = (SELECT number FROM target) ORDER BY seq DESC OFFSET ${keptIds} LIMIT 1), 0))`;
   // `last_event` is the highest `seq`, or 0. New events must not collide with the rows that this statement deletes.

@@ -1,6 +1,6 @@
 // Encodes the arguments of the statements in `workflow-group-statements.ts`. Times are sent as strings, because JSON has
 // no infinite numbers.
-import { storedText } from '../../core/records/stored-text.js';
+import { toStorableText } from '../../core/records/stored-text.js';
 import { hasEnded } from '../../core/records/workflow-journal.js';
 import type { WorkflowState } from '../../ports/workflow-state.js';
 import type {
@@ -15,10 +15,10 @@ import { keyColumn } from './key-column.js';
 import { attributeText, json, newRow, outgoingKey, workflowKey } from './workflow-rows.js';
 
 /** The optional parts of the write statement. */
-export type WritePart = 'events' | 'continued' | 'outgoing' | 'attributes';
+export type WriteClause = 'events' | 'continued' | 'outgoing' | 'attributes';
 
 export interface WorkflowCall extends GroupedCall {
-  readonly parts?: Readonly<Record<WritePart, boolean>>;
+  readonly parts?: Readonly<Record<WriteClause, boolean>>;
 }
 
 export function keyCall(workflow: WorkflowKey, fields?: object): WorkflowCall {
@@ -42,7 +42,7 @@ export function eventText(event: WorkflowEvent, atMs: number): string {
 export function acquireCall(key: WorkflowKey, request: AcquireRequest): WorkflowCall {
   const { owner, nowMs, leaseMs, known, versions } = request;
   return keyCall(key, {
-    owner: storedText(owner),
+    owner: toStorableText(owner),
     now_ms: String(nowMs),
     until_ms: String(nowMs + leaseMs),
     known_version: known?.writeVersion,

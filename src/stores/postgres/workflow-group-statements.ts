@@ -3,17 +3,17 @@
 //
 // A statement that waits for a row lock sees the latest version of that row, but its original snapshot of all other
 // rows. All contended state therefore lives in the workflow row: epoch, version, lease expiry and the last event number.
-import { CONSUMED_IDS_KEPT } from '../../ports/workflow-state.js';
-import { LIMIT_SENDING } from './postgres-connection.js';
+import { MAX_CONSUMED_EVENT_IDS } from '../../ports/workflow-state.js';
+import { SEND_TIMEOUT_SQL } from './postgres-connection.js';
 import { quotedName } from './postgres-format.js';
-import type { WorkflowCall, WritePart } from './workflow-calls.js';
+import type { WorkflowCall, WriteClause } from './workflow-calls.js';
 import { RECORD_COLUMNS, inboxText, journalText } from './workflow-rows.js';
 
 /** A group skips locked workflows, so that it neither deadlocks nor waits for one of them. A single call waits. */
-export type LockedRows = 'skip' | 'wait';
+export type LockedRowPolicy = 'skip' | 'wait';
 export type GroupOperation = 'start' | 'append' | 'acquire' | 'write' | 'inbox' | 'get';
 
-const WRITE_PARTS: readonly WritePart[] = ['events', 'continued', 'outgoing', 'attributes'];
+const WRITE_CLAUSES: readonly WriteClause[] = ['events', 'continued', 'outgoing', 'attributes'];
 /** With `IS NULL`, stale statistics can make the planner read the whole index of unfinished workflows. */
 const IS_UNFINISHED = 'num_nulls(w.ended_ms) = 1';
 /**
@@ -28,33 +28,33 @@ export const HAS_INBOX = `(${IS_UNFINISHED} OR w.until_ms < 0)`;
 const NEXT_EPOCH = 'CASE WHEN w.epoch = 0 THEN txid_current() ELSE w.epoch + 1 END';
 
 export class WorkflowGroupStatements {
-  readonly #workflows: string;
-  readonly #attributes: string;
-  readonly #entries: string;
-  readonly #events: string;
-  readonly #signals: string;
-  readonly #outgoing: string;
-  readonly #texts: Map<string, string> = new Map();
+  readonly #workflowsTable: string;
+  readonly #attributesTable: string;
+  readonly #entriesTable: string;
+  readonly #eventsTable: string;
+  readonly #signalsTable: string;
+  readonly #outgoingTable: string;
+  readonly #sqlCache: Map<string, string> = new Map();
 
   constructor(schema: string) {
     const table = (name: string): string => `${quotedName(schema)}.${name}`;
-    this.#workflows = table('workflow');
-    this.#attributes = table('workflow_attribute');
-    this.#entries = table('workflow_entry');
-    this.#events = table('workflow_event');
-    this.#signals = table('workflow_signal');
-    this.#outgoing = table('workflow_outgoing');
+    this.#workflowsTable = table('workflow');
+    this.#attributesTable = table('workflow_attribute');
+    this.#entriesTable = table('workflow_entry');
+    this.#eventsTable = table('workflow_event');
+    this.#signalsTable = table('workflow_signal');
+    this.#outgoingTable = table('workflow_outgoing');
   }
 
-  text(operation: GroupOperation, calls: readonly WorkflowCall[], locked: LockedRows): string {
-    const parts = WRITE_PARTS.filter((part) => calls.some((call) => call.parts?.[part] === true));
+  text(operation: GroupOperation, calls: readonly WorkflowCall[], locked: LockedRowPolicy): string {
+    const parts = WRITE_CLAUSES.filter((part) => calls.some((call) => call.parts?.[part] === true));
     const name = [operation, locked, ...parts].join();
-    const text = this.#texts.get(name) ?? this.#build(operation, locked, parts);
-    this.#texts.set(name, text);
+    const text = this.#sqlCache.get(name) ?? this.#build(operation, locked, parts);
+    this.#sqlCache.set(name, text);
     return text;
   }
 
-  #build(operation: GroupOperation, locked: LockedRows, parts: readonly WritePart[]): string {
+  #build(operation: GroupOperation, locked: LockedRowPolicy, parts: readonly WriteClause[]): string {
     switch (operation) {
       case 'start':
         return this.#start();
@@ -66,11 +66,11 @@ export class WorkflowGroupStatements {
         return this.#write(locked, parts);
       case 'inbox':
         return `SELECT w.key, CASE WHEN w.last_event > c.seen THEN (
-            SELECT string_agg('[' || e.seq || ',' || e.event || ']', ',' ORDER BY e.seq) FROM ${this.#events} e
+            SELECT string_agg('[' || e.seq || ',' || e.event || ']', ',' ORDER BY e.seq) FROM ${this.#eventsTable} e
             WHERE e.workflow = w.number AND e.event IS NOT NULL AND e.seq > c.seen) END AS inbox
-          FROM ${callRows('seen bigint')} JOIN ${this.#workflows} w USING (key) WHERE ${HAS_INBOX}`;
+          FROM ${callRows('seen bigint')} JOIN ${this.#workflowsTable} w USING (key) WHERE ${HAS_INBOX}`;
       case 'get':
-        return `SELECT key, ${RECORD_COLUMNS} FROM ${callRows()} JOIN ${this.#workflows} USING (key)`;
+        return `SELECT key, ${RECORD_COLUMNS} FROM ${callRows()} JOIN ${this.#workflowsTable} USING (key)`;
     }
   }
 
@@ -82,29 +82,29 @@ export class WorkflowGroupStatements {
       'key, name, id, beginning, created_ms, version, run, run_started_ms, seed, input, status, waits, wake_ms';
     return `WITH given AS MATERIALIZED (SELECT * FROM ${callRows(fields)}),
       early AS MATERIALIZED (SELECT g.key, s.* FROM given g, LATERAL (
-        SELECT DISTINCT ON (event_id) seq, event_id, event FROM ${this.#signals}
+        SELECT DISTINCT ON (event_id) seq, event_id, event FROM ${this.#signalsTable}
         WHERE key = g.key AND until_ms - g.wake_ms > 0 ORDER BY event_id, seq) s),
-      begun AS (INSERT INTO ${this.#workflows} (${columns}, last_event)
+      begun AS (INSERT INTO ${this.#workflowsTable} (${columns}, last_event)
         SELECT ${columns}, (SELECT count(*) FROM early WHERE early.key = given.key) FROM given
         ON CONFLICT (key) DO NOTHING RETURNING key, number),
-      indexed AS (INSERT INTO ${this.#attributes} (attribute, workflow)
+      indexed AS (INSERT INTO ${this.#attributesTable} (attribute, workflow)
         SELECT a, (SELECT number FROM begun WHERE key = g.key) FROM given g, unnest(g.attributes) a
         WHERE g.attributes <> '{}' AND g.key = ANY (ARRAY(SELECT key FROM begun))),
-      arrived AS (INSERT INTO ${this.#events} (workflow, seq, event_id, event)
+      arrived AS (INSERT INTO ${this.#eventsTable} (workflow, seq, event_id, event)
         SELECT number, row_number() OVER (PARTITION BY number ORDER BY seq), event_id, event
         FROM early JOIN begun USING (key)),
-      gone AS (DELETE FROM ${this.#signals} s USING begun WHERE s.key = begun.key)
+      gone AS (DELETE FROM ${this.#signalsTable} s USING begun WHERE s.key = begun.key)
       SELECT key FROM begun`;
   }
 
   /** Returns a row if the event is new and the workflow exists and has not ended. */
-  #append(locked: LockedRows): string {
-    const isKnown = `EXISTS (SELECT 1 FROM ${this.#events} e
+  #append(locked: LockedRowPolicy): string {
+    const isKnown = `EXISTS (SELECT 1 FROM ${this.#eventsTable} e
       WHERE e.workflow = w.number AND e.event_id = c.event_id OFFSET 0) AS is_known`;
-    return `WITH ${this.#given('event_id text, event text, now_ms float8', isKnown, locked)},
-      found AS (UPDATE ${this.#workflows} w SET last_event = w.last_event + 1, wake_ms = greatest(g.now_ms, w.until_ms)
+    return `WITH ${this.#callsWithWorkflowSql('event_id text, event text, now_ms float8', isKnown, locked)},
+      found AS (UPDATE ${this.#workflowsTable} w SET last_event = w.last_event + 1, wake_ms = greatest(g.now_ms, w.until_ms)
         FROM given g WHERE w.number = g.number AND ${IS_UNFINISHED} AND NOT g.is_known RETURNING g.*, w.last_event),
-      added AS (INSERT INTO ${this.#events} (workflow, seq, event_id, event)
+      added AS (INSERT INTO ${this.#eventsTable} (workflow, seq, event_id, event)
         SELECT number, last_event, event_id, event FROM found)
       SELECT key FROM found`;
   }
@@ -113,26 +113,26 @@ export class WorkflowGroupStatements {
    * Returns a row with the journal and inbox if the lease was acquired. `is_current` is false if a concurrent statement
    * changed them. Omits the journal if the caller has it cached.
    */
-  #acquire(locked: LockedRows): string {
+  #acquire(locked: LockedRowPolicy): string {
     const fields = `owner text, now_ms float8, until_ms float8, known_version bigint, known_seed text, versions bigint[]`;
-    const visible = `(SELECT ARRAY[v.write_version, v.last_event] FROM ${this.#workflows} v WHERE v.number = w.number) AS visible`;
-    return `WITH ${this.#given(fields, visible, locked)}
-      UPDATE ${this.#workflows} w SET epoch = ${NEXT_EPOCH}, owner = g.owner, until_ms = g.until_ms, wake_ms = g.until_ms
+    const visible = `(SELECT ARRAY[v.write_version, v.last_event] FROM ${this.#workflowsTable} v WHERE v.number = w.number) AS visible`;
+    return `WITH ${this.#callsWithWorkflowSql(fields, visible, locked)}
+      UPDATE ${this.#workflowsTable} w SET epoch = ${NEXT_EPOCH}, owner = g.owner, until_ms = g.until_ms, wake_ms = g.until_ms
       FROM given g WHERE w.number = g.number AND ${IS_UNFINISHED} AND w.until_ms <= g.now_ms
         AND (g.versions IS NULL OR w.version = ANY (g.versions))
-      RETURNING ${LIMIT_SENDING}, w.key, w.number, w.epoch, w.write_version, ${RECORD_COLUMNS}, ${inboxText(this.#events, 'w.number')},
+      RETURNING ${SEND_TIMEOUT_SQL}, w.key, w.number, w.epoch, w.write_version, ${RECORD_COLUMNS}, ${inboxText(this.#eventsTable, 'w.number')},
         g.visible = ARRAY[w.write_version, w.last_event] AS is_current,
         CASE WHEN w.write_version = g.known_version AND w.seed = g.known_seed THEN NULL
-          ELSE ${journalText(this.#entries, 'w.number')} END AS journal`;
+          ELSE ${journalText(this.#entriesTable, 'w.number')} END AS journal`;
   }
 
   /** Returns a row if the write is accepted. A call has `seen` if it releases the lease, and `seed` if it continues. */
-  #write(locked: LockedRows, parts: readonly WritePart[]): string {
+  #write(locked: LockedRowPolicy, parts: readonly WriteClause[]): string {
     const fields = `epoch bigint, write_version bigint, entries text, consumed bigint[], seen bigint, wake_ms float8,
       status text, waits text, error text, result text, ended_ms float8, run_started_ms float8, input text, seed text,
       version bigint, sender text, message_ids text[], messages text[], beginning text, attributes text[],
       keeps_inbox boolean, unless_new_event boolean`;
-    const events = `${this.#events} e WHERE e.workflow = w.number`;
+    const events = `${this.#eventsTable} e WHERE e.workflow = w.number`;
     const handled = `CASE WHEN c.seen IS NOT NULL AND NOT EXISTS (
         SELECT 1 FROM ${events} AND e.event IS NOT NULL AND e.seq > c.seen AND e.seq <> ALL (c.consumed))
       THEN coalesce((SELECT max(e.seq) FROM ${events}), 0) ELSE -1 END AS handled`;
@@ -143,8 +143,8 @@ export class WorkflowGroupStatements {
     const nextRun = `, run = w.run + num_nonnulls(g.seed), run_started_ms = coalesce(g.run_started_ms, w.run_started_ms),
       seed = coalesce(g.seed, w.seed), version = coalesce(g.version, w.version),
       input = CASE WHEN g.seed IS NULL THEN w.input ELSE g.input END`;
-    return `WITH ${this.#given(fields, handled, locked)},
-      written AS (UPDATE ${this.#workflows} w
+    return `WITH ${this.#callsWithWorkflowSql(fields, handled, locked)},
+      written AS (UPDATE ${this.#workflowsTable} w
         SET status = g.status, waits = g.waits, result = g.result, ended_ms = g.ended_ms,
           error = CASE WHEN g.seed IS NULL THEN g.error ELSE w.error END,
           write_version = w.write_version + 1, last_epoch = w.epoch, was_released = ${releases},
@@ -155,37 +155,37 @@ export class WorkflowGroupStatements {
         WHERE w.number = g.number AND w.epoch = g.epoch AND w.write_version = g.write_version AND ${IS_UNFINISHED}
           AND (g.unless_new_event IS NOT TRUE OR w.last_event <= g.handled)
         RETURNING g.*, w.was_released, w.last_event),
-      ${parts.map((part) => `${this.#writePart(part)},`).join(' ')}
-      added AS (INSERT INTO ${this.#entries} (workflow, entry) SELECT number, entries FROM written WHERE entries IS NOT NULL)
+      ${parts.map((part) => `${this.#writeClauseSql(part)},`).join(' ')}
+      added AS (INSERT INTO ${this.#entriesTable} (workflow, entry) SELECT number, entries FROM written WHERE entries IS NOT NULL)
       SELECT key, was_released, CASE WHEN keeps_inbox AND last_event <= handled THEN 0 ELSE last_event END AS last_event
       FROM written`;
   }
 
-  #writePart(part: WritePart): string {
+  #writeClauseSql(part: WriteClause): string {
     const isDone = 'e.workflow = w.number AND (e.event IS NULL OR e.seq = ANY (w.consumed))';
     switch (part) {
       case 'events':
-        return `gone AS (DELETE FROM ${this.#events} e USING written w
+        return `gone AS (DELETE FROM ${this.#eventsTable} e USING written w
             WHERE e.workflow = w.number AND w.ended_ms IS NOT NULL AND w.keeps_inbox IS NOT TRUE AND w.last_event > 0),
-          consumed AS (UPDATE ${this.#events} e SET event = NULL FROM written w
+          consumed AS (UPDATE ${this.#eventsTable} e SET event = NULL FROM written w
             WHERE e.workflow = w.number AND e.event IS NOT NULL AND e.seq = ANY (w.consumed)
               AND (w.ended_ms IS NULL OR w.keeps_inbox) AND w.seed IS NULL)`;
       // A statement cannot both update and delete a row, so events that are consumed and pruned together are only deleted.
       case 'continued':
-        return `continued AS MATERIALIZED (SELECT w.number, w.consumed, coalesce((SELECT e.seq FROM ${this.#events} e
-              WHERE ${isDone} ORDER BY e.seq DESC OFFSET ${CONSUMED_IDS_KEPT} LIMIT 1), 0) AS edge
+        return `continued AS MATERIALIZED (SELECT w.number, w.consumed, coalesce((SELECT e.seq FROM ${this.#eventsTable} e
+              WHERE ${isDone} ORDER BY e.seq DESC OFFSET ${MAX_CONSUMED_EVENT_IDS} LIMIT 1), 0) AS edge
             FROM written w WHERE w.seed IS NOT NULL),
-          pruned AS (DELETE FROM ${this.#events} e USING continued w WHERE ${isDone} AND e.seq <= w.edge),
-          remembered AS (UPDATE ${this.#events} e SET event = NULL FROM continued w
+          pruned AS (DELETE FROM ${this.#eventsTable} e USING continued w WHERE ${isDone} AND e.seq <= w.edge),
+          remembered AS (UPDATE ${this.#eventsTable} e SET event = NULL FROM continued w
             WHERE ${isDone} AND e.event IS NOT NULL AND e.seq > w.edge),
-          emptied AS (DELETE FROM ${this.#entries} j USING continued w WHERE j.workflow = w.number)`;
+          emptied AS (DELETE FROM ${this.#entriesTable} j USING continued w WHERE j.workflow = w.number)`;
       case 'attributes':
-        return `unindexed AS (DELETE FROM ${this.#attributes} a USING written w
+        return `unindexed AS (DELETE FROM ${this.#attributesTable} a USING written w
             WHERE a.workflow = w.number AND a.attribute <> ALL (w.attributes)),
-          indexed AS (INSERT INTO ${this.#attributes} (attribute, workflow)
+          indexed AS (INSERT INTO ${this.#attributesTable} (attribute, workflow)
             SELECT a, w.number FROM written w, unnest(w.attributes) a ON CONFLICT DO NOTHING)`;
       case 'outgoing':
-        return `sends AS (INSERT INTO ${this.#outgoing} (workflow, key, message_id, message)
+        return `sends AS (INSERT INTO ${this.#outgoingTable} (workflow, key, message_id, message)
           SELECT w.number, w.sender, m.id, m.message
           FROM written w, unnest(w.message_ids, w.messages) WITH ORDINALITY AS m (id, message, place)
           ORDER BY w.number, m.place ON CONFLICT (message_id) DO NOTHING)`;
@@ -193,9 +193,9 @@ export class WorkflowGroupStatements {
   }
 
   /** The calls whose workflow exists, with its `number` and the column `extra`. */
-  #given(fields: string, extra: string, locked: LockedRows): string {
+  #callsWithWorkflowSql(fields: string, extra: string, locked: LockedRowPolicy): string {
     return `given AS MATERIALIZED (SELECT c.*, w.number, ${extra} FROM ${callRows(fields)}, LATERAL (
-      SELECT number FROM ${this.#workflows} WHERE key = c.key ${locked === 'skip' ? 'FOR NO KEY UPDATE SKIP LOCKED' : ''}) w)`;
+      SELECT number FROM ${this.#workflowsTable} WHERE key = c.key ${locked === 'skip' ? 'FOR NO KEY UPDATE SKIP LOCKED' : ''}) w)`;
   }
 }
 

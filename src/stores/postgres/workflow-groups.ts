@@ -1,11 +1,11 @@
 // Runs the frequent workflow operations, grouped with those of other workflows.
 import { createHash } from 'node:crypto';
-import { CallGroups } from './call-groups.js';
+import { CallBatcher } from './call-groups.js';
 import type { PostgresRow } from './postgres-client.js';
-import { BEGIN_SHORT } from './postgres-connection.js';
+import { BEGIN_SHORT_TRANSACTION_SQL } from './postgres-connection.js';
 import type { PostgresDatabase } from './postgres-database.js';
 import type { WorkflowCall } from './workflow-calls.js';
-import { WorkflowGroupStatements, type GroupOperation, type LockedRows } from './workflow-group-statements.js';
+import { WorkflowGroupStatements, type GroupOperation, type LockedRowPolicy } from './workflow-group-statements.js';
 
 /** A group of starts waits this long for a locked key. Then each start runs alone. */
 const GROUP_LOCK_TIMEOUT = "SET LOCAL lock_timeout = '200ms';";
@@ -24,45 +24,45 @@ type Rows = readonly PostgresRow[];
 export class WorkflowGroups {
   readonly #database: PostgresDatabase;
   readonly #schema: string;
-  readonly #turn: () => Promise<void>;
+  readonly #nextTick: () => Promise<void>;
   readonly #statements: WorkflowGroupStatements;
-  readonly #groups: Partial<Record<GroupOperation, CallGroups<WorkflowCall, Rows>>> = {};
+  readonly #groups: Partial<Record<GroupOperation, CallBatcher<WorkflowCall, Rows>>> = {};
 
   /** @param turn resolves in the next turn of the real event loop */
   constructor(database: PostgresDatabase, schema: string, turn: () => Promise<void>) {
     this.#database = database;
     this.#schema = schema;
-    this.#turn = turn;
+    this.#nextTick = turn;
     this.#statements = new WorkflowGroupStatements(schema);
   }
 
   /** Resolves after the commit, with the call's row if the statement returned one. */
   run(operation: GroupOperation, call: WorkflowCall): Promise<Rows> {
-    const groups = (this.#groups[operation] ??= new CallGroups<WorkflowCall, Rows>({
+    const groups = (this.#groups[operation] ??= new CallBatcher<WorkflowCall, Rows>({
       clock: this.#database.clock,
-      turn: this.#turn,
-      together: (calls) => this.#together(operation, calls),
-      alone: (single) => this.#query(operation, [single], 'wait'),
+      nextTick: this.#nextTick,
+      runBatch: (calls) => this.#runBatch(operation, calls),
+      runSingle: (single) => this.#query(operation, [single], 'wait'),
     }));
     return groups.run(call);
   }
 
-  async #together(operation: GroupOperation, calls: readonly WorkflowCall[]): Promise<readonly (Rows | undefined)[]> {
+  async #runBatch(operation: GroupOperation, calls: readonly WorkflowCall[]): Promise<readonly (Rows | undefined)[]> {
     const byKey = new Map((await this.#query(operation, calls, 'skip')).map((row) => [row['key'], [row]]));
     const missing = OPERATIONS[operation].skipsLocked ? undefined : [];
     return calls.map(({ key }) => byKey.get(key) ?? missing);
   }
 
-  async #query(operation: GroupOperation, calls: readonly WorkflowCall[], locked: LockedRows): Promise<Rows> {
+  async #query(operation: GroupOperation, calls: readonly WorkflowCall[], locked: LockedRowPolicy): Promise<Rows> {
     const text = this.#statements.text(operation, calls, locked);
     const values = [`[${calls.map(({ json }) => json).join()}]`];
-    const begin = operation === 'start' ? this.#beginStarts(calls, locked) : undefined;
+    const begin = operation === 'start' ? this.#beginSqlForStarts(calls, locked) : undefined;
     return (await this.#database.preparedQuery(OPERATIONS[operation].doing, text, values, begin)).rows;
   }
 
-  #beginStarts(calls: readonly WorkflowCall[], locked: LockedRows): string {
+  #beginSqlForStarts(calls: readonly WorkflowCall[], locked: LockedRowPolicy): string {
     const keys = calls.map(({ key }) => key);
-    return lockedBegin(this.#schema, keys, locked === 'skip' ? GROUP_LOCK_TIMEOUT : '');
+    return beginWithLocksSql(this.#schema, keys, locked === 'skip' ? GROUP_LOCK_TIMEOUT : '');
   }
 }
 
@@ -70,10 +70,10 @@ export class WorkflowGroups {
  * Begins a transaction with advisory locks, sorted to prevent deadlocks. READ COMMITTED lets the transaction see commits
  * made while it waited.
  */
-export function lockedBegin(schema: string, names: readonly string[], settings: string = ''): string {
+export function beginWithLocksSql(schema: string, names: readonly string[], settings: string = ''): string {
   const locks = names
     .toSorted()
     .map((name) => createHash('sha256').update(`pulsework workflow of ${schema} ${name}`).digest().readBigInt64BE());
-  return `${BEGIN_SHORT} ${settings}
+  return `${BEGIN_SHORT_TRANSACTION_SQL} ${settings}
     SELECT count(pg_advisory_xact_lock(n)) FROM unnest('{${locks.join()}}'::bigint[]) n`;
 }

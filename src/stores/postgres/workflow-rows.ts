@@ -1,6 +1,6 @@
 // Converts between workflow rows and store values. JSON is stored in text columns, so custom JSON type parsers in the
 // user's driver have no effect.
-import { storedText } from '../../core/records/stored-text.js';
+import { toStorableText } from '../../core/records/stored-text.js';
 import type { JournalEntry, JournalError, WorkflowStatus, WorkflowWait } from '../../core/records/workflow-journal.js';
 import type {
   InboxEvent,
@@ -18,7 +18,7 @@ export const RECORD_COLUMNS =
   'beginning, version, run, run_started_ms, seed, input, status, waits, result, error, ended_ms, wake_ms';
 
 /** The fields that rarely or never change, stored together in one column. */
-type Beginning = Omit<
+type StaticWorkflowFields = Omit<
   WorkflowState,
   'version' | 'run' | 'runStartedMs' | 'seed' | 'input' | 'status' | 'waits' | 'result' | 'error' | 'endedMs'
 >;
@@ -43,12 +43,12 @@ export function newRow(
   wakeMs: number,
 ): Readonly<Record<string, { value: unknown; type: string }>> {
   const { version, run, runStartedMs, seed, input, status, waits, ...beginning } = state;
-  const { name, id, createdMs }: Beginning = beginning;
+  const { name, id, createdMs }: StaticWorkflowFields = beginning;
   const text = (value: string | null): { value: unknown; type: string } => ({ value, type: 'text' });
   const number = (value: number): { value: unknown; type: string } => ({ value, type: 'double precision' });
   return {
-    name: text(storedText(name)),
-    id: text(storedText(id)),
+    name: text(toStorableText(name)),
+    id: text(toStorableText(id)),
     beginning: text(JSON.stringify(beginning)),
     created_ms: number(createdMs),
     version: number(version),
@@ -64,18 +64,18 @@ export function newRow(
 
 export function recordOf(row: PostgresRow): WorkflowRecord {
   // A literal that starts with a spread is several times slower.
-  return Object.assign(JSON.parse(String(row['beginning'])) as Beginning, {
+  return Object.assign(JSON.parse(String(row['beginning'])) as StaticWorkflowFields, {
     version: Number(row['version']),
     run: Number(row['run']),
     runStartedMs: Number(row['run_started_ms']),
     seed: JSON.parse(String(row['seed'])) as string,
     status: String(row['status']) as WorkflowStatus,
     waits: JSON.parse(String(row['waits'])) as readonly WorkflowWait[],
-    ...present('input', row['input'], JSON.parse),
-    ...present('result', row['result'], JSON.parse),
-    ...present('error', row['error'], (text) => JSON.parse(text) as JournalError),
-    ...present('endedMs', row['ended_ms'], Number),
-    ...present('wakeMs', row['wake_ms'], Number),
+    ...optionalField('input', row['input'], JSON.parse),
+    ...optionalField('result', row['result'], JSON.parse),
+    ...optionalField('error', row['error'], (text) => JSON.parse(text) as JournalError),
+    ...optionalField('endedMs', row['ended_ms'], Number),
+    ...optionalField('wakeMs', row['wake_ms'], Number),
   });
 }
 
@@ -112,7 +112,11 @@ export function takenOutgoing(row: PostgresRow): TakenOutgoing {
 }
 
 /** Numeric columns arrive as numbers or strings, depending on the driver's configuration. */
-function present<Name extends string, T>(name: Name, value: unknown, read: (text: string) => T): { [N in Name]?: T } {
+function optionalField<Name extends string, T>(
+  name: Name,
+  value: unknown,
+  read: (text: string) => T,
+): { [N in Name]?: T } {
   if (typeof value !== 'string' && typeof value !== 'number') return {};
   return { [name]: read(String(value)) } as { [N in Name]?: T };
 }

@@ -1,6 +1,6 @@
 // SQL for the workflow operations that are not grouped. `workflow-group-statements.ts` explains the locking.
 import type { DueQuestion, OutgoingRequest, WorkflowFilter, WorkflowKey } from '../../ports/workflow-store.js';
-import { storedText } from '../../core/records/stored-text.js';
+import { toStorableText } from '../../core/records/stored-text.js';
 import { WORKFLOW_STATUSES } from '../../core/records/workflow-journal.js';
 import { keyColumn } from './key-column.js';
 import { quotedName } from './postgres-format.js';
@@ -13,60 +13,60 @@ export interface Statement {
 }
 
 /** Collects statement parameters. `put` returns the placeholder. */
-class Values {
+class StatementParameters {
   readonly list: unknown[] = [];
 
   readonly put = (value: unknown, type: string): string => `$${this.list.push(value)}::${type}`;
 }
 
 export class WorkflowStatements {
-  readonly workflows: string;
-  readonly #attributes: string;
-  readonly #entries: string;
-  readonly #events: string;
-  readonly #signals: string;
-  readonly #outgoing: string;
+  readonly workflowsTable: string;
+  readonly #attributesTable: string;
+  readonly #entriesTable: string;
+  readonly #eventsTable: string;
+  readonly #signalsTable: string;
+  readonly #outgoingTable: string;
 
   constructor(schema: string) {
     const table = (name: string): string => `${quotedName(schema)}.${name}`;
-    this.workflows = table('workflow');
-    this.#attributes = table('workflow_attribute');
-    this.#entries = table('workflow_entry');
-    this.#events = table('workflow_event');
-    this.#signals = table('workflow_signal');
-    this.#outgoing = table('workflow_outgoing');
+    this.workflowsTable = table('workflow');
+    this.#attributesTable = table('workflow_attribute');
+    this.#entriesTable = table('workflow_entry');
+    this.#eventsTable = table('workflow_event');
+    this.#signalsTable = table('workflow_signal');
+    this.#outgoingTable = table('workflow_outgoing');
   }
 
   /** Finds out why `append` added nothing. */
-  look(key: WorkflowKey, eventId: string): Statement {
+  diagnoseAppend(key: WorkflowKey, eventId: string): Statement {
     const text = `SELECT w.ended_ms IS NOT NULL AS ended, EXISTS (
-        SELECT 1 FROM ${this.#events} e WHERE e.workflow = w.number AND e.event_id = $2 AND ${HAS_INBOX}) AS known
-      FROM ${this.workflows} w WHERE w.key = $1`;
+        SELECT 1 FROM ${this.#eventsTable} e WHERE e.workflow = w.number AND e.event_id = $2 AND ${HAS_INBOX}) AS known
+      FROM ${this.workflowsTable} w WHERE w.key = $1`;
     return { text, values: [workflowKey(key), keyColumn(eventId)] };
   }
 
   /** Returns a row if the signal is new. */
-  keepSignal(key: WorkflowKey, eventId: string, event: string, nowMs: number, untilMs: number): Statement {
-    const text = `INSERT INTO ${this.#signals} (key, event_id, event, until_ms)
+  bufferSignal(key: WorkflowKey, eventId: string, event: string, nowMs: number, untilMs: number): Statement {
+    const text = `INSERT INTO ${this.#signalsTable} (key, event_id, event, until_ms)
       SELECT $1::text, $2::text, $3::text, $4::double precision WHERE NOT EXISTS (
-        SELECT 1 FROM ${this.#signals} WHERE key = $1 AND event_id = $2 AND until_ms > $5::double precision) RETURNING seq`;
+        SELECT 1 FROM ${this.#signalsTable} WHERE key = $1 AND event_id = $2 AND until_ms > $5::double precision) RETURNING seq`;
     return { text, values: [workflowKey(key), keyColumn(eventId), event, untilMs, nowMs] };
   }
 
   /** Reads the inbox and journal of a leased workflow. */
-  contents(number: unknown, withJournal: boolean): Statement {
+  readInboxAndJournal(number: unknown, withJournal: boolean): Statement {
     const parts = [
-      inboxText(this.#events, '$1::bigint'),
-      ...(withJournal ? [`${journalText(this.#entries, '$1::bigint')} AS journal`] : []),
+      inboxText(this.#eventsTable, '$1::bigint'),
+      ...(withJournal ? [`${journalText(this.#entriesTable, '$1::bigint')} AS journal`] : []),
     ];
     return { text: `SELECT ${parts.join(', ')}`, values: [number] };
   }
 
   renew(key: WorkflowKey, epoch: number, untilMs: number): Statement {
     const text = `WITH inbox AS (SELECT w.number AS workflow, ${this.#newestEvent('w')} AS newest, coalesce((
-          SELECT max(e.seq) FROM ${this.#events} e WHERE e.workflow = w.number AND e.event IS NOT NULL), 0) AS unread
-        FROM ${this.workflows} w WHERE w.key = $1)
-      UPDATE ${this.workflows} w SET until_ms = $3, wake_ms = $3 FROM inbox
+          SELECT max(e.seq) FROM ${this.#eventsTable} e WHERE e.workflow = w.number AND e.event IS NOT NULL), 0) AS unread
+        FROM ${this.workflowsTable} w WHERE w.key = $1)
+      UPDATE ${this.workflowsTable} w SET until_ms = $3, wake_ms = $3 FROM inbox
       WHERE w.number = inbox.workflow AND w.epoch = $2 AND w.owner IS NOT NULL
       RETURNING CASE WHEN w.last_event > inbox.newest THEN w.last_event ELSE inbox.unread END AS inbox_seq`;
     return { text, values: [workflowKey(key), epoch, untilMs] };
@@ -74,29 +74,29 @@ export class WorkflowStatements {
 
   /** Finds out whether a rejected write is a retry of one that succeeded. */
   lastWrite(key: WorkflowKey): Statement {
-    const text = `SELECT epoch, write_version, last_epoch, was_released, last_event FROM ${this.workflows} WHERE key = $1`;
+    const text = `SELECT epoch, write_version, last_epoch, was_released, last_event FROM ${this.workflowsTable} WHERE key = $1`;
     return { text, values: [workflowKey(key)] };
   }
 
-  due({ names, versions, beforeMs, limit }: DueQuestion): Statement {
-    const { list: values, put } = new Values();
-    const text = `SELECT beginning, wake_ms FROM ${this.workflows}
+  listDue({ names, versions, beforeMs, limit }: DueQuestion): Statement {
+    const { list: values, put } = new StatementParameters();
+    const text = `SELECT beginning, wake_ms FROM ${this.workflowsTable}
       WHERE wake_ms IS NOT NULL AND wake_ms <= ${put(beforeMs, 'double precision')}
-        AND name = ANY (${put(names.map(storedText), 'text[]')}) AND ${versionFilter(versions, put)}
+        AND name = ANY (${put(names.map(toStorableText), 'text[]')}) AND ${versionFilter(versions, put)}
       ORDER BY wake_ms, name, id LIMIT ${put(limit, 'bigint')}`;
     return { text, values };
   }
 
-  news(keys: readonly string[]): Statement {
+  readUpdates(keys: readonly string[]): Statement {
     return {
-      text: `SELECT key, ended_ms, last_event FROM ${this.workflows} WHERE key = ANY ($1::text[])`,
+      text: `SELECT key, ended_ms, last_event FROM ${this.workflowsTable} WHERE key = ANY ($1::text[])`,
       values: [keys],
     };
   }
 
   hasOutgoing(owner: string, nowMs: number): Statement {
-    const text = `SELECT 1 FROM ${this.#outgoing} WHERE owner IS NULL OR owner = $1 OR until_ms <= $2 LIMIT 1`;
-    return { text, values: [storedText(owner), nowMs] };
+    const text = `SELECT 1 FROM ${this.#outgoingTable} WHERE owner IS NULL OR owner = $1 OR until_ms <= $2 LIMIT 1`;
+    return { text, values: [toStorableText(owner), nowMs] };
   }
 
   /** Requires a lock, because the statement cannot see concurrent claims. OFFSET 0 prevents a join over the table. */
@@ -104,46 +104,46 @@ export class WorkflowStatements {
     const isOthers = (table: string): string =>
       `(${table}.owner <> $1::text AND ${table}.until_ms > $2::double precision)`;
     const text = `WITH picked AS (
-        SELECT own.seq FROM ${this.#outgoing} own
+        SELECT own.seq FROM ${this.#outgoingTable} own
         WHERE own.key <> ALL ($5::text[]) AND ${isOthers('own')} IS NOT TRUE AND NOT EXISTS (
-          SELECT 1 FROM ${this.#outgoing} earlier
+          SELECT 1 FROM ${this.#outgoingTable} earlier
           WHERE earlier.workflow = own.workflow AND earlier.seq < own.seq AND ${isOthers('earlier')} OFFSET 0)
         ORDER BY own.seq LIMIT $4),
-      taken AS (UPDATE ${this.#outgoing} o SET owner = $1::text, until_ms = $3
+      taken AS (UPDATE ${this.#outgoingTable} o SET owner = $1::text, until_ms = $3
         WHERE o.seq = ANY (ARRAY(SELECT seq FROM picked)) RETURNING o.seq, o.key, o.message)
       SELECT key, message FROM taken ORDER BY seq`;
-    return { text, values: [storedText(owner), nowMs, nowMs + leaseMs, limit, exceptWorkflows.map(outgoingKey)] };
+    return { text, values: [toStorableText(owner), nowMs, nowMs + leaseMs, limit, exceptWorkflows.map(outgoingKey)] };
   }
 
-  sent(messageIds: readonly string[]): Statement {
-    const text = `DELETE FROM ${this.#outgoing} WHERE message_id = ANY ($1::text[])`;
+  deleteSentMessages(messageIds: readonly string[]): Statement {
+    const text = `DELETE FROM ${this.#outgoingTable} WHERE message_id = ANY ($1::text[])`;
     return { text, values: [messageIds.map(keyColumn)] };
   }
 
   get(key: WorkflowKey): Statement {
-    return { text: `SELECT ${RECORD_COLUMNS} FROM ${this.workflows} WHERE key = $1`, values: [workflowKey(key)] };
+    return { text: `SELECT ${RECORD_COLUMNS} FROM ${this.workflowsTable} WHERE key = $1`, values: [workflowKey(key)] };
   }
 
   /** A single statement, so that the journal, inbox and record come from one snapshot. */
   read(key: WorkflowKey): Statement {
-    const text = `SELECT ${RECORD_COLUMNS}, ${journalText(this.#entries, 'w.number')} AS journal, ${inboxText(this.#events, `w.number AND ${HAS_INBOX}`)}
-      FROM ${this.workflows} w WHERE w.key = $1`;
+    const text = `SELECT ${RECORD_COLUMNS}, ${journalText(this.#entriesTable, 'w.number')} AS journal, ${inboxText(this.#eventsTable, `w.number AND ${HAS_INBOX}`)}
+      FROM ${this.workflowsTable} w WHERE w.key = $1`;
     return { text, values: [workflowKey(key)] };
   }
 
   count(names: readonly string[]): Statement {
-    const text = `SELECT name, status, count(*) AS count FROM ${this.workflows}
+    const text = `SELECT name, status, count(*) AS count FROM ${this.workflowsTable}
       WHERE ended_ms IS NULL AND name = ANY ($1::text[]) GROUP BY name, status`;
-    return { text, values: [names.map(storedText)] };
+    return { text, values: [names.map(toStorableText)] };
   }
 
   list(filter: WorkflowFilter): Statement {
     const { name, status, attributes = {}, limit } = filter;
     const direction = filter.order === 'newest' ? 'DESC' : 'ASC';
-    const { list: values, put } = new Values();
+    const { list: values, put } = new StatementParameters();
     const checks = Object.entries(attributes).map(
       (pair) =>
-        `number IN (SELECT workflow FROM ${this.#attributes} WHERE attribute = ${put(attributeText(...pair), 'text')})`,
+        `number IN (SELECT workflow FROM ${this.#attributesTable} WHERE attribute = ${put(attributeText(...pair), 'text')})`,
     );
     const bounds = [...rangeOf(filter, put), ...checks];
     const count = put(limit, 'bigint');
@@ -155,12 +155,12 @@ export class WorkflowStatements {
     // With plain equality, the planner would drop the leading column from the order.
     const equals = (column: string, value: string | undefined): string => {
       if (value === undefined) return 'true';
-      const given = put(storedText(value), 'text');
+      const given = put(toStorableText(value), 'text');
       return isPinned && column === leading ? `${column} = ANY (ARRAY[${given}])` : `${column} = ${given}`;
     };
     // One index serves a name with or without a status, because every further index slows down writes.
     const ranges = (isPinned && name !== undefined && status === undefined ? WORKFLOW_STATUSES : [status]).map(
-      (each) => `(SELECT * FROM ${this.workflows}
+      (each) => `(SELECT * FROM ${this.workflowsTable}
         WHERE ${[equals('name', name), equals('status', each), ...bounds].join(' AND ')}
         ORDER BY ${order} FETCH FIRST (${isPinned ? 'SELECT ' : ''}${count}) ROWS WITH TIES)`,
     );
@@ -171,41 +171,44 @@ export class WorkflowStatements {
 
   /** A null limit is no limit. The planner cannot see its value, so it prefers the index even with stale statistics. */
   purgeSignals(nowMs: number): Statement {
-    const text = `DELETE FROM ${this.#signals} WHERE seq = ANY (ARRAY(
-      SELECT seq FROM ${this.#signals} WHERE until_ms <= $1 ORDER BY until_ms LIMIT (SELECT NULL::bigint)))`;
+    const text = `DELETE FROM ${this.#signalsTable} WHERE seq = ANY (ARRAY(
+      SELECT seq FROM ${this.#signalsTable} WHERE until_ms <= $1 ORDER BY until_ms LIMIT (SELECT NULL::bigint)))`;
     return { text, values: [nowMs] };
   }
 
   /** Skips workflows that another process is purging. */
   purge(endedBeforeMs: number, limit: number): Statement {
     const of = (table: string): string => `DELETE FROM ${table} WHERE workflow = ANY (ARRAY(SELECT number FROM gone))`;
-    const text = `WITH gone AS (DELETE FROM ${this.workflows} WHERE number = ANY (ARRAY(
-          SELECT number FROM ${this.workflows} WHERE ended_ms < $1 ORDER BY ended_ms LIMIT $2 FOR UPDATE SKIP LOCKED))
+    const text = `WITH gone AS (DELETE FROM ${this.workflowsTable} WHERE number = ANY (ARRAY(
+          SELECT number FROM ${this.workflowsTable} WHERE ended_ms < $1 ORDER BY ended_ms LIMIT $2 FOR UPDATE SKIP LOCKED))
         RETURNING number),
-      attributes AS (${of(this.#attributes)}), entries AS (${of(this.#entries)}), events AS (${of(this.#events)})
+      attributes AS (${of(this.#attributesTable)}), entries AS (${of(this.#entriesTable)}), events AS (${of(this.#eventsTable)})
       SELECT count(*) AS purged FROM gone`;
     return { text, values: [endedBeforeMs, limit] };
   }
 
   #newestEvent(workflow: string): string {
-    return `coalesce((SELECT max(e.seq) FROM ${this.#events} e WHERE e.workflow = ${workflow}.number), 0)`;
+    return `coalesce((SELECT max(e.seq) FROM ${this.#eventsTable} e WHERE e.workflow = ${workflow}.number), 0)`;
   }
 }
 
-function versionFilter(versions: DueQuestion['versions'], put: Values['put']): string {
+function versionFilter(versions: DueQuestion['versions'], put: StatementParameters['put']): string {
   if (versions === undefined) return 'true';
-  const wanted = versions.map(({ name, version }) => `${version}/${storedText(name)}`);
+  const wanted = versions.map(({ name, version }) => `${version}/${toStorableText(name)}`);
   // With `= ANY`, the planner would expect few matches and might sort all due rows instead of following the wake index.
   return `array_position(${put(wanted, 'text[]')}, version || '/' || name) IS NOT NULL`;
 }
 
-function rangeOf({ createdFromMs, createdBeforeMs, after, order }: WorkflowFilter, put: Values['put']): string[] {
+function rangeOf(
+  { createdFromMs, createdBeforeMs, after, order }: WorkflowFilter,
+  put: StatementParameters['put'],
+): string[] {
   const bounds: string[] = [];
   if (createdFromMs !== undefined) bounds.push(`created_ms >= ${put(createdFromMs, 'double precision')}`);
   if (createdBeforeMs !== undefined) bounds.push(`created_ms < ${put(createdBeforeMs, 'double precision')}`);
   if (after === undefined) return bounds;
   const beyond = order === 'newest' ? '<' : '>';
   const time = put(after.createdMs, 'double precision');
-  const key = [after.name, after.id].map((text) => put(storedText(text), 'text')).join(', ');
+  const key = [after.name, after.id].map((text) => put(toStorableText(text), 'text')).join(', ');
   return [...bounds, `created_ms ${beyond}= ${time}`, `(created_ms <> ${time} OR (name, id) ${beyond} (${key}))`];
 }

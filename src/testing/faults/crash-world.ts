@@ -31,30 +31,30 @@ const DRAIN_MS = 120_000;
 export class CrashWorld {
   readonly clock = new FakeClock();
   readonly broker = new EmbeddedBroker({ clock: this.clock, transactions: { store: memoryMetadataStore() } });
-  readonly #cut: Cut;
+  readonly #failurePoint: Cut;
   readonly #start: StartService;
-  readonly #onGone: () => void;
-  #faulty: FaultyTransport | undefined;
+  readonly #onCrashed: () => void;
+  #faultyTransport: FaultyTransport | undefined;
   #runtime: Runtime | undefined;
   #crashed = false;
   #restarted = false;
-  #readers = 0;
+  #readerCount = 0;
 
   /** @param onGone Called when the process crashes, so that stores can release its ownership. */
   constructor(cut: Cut, start: StartService, onGone: () => void = () => undefined) {
-    this.#cut = cut;
+    this.#failurePoint = cut;
     this.#start = start;
-    this.#onGone = onGone;
+    this.#onCrashed = onGone;
   }
 
   /** Calls made by the first process: the range of `Cut.at`. */
   get calls(): number {
-    return this.#faulty?.counted ?? 0;
+    return this.#faultyTransport?.counted ?? 0;
   }
 
   /** The call that failed, or undefined if it was never reached. */
   get hit(): CountedCall | undefined {
-    return this.#faulty?.hit;
+    return this.#faultyTransport?.hit;
   }
 
   /** Whether the first process crashed. */
@@ -69,11 +69,11 @@ export class CrashWorld {
     const onGone = (): void => {
       this.#crashed = true;
       clock.end();
-      this.#onGone();
+      this.#onCrashed();
       void inner.close();
     };
-    const faulty = new FaultyTransport(inner, { ...this.#cut, clock, onGone });
-    this.#faulty = faulty;
+    const faulty = new FaultyTransport(inner, { ...this.#failurePoint, clock, onGone });
+    this.#faultyTransport = faulty;
     this.#runtime = await this.#start(faulty, (store, methods) => faulty.store(store, methods));
   }
 
@@ -109,6 +109,6 @@ export class CrashWorld {
 
   /** Returns all messages of a topic in order, without removing them. */
   read(topic: string): Promise<readonly ReceivedMessage[]> {
-    return readTopic(this.broker, this.clock, topic, `crash-world-reader-${++this.#readers}`);
+    return readTopic(this.broker, this.clock, topic, `crash-world-reader-${++this.#readerCount}`);
   }
 }

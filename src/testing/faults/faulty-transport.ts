@@ -61,14 +61,14 @@ export interface FaultPlan {
   readonly onGone?: (() => void) | undefined;
 }
 
-const LATE_MS = 5_000;
+const DELAYED_FAILURE_MS = 5_000;
 
 export class FaultyTransport implements Transport {
   readonly schemaOf?: NonNullable<Transport['schemaOf']>;
   readonly #inner: Transport;
   readonly #plan: FaultPlan;
-  #counted = 0;
-  #hit: CountedCall | undefined;
+  #callCount = 0;
+  #faultedCall: CountedCall | undefined;
   #crashed = false;
 
   constructor(inner: Transport, plan: FaultPlan) {
@@ -96,12 +96,12 @@ export class FaultyTransport implements Transport {
 
   /** The number of calls counted so far. */
   get counted(): number {
-    return this.#counted;
+    return this.#callCount;
   }
 
   /** The call that failed, or undefined if it was never reached. */
   get hit(): CountedCall | undefined {
-    return this.#hit;
+    return this.#faultedCall;
   }
 
   unsupportedOptions(options: Parameters<typeof unsupportedOptions>[1]): readonly string[] {
@@ -173,10 +173,10 @@ export class FaultyTransport implements Transport {
   #call<T>(call: CountedCall, run: () => Promise<T>, forget?: (done: T) => void): Promise<T> {
     // Calls from a crashed process have no effect.
     if (this.#crashed) return new Promise(() => undefined);
-    this.#counted += 1;
+    this.#callCount += 1;
     this.#plan.onCall?.(call);
-    if (this.#counted !== this.#plan.at) return run();
-    this.#hit = call;
+    if (this.#callCount !== this.#plan.at) return run();
+    this.#faultedCall = call;
     return this.#fail(run, forget);
   }
 
@@ -191,7 +191,9 @@ export class FaultyTransport implements Transport {
       case 'throws':
         throw connectionLost({ sent: false });
       case 'rejects-late':
-        return new Promise((_, reject) => this.#plan.clock.setTimer(LATE_MS, () => reject(connectionLost())));
+        return new Promise((_, reject) =>
+          this.#plan.clock.setTimer(DELAYED_FAILURE_MS, () => reject(connectionLost())),
+        );
       case 'answer-lost':
         return run().then((done) => {
           forget(done);

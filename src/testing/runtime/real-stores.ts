@@ -1,10 +1,10 @@
 // Keeps a test of a whole config away from the application's real data.
 import type { OptionChecker } from '../../core/base/options.js';
-import { declaredParts, type PulseworkConfig } from '../../operations/config.js';
+import { declaredStoreOptions, type PulseworkConfig } from '../../operations/config.js';
 import type { HandlerPlan } from '../../runtime/plan/handler-plan.js';
 import { memoryAttemptStore } from '../../stores/memory/memory-attempt-store.js';
 
-const REMEDY = 'use a memory store in tests, or pass "realStores: true" if this is a test database';
+const USE_MEMORY_STORE_HINT = 'use a memory store in tests, or pass "realStores: true" if this is a test database';
 
 /**
  * Replaces the config's attempt store, and reports its other real stores. Those cannot be replaced, because the
@@ -16,23 +16,25 @@ export function withoutRealStores(
   plans: readonly HandlerPlan[],
   check: OptionChecker,
 ): Pick<PulseworkConfig, 'attemptStore'> {
-  const declared = declaredParts(given);
+  const declared = declaredStoreOptions(given);
   if (declared === undefined) return {};
   const { outbox, attemptStore, handlers } = given;
-  if (outbox === declared.outbox && isReal(outbox?.store))
+  if (outbox === declared.outbox && isNonMemoryStore(outbox?.store))
     check.problem(
-      `"outbox" uses the store "${outbox?.store.name}", whose messages the test would publish to its own broker and delete; ${REMEDY}`,
+      `"outbox" uses the store "${outbox?.store.name}", whose messages the test would publish to its own broker and delete; ${USE_MEMORY_STORE_HINT}`,
     );
   if (handlers?.some((handler) => declared.handlers?.includes(handler)) === true)
     for (const plan of plans)
       for (const option of ['effects', 'idempotent'] as const)
-        if (isReal(plan[option]?.store))
+        if (isNonMemoryStore(plan[option]?.store))
           check.problem(
-            `"${option}" of handler "${plan.name}" uses the store "${plan[option]?.store.name}", which the test would write to; ${REMEDY}`,
+            `"${option}" of handler "${plan.name}" uses the store "${plan[option]?.store.name}", which the test would write to; ${USE_MEMORY_STORE_HINT}`,
           );
-  return attemptStore === declared.attemptStore && isReal(attemptStore) ? { attemptStore: memoryAttemptStore() } : {};
+  return attemptStore === declared.attemptStore && isNonMemoryStore(attemptStore)
+    ? { attemptStore: memoryAttemptStore() }
+    : {};
 }
 
-function isReal(store: { readonly name: string } | undefined): boolean {
+function isNonMemoryStore(store: { readonly name: string } | undefined): boolean {
   return store !== undefined && store.name !== 'memory';
 }

@@ -55,7 +55,7 @@ export class RecordingTelemetry implements Telemetry {
   readonly #marksMessages: boolean;
   #runtime: RuntimeView | undefined;
   /** The number of runtimes currently observed. */
-  #started = 0;
+  #activeRuntimeCount = 0;
 
   constructor({ marksMessages = false }: RecordingTelemetryOptions = {}) {
     this.#marksMessages = marksMessages;
@@ -73,7 +73,7 @@ export class RecordingTelemetry implements Telemetry {
 
   onStart(runtime: RuntimeView): void {
     this.#runtime = runtime;
-    this.#started++;
+    this.#activeRuntimeCount++;
   }
 
   startRun(start: RunStart): RunObserver {
@@ -119,11 +119,12 @@ export class RecordingTelemetry implements Telemetry {
   }
 
   onClose(): void {
-    this.#started--;
+    this.#activeRuntimeCount--;
   }
 
   #check(what: string): void {
-    if (this.#started === 0) this.problems.push(`${what} was reported to telemetry while no runtime was running`);
+    if (this.#activeRuntimeCount === 0)
+      this.problems.push(`${what} was reported to telemetry while no runtime was running`);
   }
 }
 

@@ -9,7 +9,7 @@ import { partitionName } from '../../core/message/topic-name.js';
 import { subscribesTo } from '../../core/message/topic-pattern.js';
 import type { SettlementReport } from '../../ports/telemetry.js';
 import type { HandlerPlan } from '../../runtime/plan/handler-plan.js';
-import type { RecordedMessage, TopicRecord } from './topic-record.js';
+import type { RecordedMessage, RecordingBrokerStore } from './topic-record.js';
 
 /** The settlement report of one delivery, with the delivered message. */
 export interface TestOutcome extends SettlementReport {
@@ -35,11 +35,11 @@ export interface TestDeadLetter extends TestMessage {
   readonly letterProperties: MessageProperties;
 }
 
-export class TestReading {
+export class TestTopicReader {
   readonly #plans: readonly HandlerPlan[];
-  readonly #record: TopicRecord;
+  readonly #record: RecordingBrokerStore;
 
-  constructor(plans: readonly HandlerPlan[], record: TopicRecord) {
+  constructor(plans: readonly HandlerPlan[], record: RecordingBrokerStore) {
     this.#plans = plans;
     this.#record = record;
   }

@@ -1,6 +1,6 @@
 // Validates `testRuntime` options and reports their problems together with those from `Runtime.start`.
 import { ConfigurationError, describeValue, toError } from '../../core/base/errors.js';
-import { OptionChecker, hours, withoutAbsent } from '../../core/base/options.js';
+import { OptionChecker, hours, withoutUndefined } from '../../core/base/options.js';
 import { subscribesTo } from '../../core/message/topic-pattern.js';
 import { CONFIG_OPTION_NAMES, runtimeOptionsOf, type PulseworkConfig } from '../../operations/config.js';
 import { WorkflowHandlers } from '../../operations/workflow-handlers.js';
@@ -10,7 +10,7 @@ import type { RuntimeOptions } from '../../runtime/plan/runtime-options.js';
 import { planStart, type StartPlan } from '../../runtime/plan/start-checks.js';
 import { memoryWorkflowStore } from '../../stores/memory/memory-workflow-store.js';
 import { SeededValues } from '../../workflow/replay/seeded-values.js';
-import { RANDOM } from '../../workflow/workflows-options.js';
+import { RANDOM_OVERRIDE } from '../../workflow/workflows-options.js';
 import { withoutRealStores } from './real-stores.js';
 
 /** A config, as for `pulsework run`. By default nothing is logged and `random` returns 0.5. */
@@ -57,7 +57,7 @@ export function planTest(given: unknown, kit: Omit<RuntimeOptions, 'handlers' | 
   const own = Object.fromEntries(known.map((name) => [name, options[name]]));
   const plugins = withPlugin(own['plugins'], plugin);
   const { transport, ...defaults } = kit;
-  const config = { ...defaults, ...withoutAbsent(own), plugins } as PulseworkConfig;
+  const config = { ...defaults, ...withoutUndefined(own), plugins } as PulseworkConfig;
   if (config.workflows === undefined && config.outbox === undefined)
     check.required(config, { handlers: 'an array of handlers' });
   const plan = tryPlan(config, transport, check);
@@ -67,7 +67,7 @@ export function planTest(given: unknown, kit: Omit<RuntimeOptions, 'handlers' | 
   const store = (options['workflowStore'] as WorkflowStore | undefined) ?? memoryWorkflowStore();
   const workflows = config.workflows && {
     ...testWorkflowDefaults(),
-    ...withoutAbsent(config.workflows),
+    ...withoutUndefined(config.workflows),
     definitions: config.workflows.definitions,
     store,
   };
@@ -80,7 +80,7 @@ export function planTest(given: unknown, kit: Omit<RuntimeOptions, 'handlers' | 
 /** Work that is due between scans has its own timer. Rare scans keep long sleeps fast. */
 function testWorkflowDefaults(): object {
   const values = new SeededValues('test runtime');
-  return { scanIntervalMs: hours(12), [RANDOM]: () => values.next(0) / 2 ** 32 };
+  return { scanIntervalMs: hours(12), [RANDOM_OVERRIDE]: () => values.next(0) / 2 ** 32 };
 }
 
 /** @throws ConfigurationError unless the argument is a handler array or an options object. */
@@ -107,8 +107,10 @@ function tryPlan(
 ): StartPlan | undefined {
   try {
     const options = runtimeOptionsOf(config, transport);
-    const { all } = new WorkflowHandlers(config.workflows);
-    return planStart(all.length === 0 ? options : { ...options, handlers: [options.handlers, all].flat() });
+    const { allHandlers } = new WorkflowHandlers(config.workflows);
+    return planStart(
+      allHandlers.length === 0 ? options : { ...options, handlers: [options.handlers, allHandlers].flat() },
+    );
   } catch (error) {
     if (!(error instanceof ConfigurationError)) throw error;
     check.problems.push(...error.problems);

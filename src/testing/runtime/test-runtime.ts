@@ -19,15 +19,15 @@ import { memoryMetadataStore } from '../../stores/memory/memory-metadata-store.j
 import { embedded } from '../../transports/embedded/embedded-transport.js';
 import type { Workflows } from '../../workflow/workflows.js';
 import { FakeClock } from '../faults/fake-clock.js';
-import { TestReading, type TestDeadLetter, type TestMessage, type TestOutcome } from './test-reading.js';
+import { TestTopicReader, type TestDeadLetter, type TestMessage, type TestOutcome } from './test-reading.js';
 import { planTest, type TestConfig } from './test-runtime-options.js';
-import { TopicRecord } from './topic-record.js';
+import { RecordingBrokerStore } from './topic-record.js';
 
 /** Idle event loop turns after which the runtime counts as settled. A handler may wait for one or two. */
-const QUIET_TURNS = 3;
+const IDLE_TICKS_TO_SETTLE = 3;
 
 /** Closing advances time slowly enough that calls under 30 real milliseconds never time out. */
-const STEPS_PER_CALL = 30;
+const CLOCK_STEPS_PER_CALL = 30;
 /** An upper bound on the number of sequential calls that closing waits for. */
 const MAX_CLOSE_CALLS = 30;
 
@@ -44,7 +44,7 @@ const MAX_CLOSE_CALLS = 30;
  */
 export async function testRuntime(given: RuntimeOptions['handlers'] | TestConfig): Promise<TestRuntime> {
   const clock = new FakeClock();
-  const record = new TopicRecord();
+  const record = new RecordingBrokerStore();
   const broker = new EmbeddedBroker({ clock, store: record, transactions: { store: memoryMetadataStore() } });
   const reports: SettlementReport[] = [];
   const watcher: Plugin = { name: 'pulsework-test-runtime', onSettled: (report) => void reports.push(report) };
@@ -52,8 +52,8 @@ export async function testRuntime(given: RuntimeOptions['handlers'] | TestConfig
   const { plans, fullName, partitions, config, options } = planTest(given, kit, watcher);
   for (const [topic, count] of partitions) broker.createPartitionedTopic(topic, count);
   const { runtime, workflows } = await startApplication(config, kit.transport);
-  const reading = new TestReading(plans, record);
-  const activity = (): number => record.activity + reports.length;
+  const reading = new TestTopicReader(plans, record);
+  const activity = (): number => record.activityCount + reports.length;
   const { callTimeoutMs } = options;
   return new TestRuntime(
     { clock, broker, runtime },
@@ -61,8 +61,8 @@ export async function testRuntime(given: RuntimeOptions['handlers'] | TestConfig
   );
 }
 
-interface TestRuntimeParts {
-  readonly reading: TestReading;
+interface TestRuntimeDependencies {
+  readonly reading: TestTopicReader;
   readonly reports: readonly SettlementReport[];
   readonly fullName: (name: string) => string;
   /** Returns a counter that increases with any activity. */
@@ -77,19 +77,19 @@ export class TestRuntime implements AsyncDisposable {
   /** The underlying broker, for `inject`, `unload`, `stats` and batches. */
   readonly broker: EmbeddedBroker;
   readonly runtime: Runtime;
-  readonly #parts: TestRuntimeParts;
+  readonly #deps: TestRuntimeDependencies;
 
   /** Use `testRuntime` to create an instance. @internal */
-  constructor(world: Pick<TestRuntime, 'clock' | 'broker' | 'runtime'>, parts: TestRuntimeParts) {
+  constructor(world: Pick<TestRuntime, 'clock' | 'broker' | 'runtime'>, parts: TestRuntimeDependencies) {
     this.clock = world.clock;
     this.broker = world.broker;
     this.runtime = world.runtime;
-    this.#parts = parts;
+    this.#deps = parts;
   }
 
   /** The workflow API. Await `settled` or `advanceBy` before a result. @throws PulseworkError ILLEGAL_STATE */
   get workflows(): Workflows {
-    if (this.#parts.workflows !== undefined) return this.#parts.workflows;
+    if (this.#deps.workflows !== undefined) return this.#deps.workflows;
     throw new PulseworkError('ILLEGAL_STATE', 'the config of this test has no "workflows"');
   }
 
@@ -103,14 +103,14 @@ export class TestRuntime implements AsyncDisposable {
   publish<In>(topic: Topic<In>, payload: In, options?: MessageOptions): Promise<MessageId>; // Keep last: compiler errors describe the last overload.
   async publish(topic: string | Topic<never>, payload: unknown, options: MessageOptions = {}): Promise<MessageId> {
     const name = this.#fullName(topic);
-    const target = isTopic(topic) ? topic : topicNamed(topic, { codec: this.#parts.reading.codecOf(name) });
+    const target = isTopic(topic) ? topic : topicNamed(topic, { codec: this.#deps.reading.codecOf(name) });
     return this.broker.publish(name, await encodeMessage({ topic: target, payload, options }, this.clock));
   }
 
   /** Resolves when no more work can happen without advancing the clock. */
   async settled(): Promise<void> {
-    const { activity } = this.#parts;
-    for (let quiet = 0; quiet < QUIET_TURNS; quiet++) {
+    const { activity } = this.#deps;
+    for (let quiet = 0; quiet < IDLE_TICKS_TO_SETTLE; quiet++) {
       const before = activity();
       await this.clock.advanceBy(0);
       if (activity() !== before) quiet = -1;
@@ -130,7 +130,7 @@ export class TestRuntime implements AsyncDisposable {
 
   /** The outcome of each delivery so far, in settlement order. Includes failures that are waiting for a retry. */
   outcomes(): readonly TestOutcome[] {
-    return this.#parts.reports.map((report) => this.#parts.reading.outcome(report));
+    return this.#deps.reports.map((report) => this.#deps.reading.outcome(report));
   }
 
   /**
@@ -138,7 +138,7 @@ export class TestRuntime implements AsyncDisposable {
    * @throws ConfigurationError when no handler listens to the topic.
    */
   deadLetters(topic: string | Topic<never>): readonly TestDeadLetter[] {
-    return this.#parts.reading.deadLetters(this.#fullName(topic));
+    return this.#deps.reading.deadLetters(this.#fullName(topic));
   }
 
   /**
@@ -146,7 +146,7 @@ export class TestRuntime implements AsyncDisposable {
    * @throws ConfigurationError if the topic has no messages and no handler subscribes to it or lists it in `publishes`.
    */
   published(topic: string | Topic<never>): readonly TestMessage[] {
-    return this.#parts.reading.published(this.#fullName(topic), isTopic(topic) ? topic.codec : undefined);
+    return this.#deps.reading.published(this.#fullName(topic), isTopic(topic) ? topic.codec : undefined);
   }
 
   /**
@@ -156,8 +156,8 @@ export class TestRuntime implements AsyncDisposable {
   async close(): Promise<void> {
     let closed = false;
     const closing = this.runtime.close().finally(() => (closed = true));
-    const { callTimeoutMs, endReferenceWaits } = this.#parts;
-    const stepMs = Math.max(seconds(1), callTimeoutMs / STEPS_PER_CALL);
+    const { callTimeoutMs, endReferenceWaits } = this.#deps;
+    const stepMs = Math.max(seconds(1), callTimeoutMs / CLOCK_STEPS_PER_CALL);
     const maxMs = Math.min(MAX_DURATION_MS, hours(1) + callTimeoutMs * MAX_CLOSE_CALLS);
     await this.clock.advanceUntil(() => closed, { stepMs, maxMs }).finally(endReferenceWaits);
     await closing;
@@ -168,6 +168,6 @@ export class TestRuntime implements AsyncDisposable {
   }
 
   #fullName(topic: string | Topic<never>): string {
-    return withoutPartition(this.#parts.fullName(isTopic(topic) ? topic.name : topic));
+    return withoutPartition(this.#deps.fullName(isTopic(topic) ? topic.name : topic));
   }
 }

@@ -11,7 +11,7 @@ export interface RecordedMessage extends Pick<EncodedMessage, 'payload' | 'key' 
   readonly order: number;
 }
 
-export class TopicRecord implements BrokerStore {
+export class RecordingBrokerStore implements BrokerStore {
   /** Messages in storage order, by full topic name. Partitions are merged. */
   readonly #topics = new Map<string, RecordedMessage[]>();
   /** By partition, ledger and entry. */
@@ -20,12 +20,12 @@ export class TopicRecord implements BrokerStore {
   readonly #reassembled = new Map<string, EncodedMessage>();
   /** The chunks stored so far, by producer and message. */
   readonly #chunks = new Map<string, Entry[]>();
-  #stored = 0;
-  #acknowledged = 0;
+  #storedCount = 0;
+  #ackCount = 0;
 
   /** A counter that increases with each publish and acknowledgement. */
-  get activity(): number {
-    return this.#stored + this.#acknowledged;
+  get activityCount(): number {
+    return this.#storedCount + this.#ackCount;
   }
 
   append(address: EntryAddress, entry: Entry): undefined {
@@ -40,7 +40,7 @@ export class TopicRecord implements BrokerStore {
   }
 
   acknowledge(): undefined {
-    this.#acknowledged++;
+    this.#ackCount++;
   }
 
   /** Returns undefined if nothing was ever published to the topic. @param topic The full name, without a partition. */
@@ -60,7 +60,7 @@ export class TopicRecord implements BrokerStore {
 
   /** Records chunks as the single message that consumers receive. */
   #recordChunk(address: EntryAddress, entry: Entry, chunk: ChunkOrigin): void {
-    this.#stored++;
+    this.#storedCount++;
     const whole = this.#reassemble(entry, chunk);
     if (whole === undefined) return;
     this.#reassembled.set(keyOf(address), whole);
@@ -71,7 +71,7 @@ export class TopicRecord implements BrokerStore {
     const topic = withoutPartition(partition);
     const messages = this.#topics.get(topic) ?? [];
     this.#topics.set(topic, messages);
-    messages.push({ payload, key, schema, properties, order: this.#stored++ });
+    messages.push({ payload, key, schema, properties, order: this.#storedCount++ });
   }
 
   /** @returns The reassembled message, if this is the last chunk and all earlier chunks were stored in order. */

@@ -5,12 +5,12 @@ import type { JournalEntry } from '../../core/records/workflow-journal.js';
 import { resolverOf, type HandlerResolver } from '../../runtime/plan/handler-classes.js';
 import { systemGlobalGuard } from '../../system/global-guard.js';
 import { systemClock } from '../../system/system-clock.js';
-import { methodWatch } from '../../workflow/define/determinism.js';
+import { createDeterminismWatch } from '../../workflow/define/determinism.js';
 import { Execution } from '../../workflow/replay/execution.js';
-import { resultOf } from '../../workflow/worker/workflow-end.js';
+import { validateResult } from '../../workflow/worker/workflow-end.js';
 import { WorkflowError } from '../../workflow/define/workflow-errors.js';
 import type { WorkflowHistory } from '../../workflow/workflow-handle.js';
-import { bindWorkflows, readDefinitions, type GivenDefinition } from '../../workflow/define/workflow-plans.js';
+import { instantiateWorkflows, readDefinitions, type DefinitionOrClass } from '../../workflow/define/workflow-plans.js';
 
 export interface ReplayHistoryOptions {
   /** As for `Workflows.start`. @default `new WorkflowClass()` */
@@ -26,7 +26,7 @@ export interface ReplayHistoryOptions {
  * await replayHistory(checkout, await workflows.history(checkout, 'order-1'));
  */
 export async function replayHistory(
-  definition: GivenDefinition,
+  definition: DefinitionOrClass,
   history: unknown,
   options: ReplayHistoryOptions = {},
 ): Promise<void> {
@@ -35,34 +35,34 @@ export async function replayHistory(
   const unbound = readDefinitions([definition], options.resolve !== undefined, check);
   for (const { name, options: own } of unbound) {
     if (name !== record.name) check.problem(`the history belongs to workflow ${JSON.stringify(record.name)}`);
-    else if (own.version !== record.version) check.problem(otherVersion(record.version, own.version));
+    else if (own.version !== record.version) check.problem(versionMismatchText(record.version, own.version));
   }
   check.throwIfAny();
-  const bound = await bindWorkflows(unbound, resolverOf(options.resolve));
+  const bound = await instantiateWorkflows(unbound, resolverOf(options.resolve));
   try {
     const [workflow] = bound.workflows;
     if (workflow === undefined) return;
-    const watch = methodWatch('block', systemGlobalGuard, { warn: () => undefined })?.(record.name);
+    const watch = createDeterminismWatch('block', systemGlobalGuard, { warn: () => undefined })?.(record.name);
     const execution = new Execution({ ...workflow, watch }, record, {
-      turn,
+      turn: nextTick,
       promiseScope: systemGlobalGuard.promiseScope,
     });
     const release = systemGlobalGuard.install();
     await execution.replay(journal).finally(release);
     if (execution.problem !== undefined) throw execution.problem;
-    await compareEnds(execution, journal);
+    await checkRunEndMatches(execution, journal);
   } finally {
     await bound.close();
   }
 }
 
-async function compareEnds(execution: Execution, journal: readonly JournalEntry[]): Promise<void> {
+async function checkRunEndMatches(execution: Execution, journal: readonly JournalEntry[]): Promise<void> {
   const { ending } = execution;
   const ended = journal.find((entry) => entry.kind === 'ended');
   // A terminated workflow can stop anywhere, and a running one has no result to compare.
   if (ended === undefined || ended.status === 'terminated') return;
   const was = endText(ended.status, ended.value);
-  const end = ending?.kind === 'completed' ? await resultOf(execution, ending.value) : { plain: undefined };
+  const end = ending?.kind === 'completed' ? await validateResult(execution, ending.value) : { plain: undefined };
   if ('problem' in end) throw end.problem;
   const now = ending === undefined ? 'none' : endText(ending.kind, end.plain);
   if (was !== now)
@@ -74,7 +74,7 @@ function endText(kind: string, value: unknown): string {
 }
 
 /** A workflow keeps the version that it started with. */
-function otherVersion(recorded: number, given: number): string {
+function versionMismatchText(recorded: number, given: number): string {
   return `the history has version ${recorded}, but the definition has version ${given}; replay it with the matching definition`;
 }
 
@@ -87,6 +87,6 @@ function historyOf(history: unknown): WorkflowHistory {
   throw new PulseworkError('STORE_FORMAT_UNKNOWN', `replayHistory() expects history format version 1, got ${what}`);
 }
 
-function turn(): Promise<void> {
+function nextTick(): Promise<void> {
   return new Promise((resolve) => systemClock.nextTurn(resolve));
 }

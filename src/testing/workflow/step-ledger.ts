@@ -17,18 +17,18 @@ export class StepLedger {
   /** One message per violated invariant. */
   readonly violations: string[] = [];
   /** The number of journal entries stored. */
-  entries = 0;
+  entryCount = 0;
   /** Idempotency keys of steps with a recorded result. */
-  readonly #ended = new Set<string>();
+  readonly #completedStepKeys = new Set<string>();
 
-  ran(run: StepRunRecord): void {
+  recordRun(run: StepRunRecord): void {
     this.runs.push(run);
-    if (this.#ended.has(run.idempotencyKey))
+    if (this.#completedStepKeys.has(run.idempotencyKey))
       this.violations.push(`${run.step} of ${run.workflow} ${run.id} ran again after its result had been recorded`);
   }
 
   /** Wraps `store` to track successful writes, even if the caller loses the response. */
-  watching(store: WorkflowStore): WorkflowStore {
+  wrapStore(store: WorkflowStore): WorkflowStore {
     return new Proxy(store, {
       get: (target, name) => {
         if (name === 'write') return (key: WorkflowKey, write: WorkflowWrite) => this.#write(target, key, write);
@@ -43,9 +43,9 @@ export class StepLedger {
     const record = ends.length > 0 ? await store.get(key) : undefined;
     const answer = await store.write(key, write);
     if (answer.writeVersion === write.expectedVersion) return answer;
-    this.entries += write.entries.length;
+    this.entryCount += write.entries.length;
     if (record !== undefined)
-      for (const { at } of ends) this.#ended.add(idempotencyKeyOf({ record, idSeed: record.seed }, at));
+      for (const { at } of ends) this.#completedStepKeys.add(idempotencyKeyOf({ record, idSeed: record.seed }, at));
     return answer;
   }
 }

@@ -17,7 +17,7 @@ export function stubbedOptions<Options extends Omit<WorkflowsOptions, 'runtime'>
     if (work === undefined) return undefined;
     return (context) => {
       const { idempotencyKey, attempt } = context;
-      ledger.ran({ workflow: name, id, step, attempt, idempotencyKey });
+      ledger.recordRun({ workflow: name, id, step, attempt, idempotencyKey });
       return work(context);
     };
   };

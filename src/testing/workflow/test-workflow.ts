@@ -38,13 +38,13 @@ import { EVENT_SUBSCRIPTION, eventTopicName } from '../../workflow/events/event-
 import type { DeterminismGuard } from '../../workflow/define/determinism.js';
 import { SeededValues } from '../../workflow/replay/seeded-values.js';
 import type { SignalSendOptions, HandleOf, WorkflowHistory } from '../../workflow/workflow-handle.js';
-import type { GivenDefinition } from '../../workflow/define/workflow-plans.js';
+import type { DefinitionOrClass } from '../../workflow/define/workflow-plans.js';
 import type { ForkOptions, RetryWorkflowOptions } from '../../workflow/rerun.js';
 import type { UpdateOptions } from '../../workflow/update.js';
 import type { SignalWithStartOptions, StartOptions } from '../../workflow/workflow-client.js';
 import type { Workflows } from '../../workflow/workflows.js';
 import { GLOBAL_GUARD } from '../../workflow/workflows-options.js';
-import { MAX_WAITS } from '../../workflow/worker/new-commands.js';
+import { MAX_REPORTED_WAITS } from '../../workflow/worker/new-commands.js';
 import { nextDue } from './next-due.js';
 import { FakeClock } from '../faults/fake-clock.js';
 import { CrashableClock } from '../faults/crashable-clock.js';
@@ -76,9 +76,9 @@ export interface TestWorkflowOptions {
 }
 
 /** Longer than any lease, call timeout or scan interval, so recovery has happened by then. */
-const TAKE_OVER_MS = minutes(2);
+const RECOVERY_TIME_MS = minutes(2);
 /** Work due between scans has its own timer. Rare scans keep long sleeps fast. */
-const SCAN_MS = hours(12);
+const SCAN_INTERVAL_MS = hours(12);
 /** A virtual day of lease renewals. A step that has not finished by then is considered hung. */
 const MAX_IDLE_SCANS = 3_000;
 /** The maximum number of running workflows to check for a pending timer. */
@@ -86,7 +86,16 @@ const MAX_CHECKED_WORKFLOWS = 1_000;
 /** A workflow that waits longer than this is assumed to be waiting for a signal. */
 const MAX_SKIPPED_MS = days(3_660);
 
-const KNOWN = ['resolve', 'steps', 'handlers', 'plugins', 'workflowCodec', 'telemetry', 'determinismGuard', 'logger'];
+const OPTION_NAMES = [
+  'resolve',
+  'steps',
+  'handlers',
+  'plugins',
+  'workflowCodec',
+  'telemetry',
+  'determinismGuard',
+  'logger',
+];
 
 /**
  * Starts a workflow test in virtual time.
@@ -98,14 +107,14 @@ const KNOWN = ['resolve', 'steps', 'handlers', 'plugins', 'workflowCodec', 'tele
  * const receipt = await test.result(checkout, 'order-1');
  */
 export async function testWorkflow(
-  definitions: GivenDefinition | readonly GivenDefinition[],
+  definitions: DefinitionOrClass | readonly DefinitionOrClass[],
   options: TestWorkflowOptions = {},
 ): Promise<WorkflowTest> {
   const list = Array.isArray(definitions)
-    ? (definitions as readonly GivenDefinition[])
-    : [definitions as GivenDefinition];
+    ? (definitions as readonly DefinitionOrClass[])
+    : [definitions as DefinitionOrClass];
   const check = new OptionChecker('testWorkflow');
-  check.unknownOptions(options, KNOWN);
+  check.unknownOptions(options, OPTION_NAMES);
   for (const [name, work] of Object.entries(options.steps ?? {})) check.function(`steps.${name}`, work);
   check.throwIfAny();
   const test = new WorkflowTest();
@@ -117,22 +126,22 @@ export class WorkflowTest implements AsyncDisposable {
   readonly clock = new FakeClock();
   readonly broker = new EmbeddedBroker({ clock: this.clock });
   readonly #ledger = new StepLedger();
-  readonly #store: WorkflowStore = this.#ledger.watching(memoryWorkflowStore());
+  readonly #store: WorkflowStore = this.#ledger.wrapStore(memoryWorkflowStore());
   #process: { readonly runtime: Runtime; readonly workflows: Workflows; readonly end: () => void } | undefined;
   readonly #random = seededRandom();
   #isStoreDown = false;
   readonly #warning = new LastWarning();
-  #definitions: readonly GivenDefinition[] = [];
+  #definitions: readonly DefinitionOrClass[] = [];
   #options: TestWorkflowOptions = {};
-  #readers = 0;
+  #readerCount = 0;
 
   /** Direct access for operations that the kit does not wrap. */
   get workflows(): Workflows {
-    return this.#running.workflows;
+    return this.#requireProcess.workflows;
   }
 
   get runtime(): Runtime {
-    return this.#running.runtime;
+    return this.#requireProcess.runtime;
   }
 
   /** All step executions, including compensations, in order. */
@@ -218,11 +227,11 @@ export class WorkflowTest implements AsyncDisposable {
    */
   async ended(workflow: WorkflowReference, id: string): Promise<WorkflowRecord | undefined> {
     const untilMs = this.clock.now() + MAX_SKIPPED_MS;
-    let known = this.#ledger.entries;
+    let known = this.#ledger.entryCount;
     for (let looks = 0; looks < MAX_IDLE_SCANS; looks++) {
       await this.settled();
-      if (this.#ledger.entries > known || (await this.#hasPendingTimer())) looks = 0;
-      known = this.#ledger.entries;
+      if (this.#ledger.entryCount > known || (await this.#hasPendingTimer())) looks = 0;
+      known = this.#ledger.entryCount;
       const record = await this.describe(workflow, id);
       if (record !== undefined && hasEnded(record.status)) return record;
       if (record?.status === 'blocked' || record?.status === 'stuck') return undefined;
@@ -236,10 +245,13 @@ export class WorkflowTest implements AsyncDisposable {
 
   /** Whether nothing is due but the repeat of a remote request. The test broker loses nothing, so it would not help. */
   async #onlyRepeatsRequest(next: DueWorkflow): Promise<boolean> {
-    if (next.wakeMs - this.clock.now() <= TAKE_OVER_MS || (await this.#hasPendingTimer())) return false;
+    if (next.wakeMs - this.clock.now() <= RECOVERY_TIME_MS || (await this.#hasPendingTimer())) return false;
     const waits = (await this.#store.get(next))?.waits ?? [];
     // A full list may omit a timer.
-    return waits.length < MAX_WAITS && waits.some(({ command }) => ['step', 'compensate', 'child'].includes(command));
+    return (
+      waits.length < MAX_REPORTED_WAITS &&
+      waits.some(({ command }) => ['step', 'compensate', 'child'].includes(command))
+    );
   }
 
   /** Whether any running workflow has a pending timer or step timeout. */
@@ -269,7 +281,7 @@ export class WorkflowTest implements AsyncDisposable {
   async published(source: string | Topic<never>): Promise<readonly unknown[]> {
     const topic = isTopic(source) ? source.name : source;
     if (!this.broker.topics().includes(this.broker.fullName(topic))) return [];
-    const messages = await readTopic(this.broker, this.clock, topic, `workflow-test-${++this.#readers}`);
+    const messages = await readTopic(this.broker, this.clock, topic, `workflow-test-${++this.#readerCount}`);
     return messages.map(({ payload }) => JSON.parse(new TextDecoder().decode(payload ?? undefined)) as unknown);
   }
 
@@ -277,7 +289,7 @@ export class WorkflowTest implements AsyncDisposable {
   async deadLetters(workflow: WorkflowReference): Promise<readonly string[]> {
     const topic = `${eventTopicName(referencedName(workflow) ?? '')}-${EVENT_SUBSCRIPTION}-DLQ`;
     if (!this.broker.topics().includes(this.broker.fullName(topic))) return [];
-    const messages = await readTopic(this.broker, this.clock, topic, `workflow-test-${++this.#readers}`);
+    const messages = await readTopic(this.broker, this.clock, topic, `workflow-test-${++this.#readerCount}`);
     return messages.map(({ properties }) => properties['pulsework-reason'] ?? '');
   }
 
@@ -303,15 +315,15 @@ export class WorkflowTest implements AsyncDisposable {
    * after `kill`. Resolves once the new worker has taken over.
    */
   async restart(
-    definitions: GivenDefinition | readonly GivenDefinition[] = this.#definitions,
+    definitions: DefinitionOrClass | readonly DefinitionOrClass[] = this.#definitions,
     options: TestWorkflowOptions = this.#options,
   ): Promise<void> {
     if (this.#process !== undefined) await this.#endProcess();
     const list = Array.isArray(definitions)
-      ? (definitions as readonly GivenDefinition[])
-      : [definitions as GivenDefinition];
+      ? (definitions as readonly DefinitionOrClass[])
+      : [definitions as DefinitionOrClass];
     await this.begin(list, options);
-    await this.advanceBy(TAKE_OVER_MS);
+    await this.advanceBy(RECOVERY_TIME_MS);
   }
 
   /**
@@ -355,7 +367,7 @@ export class WorkflowTest implements AsyncDisposable {
   }
 
   /** @internal */
-  async begin(definitions: readonly GivenDefinition[], options: TestWorkflowOptions): Promise<void> {
+  async begin(definitions: readonly DefinitionOrClass[], options: TestWorkflowOptions): Promise<void> {
     this.#definitions = definitions;
     this.#options = options;
     const clock = new CrashableClock(this.clock);
@@ -368,7 +380,7 @@ export class WorkflowTest implements AsyncDisposable {
       },
     });
     const { resolve, steps, handlers = [], plugins, workflowCodec, telemetry } = options;
-    const logger = this.#warning.of(options.logger ?? consoleLogger({ level: 'silent' }));
+    const logger = this.#warning.wrapLogger(options.logger ?? consoleLogger({ level: 'silent' }));
     // A simulated crash skips cleanup, but the test process continues and needs its globals restored.
     let releaseGlobals = (): void => undefined;
     const guard = { ...systemGlobalGuard, install: () => (releaseGlobals = systemGlobalGuard.install()) };
@@ -379,7 +391,7 @@ export class WorkflowTest implements AsyncDisposable {
       determinismGuard,
       [GLOBAL_GUARD]: guard,
     };
-    const given = { ...shared, scanIntervalMs: SCAN_MS };
+    const given = { ...shared, scanIntervalMs: SCAN_INTERVAL_MS };
     const config = {
       handlers,
       resolve: withHandlerFallback(resolve, handlers),
@@ -418,7 +430,7 @@ export class WorkflowTest implements AsyncDisposable {
     return this.#definitions.map((definition) => referencedName(definition) ?? '');
   }
 
-  get #running(): { readonly runtime: Runtime; readonly workflows: Workflows } {
+  get #requireProcess(): { readonly runtime: Runtime; readonly workflows: Workflows } {
     if (this.#process === undefined)
       throw new PulseworkError('ILLEGAL_STATE', 'the simulated worker has stopped; call restart() first');
     return this.#process;
@@ -432,7 +444,7 @@ export class WorkflowTest implements AsyncDisposable {
     await this.settled();
     await this.clock.advanceUntil(() => state.isDone, {
       stepMs: Math.max(100, timeoutMs / 1_000),
-      maxMs: TAKE_OVER_MS + 2 * timeoutMs,
+      maxMs: RECOVERY_TIME_MS + 2 * timeoutMs,
     });
     return watched;
   }

@@ -2,7 +2,7 @@
 import type { WorkflowWait } from '../../core/records/workflow-journal.js';
 import type { LogFields, Logger } from '../../ports/logger.js';
 import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
-import { commandText } from '../../workflow/replay/command.js';
+import { describeCommand } from '../../workflow/replay/command.js';
 import { describeKey } from '../../workflow/define/workflow-errors.js';
 import { isError } from '../../core/base/errors.js';
 
@@ -11,7 +11,7 @@ export class LastWarning {
   text: string | undefined;
 
   /** Wraps `logger` to capture its warnings. */
-  of(logger: Logger): Logger {
+  wrapLogger(logger: Logger): Logger {
     const recording = (level: 'warn' | 'error') => (message: string, fields?: LogFields) => {
       this.text = formatWarning(message, fields);
       logger[level](message, fields);
@@ -50,7 +50,7 @@ export function describeUnfinished(
 }
 
 function waitText({ command, name }: WorkflowWait, ranLocally: (step: string) => boolean): string {
-  const what = commandText({ kind: command, name });
+  const what = describeCommand({ kind: command, name });
   if (command !== 'step' && command !== 'compensate') return what;
   return ranLocally(command === 'step' ? name : `undo ${name}`)
     ? `${what}, which awaits a promise that advancing the fake clock does not resolve`

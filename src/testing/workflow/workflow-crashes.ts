@@ -13,7 +13,7 @@ import { consoleLogger } from '../../system/console-logger.js';
 import { EVENT_SUBSCRIPTION, eventTopicName, type EventMessage } from '../../workflow/events/event-message.js';
 import { referencedName, type WorkflowReference } from '../../workflow/define/definition.js';
 import { SeededValues } from '../../workflow/replay/seeded-values.js';
-import type { GivenDefinition } from '../../workflow/define/workflow-plans.js';
+import type { DefinitionOrClass } from '../../workflow/define/workflow-plans.js';
 import { connectReferences } from '../../operations/references.js';
 import { WorkflowsRef } from '../../workflow/workflows-ref.js';
 import { Workflows } from '../../workflow/workflows.js';
@@ -32,7 +32,7 @@ export type CrashEvent = { readonly afterMs: number; readonly workflow: Workflow
 
 /** A scenario to test. Create it anew for each run, so that side effects do not carry over. */
 export interface CrashScenario {
-  readonly definitions: readonly GivenDefinition[];
+  readonly definitions: readonly DefinitionOrClass[];
   /** Creates the resolver of workflow and handler classes for each simulated process. @default `new Class()` */
   readonly resolve?: (() => HandlerResolver) | undefined;
   readonly steps?: WorkflowStepStubs | undefined;
@@ -64,9 +64,9 @@ export interface CrashOptions {
   readonly calls?: ((count: number) => readonly number[]) | undefined;
 }
 
-const LASTS_MS = minutes(10);
+const SCENARIO_DURATION_MS = minutes(10);
 /** Scan rarely: each scan adds a failure point, and prompt recovery must not depend on scans. */
-const SCAN_MS = minutes(60);
+const SCAN_INTERVAL_MS = minutes(60);
 
 /**
  * Runs the scenario once without faults, then once for each combination of call and fault. Iterate over the runs with
@@ -109,7 +109,7 @@ async function runWith(
   cut: Cut | undefined,
 ): Promise<{ readonly run: CrashedRun; readonly calls: number }> {
   const ledger = new StepLedger();
-  const kept = ledger.watching(memoryWorkflowStore());
+  const kept = ledger.wrapStore(memoryWorkflowStore());
   await kept.open();
   const values = new SeededValues('workflow crashes');
   const random = (): number => values.next(0) / 2 ** 32;
@@ -118,7 +118,7 @@ async function runWith(
     const logger = consoleLogger({ level: 'silent' });
     const { definitions, handlers = [] } = scenario;
     const store = wrap<WorkflowStore>(kept, WORKFLOW_STORE_METHODS);
-    const given = { store, definitions, resolve: scenario.resolve?.(), scanIntervalMs: SCAN_MS };
+    const given = { store, definitions, resolve: scenario.resolve?.(), scanIntervalMs: SCAN_INTERVAL_MS };
     const running = deferred<Runtime>();
     const workflows = new WorkflowsRef();
     const targets = { runtime: () => running.promise, workflows: () => workflows.get() };
@@ -139,7 +139,7 @@ async function runWith(
     await world.pass(event.afterMs);
     await publish(world, event);
   }
-  await world.pass(scenario.lastsMs ?? LASTS_MS);
+  await world.pass(scenario.lastsMs ?? SCENARIO_DURATION_MS);
   await world.pass(seconds(1));
   const workflows = await kept.list({ limit: 1_000 });
   const run: CrashedRun = {

@@ -1,5 +1,5 @@
 // Reassembles a topic's chunked messages and settles all of their entries together.
-import { DEFAULT_CHUNK_LIMITS, joinableChunk } from '../../chunks/chunk.js';
+import { DEFAULT_CHUNK_LIMITS, validateChunk } from '../../chunks/chunk.js';
 import { ChunkJoiner, type ChunkVerdict } from '../../chunks/chunk-joiner.js';
 import { ChunkedAcks, ChunkedMessage } from '../../chunks/chunked-acks.js';
 import { UnreadableEntries } from '../../chunks/unreadable-entries.js';
@@ -12,7 +12,7 @@ import type { Clock } from '../../ports/clock.js';
 import type { Logger } from '../../ports/logger.js';
 import type { ChunkOrigin } from '../../broker/log/entry.js';
 
-export interface ChunkedMessagesParts {
+export interface ChunkedMessagesDependencies {
   /** Full name, with its partition. */
   readonly topic: string;
   readonly clock: Clock;
@@ -34,33 +34,33 @@ const NO_MESSAGES: readonly ChunkedMessage[] = [];
 export class ChunkedMessages {
   readonly acks = new ChunkedAcks();
   readonly unreadable: UnreadableEntries;
-  readonly #parts: ChunkedMessagesParts;
+  readonly #deps: ChunkedMessagesDependencies;
   readonly #partition: number;
   readonly #joiner: ChunkJoiner;
 
-  constructor(parts: ChunkedMessagesParts) {
-    this.#parts = parts;
-    const { topic, clock, logger, canReceive, discard, returnToBroker } = parts;
+  constructor(deps: ChunkedMessagesDependencies) {
+    this.#deps = deps;
+    const { topic, clock, logger, canReceive, discard, returnToBroker } = deps;
     this.#partition = partitionOf(topic);
     this.unreadable = new UnreadableEntries(topic, logger);
     this.#joiner = new ChunkJoiner({
       ...{ limits: DEFAULT_CHUNK_LIMITS, acks: this.acks, clock, canReceive },
       unreadable: this.unreadable,
-      deliver: parts.deliver,
+      deliver: deps.deliver,
       returnToBroker: returnToBroker && ((entries) => returnToBroker(this.idsOf(entries))),
       discard: (entries) => discard(this.idsOf(entries)),
     });
   }
 
   /** Adds a chunk. @returns The reassembled message once all of its chunks have arrived. */
-  arrived(part: ReceivedMessage, of: ChunkOrigin): ReceivedMessage | undefined {
+  addChunk(part: ReceivedMessage, of: ChunkOrigin): ReceivedMessage | undefined {
     const { id, producerName = '', publishTimeMs, payload } = part;
-    this.unreadable.arrived(id);
+    this.unreadable.onEntryReceived(id);
     const bytes = payload?.length ?? 0;
     const entry = { producerName, publishTimeMs, bytes, uncompressedBytes: 0 };
-    const chunk = joinableChunk(of, entry, DEFAULT_CHUNK_LIMITS.maxMessageBytes);
+    const chunk = validateChunk(of, entry, DEFAULT_CHUNK_LIMITS.maxMessageBytes);
     if (typeof chunk === 'string') {
-      if (this.#parts.deliver !== undefined) return unreadableChunk(part, of, chunk);
+      if (this.#deps.deliver !== undefined) return unreadableChunk(part, of, chunk);
       this.unreadable.leaveUnacknowledged(id, chunk);
       return undefined;
     }
@@ -72,14 +72,14 @@ export class ChunkedMessages {
       payload ?? NO_BYTES,
       unreadableChunk(part, of, 'internal error: the entry has no chunk metadata'),
     );
-    if (verdict.kind === 'joined') return this.#joined(part, chunk, verdict);
-    if (verdict.kind === 'discard') this.#parts.discard([id]);
-    if (verdict.kind === 'redeliver') this.#parts.redeliver(this.idsOf(verdict.entries));
+    if (verdict.kind === 'joined') return this.#toAssembledMessage(part, chunk, verdict);
+    if (verdict.kind === 'discard') this.#deps.discard([id]);
+    if (verdict.kind === 'redeliver') this.#deps.redeliver(this.idsOf(verdict.entries));
     return undefined;
   }
 
   /** Returns the chunked messages among `ids`. Their acks count as in flight once `entriesOf` is called. */
-  chunkedAmong(ids: readonly MessageId[]): readonly ChunkedMessage[] {
+  findChunkedMessages(ids: readonly MessageId[]): readonly ChunkedMessage[] {
     if (!ids.some((id) => this.acks.get(id) !== undefined)) return NO_MESSAGES;
     return ids.map((id) => this.acks.get(id)).filter((message) => message !== undefined);
   }
@@ -98,13 +98,13 @@ export class ChunkedMessages {
   }
 
   /** Call when the broker confirms the acks of these messages. */
-  confirmed(messages: readonly ChunkedMessage[]): void {
-    for (const message of messages) this.acks.confirmed(message);
+  onAcksConfirmed(messages: readonly ChunkedMessage[]): void {
+    for (const message of messages) this.acks.onAckConfirmed(message);
   }
 
   /** Marks the messages as returned to the broker. @returns Their entry ids. */
   releaseForRedelivery(ids: readonly MessageId[]): readonly MessageId[] {
-    if (this.chunkedAmong(ids).length === 0) return ids;
+    if (this.findChunkedMessages(ids).length === 0) return ids;
     return this.acks.releaseForRedelivery(ids).map((entry) => this.#idOf(entry));
   }
 
@@ -116,18 +116,18 @@ export class ChunkedMessages {
   }
 
   /** Discards incomplete messages. All of their chunks will be redelivered, possibly to another consumer. */
-  forgetIncomplete(): void {
+  discardIncompleteChunks(): void {
     this.#joiner.reset();
-    this.unreadable.rewound();
+    this.unreadable.onRewind();
   }
 
-  #joined(
+  #toAssembledMessage(
     part: ReceivedMessage,
     { key, publishTimeMs }: { readonly key: string; readonly publishTimeMs: number },
     { message: joined, requestedRedeliveries }: Extract<ChunkVerdict, { kind: 'joined' }>,
   ): ReceivedMessage {
     const { first, last, entries, payload } = joined;
-    this.acks.joined(new ChunkedMessage({ key, publishTimeMs, first, last }, entries));
+    this.acks.onMessageAssembled(new ChunkedMessage({ key, publishTimeMs, first, last }, entries));
     return {
       ...part,
       id: { ...this.#idOf(last), firstChunk: first },
@@ -139,7 +139,7 @@ export class ChunkedMessages {
   #idOf({ ledgerId, entryId }: EntryPosition): MessageId {
     return {
       ...{ ledgerId, entryId, partition: this.#partition },
-      ...{ batchIndex: -1, batchSize: 0, topic: this.#parts.topic },
+      ...{ batchIndex: -1, batchSize: 0, topic: this.#deps.topic },
     };
   }
 }

@@ -16,17 +16,17 @@ interface BatchedMessage {
 export class EmbeddedBatcher {
   readonly #options: ResolvedBatching;
   readonly #clock: Clock;
-  readonly #sent: () => void;
+  readonly #onBatchSent: () => void;
   #messages: BatchedMessage[] = [];
   #bytes = 0;
-  #highestId = -1;
+  #highestSequenceId = -1;
   #timer: Timer | undefined;
 
   /** @param sent called after each entry is passed to the broker. */
   constructor(options: ResolvedBatching, clock: Clock, sent: () => void) {
     this.#options = options;
     this.#clock = clock;
-    this.#sent = sent;
+    this.#onBatchSent = sent;
   }
 
   add(producer: ProducerHandle, original: EncodedMessage, sequenceId: number): Promise<MessageId> {
@@ -35,10 +35,10 @@ export class EmbeddedBatcher {
       const message = producer.copyOf(original, sequenceId);
       const member = { producer, message, sequenceId, resolve };
       // Delays and deduplication apply to whole entries.
-      const isRepeat = sequenceId <= Math.max(this.#highestId, producer.lastSequenceId);
+      const isRepeat = sequenceId <= Math.max(this.#highestSequenceId, producer.lastSequenceId);
       const isAlone = isRepeat || message.deliverAtMs !== undefined;
       if (isAlone || this.#bytes + message.bytes > maxBytes || !this.#continuesBatch(member)) this.flush();
-      this.#highestId = Math.max(this.#highestId, sequenceId);
+      this.#highestSequenceId = Math.max(this.#highestSequenceId, sequenceId);
       this.#bytes += message.bytes;
       const size = this.#messages.push(member);
       if (isAlone || size >= maxMessages) this.flush();
@@ -61,7 +61,7 @@ export class EmbeddedBatcher {
       const receipts = producer.publishBatch(messages, sequenceId);
       for (const [index, { resolve }] of members.entries()) resolve(receipts.then((ids) => ids[index] as MessageId));
     }
-    this.#sent();
+    this.#onBatchSent();
   }
 
   #continuesBatch({ producer, message, sequenceId }: BatchedMessage): boolean {

@@ -24,7 +24,7 @@ import type { SchemaInfo } from '../../core/message/schema-info.js';
 /** The retry interval for a new partition that has an exclusive producer. */
 const PARTITION_RETRY_MS = 1_000;
 
-export interface EmbeddedPublisherParts {
+export interface EmbeddedPublisherDependencies {
   readonly broker: EmbeddedBroker;
   /** Full name. */
   readonly topic: string;
@@ -42,8 +42,8 @@ export interface EmbeddedPublisherParts {
 
 export class EmbeddedPublisher implements Publisher {
   readonly topic: string;
-  readonly #parts: EmbeddedPublisherParts;
-  readonly #storage: StorageStall;
+  readonly #deps: EmbeddedPublisherDependencies;
+  readonly #storageStall: StorageStall;
   readonly #batcher: EmbeddedBatcher | undefined;
   readonly #source: NamedTopics;
   /** Indexed by partition. Grows when partitions are added. */
@@ -52,22 +52,23 @@ export class EmbeddedPublisher implements Publisher {
   /** The round-robin counter for messages without a key. */
   #roundRobinIndex = 0;
   /** Connecting to a new partition, possibly waiting for exclusive access. */
-  #joining: ProducerHandle | undefined;
+  #connectingProducer: ProducerHandle | undefined;
   #partitionRetryTimer: Timer | undefined;
   /** Serializes partition updates, so that no partition is requested twice. */
   #partitionUpdates: Promise<void> = Promise.resolve();
   /** Resolves when earlier publishes have been sent. Undefined if none is waiting. */
-  #waiting: Promise<void> | undefined;
+  #pendingPublishChain: Promise<void> | undefined;
   #closed = false;
 
-  constructor(parts: EmbeddedPublisherParts) {
+  constructor(parts: EmbeddedPublisherDependencies) {
     this.topic = parts.topic;
-    this.#parts = parts;
-    this.#storage = new StorageStall(parts.reports, parts.broker.clock, parts.topic);
+    this.#deps = parts;
+    this.#storageStall = new StorageStall(parts.reports, parts.broker.clock, parts.topic);
     this.#source = new NamedTopics(parts.broker, [parts.topic]);
     const { batching, broker } = parts;
     const limits = batching && { ...batching, maxBytes: Math.min(batching.maxBytes, broker.options.maxMessageBytes) };
-    this.#batcher = limits && new EmbeddedBatcher(limits, broker.clock, () => this.#storage.watch(broker.written()));
+    this.#batcher =
+      limits && new EmbeddedBatcher(limits, broker.clock, () => this.#storageStall.watch(broker.written()));
   }
 
   /**
@@ -102,12 +103,17 @@ export class EmbeddedPublisher implements Publisher {
 
   /** Not async, because an extra promise would cost as much as the publish itself. */
   publish(given: EncodedMessage, sequenceId: number, options?: InTransaction): Promise<MessageId> {
-    const { schema } = this.#parts;
+    const { schema } = this.#deps;
     const message = schema === undefined ? given : { ...given, schema };
     if (this.#closed) return Promise.reject(alreadyClosed(`publisher of "${this.topic}"`));
-    if (options !== undefined) return this.#publishIn(options, message, sequenceId);
+    if (options !== undefined) return this.#publishInTransaction(options, message, sequenceId);
     const [only] = this.#producers;
-    if (only !== undefined && this.#producers.length === 1 && only.isAttached && this.#waiting === undefined)
+    if (
+      only !== undefined &&
+      this.#producers.length === 1 &&
+      only.isAttached &&
+      this.#pendingPublishChain === undefined
+    )
       return this.#send(only, message, sequenceId);
     return this.#publishRouted(message, sequenceId);
   }
@@ -117,18 +123,18 @@ export class EmbeddedPublisher implements Publisher {
     this.#closed = true;
     this.#batcher?.flush();
     this.#source.close();
-    this.#storage.close();
+    this.#storageStall.close();
     this.#partitionRetryTimer?.cancel();
-    this.#joining?.close();
+    this.#connectingProducer?.close();
     for (const producer of this.#producers) producer.close();
-    this.#parts.forget();
+    this.#deps.forget();
   }
 
-  async #publishIn(options: InTransaction, message: EncodedMessage, sequenceId: number): Promise<MessageId> {
-    const transaction = transactionOf(options, this.#parts.broker.transactions?.place);
+  async #publishInTransaction(options: InTransaction, message: EncodedMessage, sequenceId: number): Promise<MessageId> {
+    const transaction = transactionOf(options, this.#deps.broker.transactions?.place);
     if (transaction === undefined) return this.publish(message, sequenceId);
     return transaction.run(async () => {
-      transaction.checkMayChange();
+      transaction.checkAcceptsOperations();
       transaction.checkTopic(this.topic);
       return this.#publishRouted(message, sequenceId, transaction);
     });
@@ -139,39 +145,39 @@ export class EmbeddedPublisher implements Publisher {
     const copy = (this.#producers[0] as ProducerHandle).copyOf(message, sequenceId);
     const index =
       this.#producers.length > 1
-        ? partitionFor(copy, this.#producers.length, this.#roundRobinIndex, this.#parts.keyHash)
+        ? partitionFor(copy, this.#producers.length, this.#roundRobinIndex, this.#deps.keyHash)
         : 0;
     if (copy.key === undefined) this.#roundRobinIndex += 1;
     const producer = this.#producers[index] as ProducerHandle;
     const send = async (): Promise<MessageId> => {
       // Send in this turn if possible. If a later message overtook this one, deduplication would drop it.
-      const current = producer.isDisconnected ? this.#reconnected(index) : producer;
-      const attached = current === producer || current.isAttached ? current : await this.#admitted(index);
+      const current = producer.isDisconnected ? this.#connectedProducer(index) : producer;
+      const attached = current === producer || current.isAttached ? current : await this.#awaitProducerReady(index);
       return this.#send(attached, copy, sequenceId, transaction && transactionKey(transaction.id));
     };
-    return this.#inOrder(producer, transaction, send);
+    return this.#sendInOrder(producer, transaction, send);
   }
 
   /**
    * A transaction's first message waits for the topic to join it. Later publishes queue behind it to preserve order.
    */
-  #inOrder(
+  #sendInOrder(
     producer: ProducerHandle,
     transaction: OpenTransaction | undefined,
     send: () => Promise<MessageId>,
   ): Promise<MessageId> {
     const key = transaction && transactionKey(transaction.id);
     const mayPass = key === undefined || producer.hasJoined(key);
-    if (mayPass && this.#waiting === undefined) return send();
+    if (mayPass && this.#pendingPublishChain === undefined) return send();
     const join = (): Promise<void> | undefined => {
-      transaction?.checkMayChange();
+      transaction?.checkAcceptsOperations();
       return key === undefined ? undefined : producer.join(key);
     };
-    const ready = (this.#waiting ?? Promise.resolve()).then(join);
+    const ready = (this.#pendingPublishChain ?? Promise.resolve()).then(join);
     const passed = ready.catch(() => undefined);
-    this.#waiting = passed;
+    this.#pendingPublishChain = passed;
     void passed.then(() => {
-      if (this.#waiting === passed) this.#waiting = undefined;
+      if (this.#pendingPublishChain === passed) this.#pendingPublishChain = undefined;
     });
     return ready.then(send);
   }
@@ -185,20 +191,20 @@ export class EmbeddedPublisher implements Publisher {
     if (this.#batcher !== undefined && transaction === undefined)
       return this.#batcher.add(producer, message, sequenceId);
     this.#batcher?.flush();
-    const { maxChunkBytes, broker } = this.#parts;
+    const { maxChunkBytes, broker } = this.#deps;
     const maxEntryBytes = broker.options.maxMessageBytes;
     const receipt =
       maxChunkBytes === undefined
         ? producer.publish(message, sequenceId, undefined, transaction)
         : publishInChunks(producer, message, sequenceId, { maxChunkBytes, maxEntryBytes }, transaction);
-    this.#storage.watch(broker.written());
+    this.#storageStall.watch(broker.written());
     return receipt;
   }
 
   /** @throws TransportError, including ALREADY_CLOSED: a producer connected after close would leak. */
   #connect(topic: string, producerName: string | undefined): ProducerHandle {
     if (this.#closed) throw alreadyClosed(`publisher of "${this.topic}"`);
-    const { broker, accessMode } = this.#parts;
+    const { broker, accessMode } = this.#deps;
     return broker.producer({ topic, producerName, accessMode }, () => this.#reconnectNow(topic));
   }
 
@@ -206,13 +212,13 @@ export class EmbeddedPublisher implements Publisher {
   #reconnectNow(topic: string): void {
     const index = this.#producers.findIndex((producer) => producer.topic === topic);
     if (this.#closed || this.#producers[index]?.isDisconnected !== true) return;
-    this.#admitted(index).catch(() => {
+    this.#awaitProducerReady(index).catch(() => {
       // The next publish retries and reports the error.
     });
   }
 
   /** Resolves when the producer may publish. Reconnects it if needed, unless it was fenced. @throws TransportError */
-  async #admitted(index: number): Promise<ProducerHandle> {
+  async #awaitProducerReady(index: number): Promise<ProducerHandle> {
     for (;;) {
       const producer = this.#producers[index] as ProducerHandle;
       try {
@@ -221,20 +227,20 @@ export class EmbeddedPublisher implements Publisher {
       } catch (error) {
         if (!producer.isDisconnected) throw error;
       }
-      this.#reconnected(index);
+      this.#connectedProducer(index);
     }
   }
 
   /** The partition's producer, replaced first if the broker has disconnected it. @throws TransportError */
-  #reconnected(index: number): ProducerHandle {
+  #connectedProducer(index: number): ProducerHandle {
     const { topic, producerName, isDisconnected } = this.#producers[index] as ProducerHandle;
     if (isDisconnected) this.#producers[index] = this.#connect(topic, producerName);
     return this.#producers[index] as ProducerHandle;
   }
 
   async #addProducer(topic: string): Promise<void> {
-    const index = this.#producers.push(this.#connect(topic, this.#parts.producerName)) - 1;
-    const { lastSequenceId } = await this.#admitted(index);
+    const index = this.#producers.push(this.#connect(topic, this.#deps.producerName)) - 1;
+    const { lastSequenceId } = await this.#awaitProducerReady(index);
     this.#lastSequenceId = Math.max(this.#lastSequenceId, lastSequenceId);
   }
 
@@ -246,15 +252,15 @@ export class EmbeddedPublisher implements Publisher {
   async #connectNewPartitions(): Promise<void> {
     try {
       for (const topic of this.#source.topics().slice(this.#producers.length)) {
-        const producer = this.#connect(topic, this.#parts.producerName);
-        this.#joining = producer;
+        const producer = this.#connect(topic, this.#deps.producerName);
+        this.#connectingProducer = producer;
         await producer.admitted();
         this.#producers.push(producer);
         this.#lastSequenceId = Math.max(this.#lastSequenceId, producer.lastSequenceId);
       }
     } catch {
       if (this.#closed) return;
-      const { clock } = this.#parts.broker;
+      const { clock } = this.#deps.broker;
       this.#partitionRetryTimer?.cancel();
       this.#partitionRetryTimer = clock.setTimer(PARTITION_RETRY_MS, () => this.#queuePartitionUpdate());
     }

@@ -3,7 +3,7 @@ import type { EmbeddedBroker } from '../../broker/embedded-broker.js';
 import type { ReceivedMessage } from '../../core/message/message.js';
 import type { Subscription, TopicReader, Transport } from '../../ports/transport.js';
 
-const PREFIX = 'pulsework-reader-';
+const SUBSCRIPTION_PREFIX = 'pulsework-reader-';
 const PREFETCH = 1_000;
 
 export class EmbeddedReader implements TopicReader {
@@ -26,7 +26,7 @@ export class EmbeddedReader implements TopicReader {
     topic: string,
     start: 'earliest' | Date,
   ): Promise<EmbeddedReader> {
-    const name = PREFIX + broker.newProducerName();
+    const name = SUBSCRIPTION_PREFIX + broker.newProducerName();
     const spec = { subscription: name, consumerName: name, type: 'exclusive', initialPosition: 'earliest' } as const;
     const subscription = await transport.subscribe({ ...spec, topics: [topic], prefetch: PREFETCH });
     const reader = new EmbeddedReader(broker, topic, name, subscription);
@@ -54,6 +54,7 @@ export class EmbeddedReader implements TopicReader {
 
   #deleteUnusedSubscriptions(): void {
     for (const { name, consumers } of this.#broker.stats(this.#topic).subscriptions.values())
-      if (name.startsWith(PREFIX) && consumers.length === 0) this.#broker.deleteSubscription(this.#topic, name);
+      if (name.startsWith(SUBSCRIPTION_PREFIX) && consumers.length === 0)
+        this.#broker.deleteSubscription(this.#topic, name);
   }
 }

@@ -6,19 +6,23 @@ import type { ReceivedMessage } from '../../core/message/message.js';
 import { checkMessageIdList, type MessageId } from '../../core/message/message-id.js';
 import { ReceiveQueue, signalProblem } from '../../core/client/receive-queue.js';
 import { StateListener } from '../../core/client/state-listener.js';
-import { redeliversSingly, type InitialPosition, type SubscriptionSpec } from '../../core/message/subscription-spec.js';
+import {
+  supportsIndividualRedelivery,
+  type InitialPosition,
+  type SubscriptionSpec,
+} from '../../core/message/subscription-spec.js';
 import { withoutPartition } from '../../core/message/topic-name.js';
 import {
-  groupedByPart,
+  groupIdsByTopic,
   foreignMessageIdError,
-  partOf,
-  seeksMessage,
+  findByMessageTopic,
+  isMessageIdTarget,
   type SeekTarget,
 } from '../../core/client/topic-parts.js';
 import type { BacklogExtent } from '../../ports/backlog-browsing.js';
 import type { InTransaction } from '../../ports/transaction.js';
 import type { Subscription, SubscriptionState, TransportObserver } from '../../ports/transport.js';
-import { acknowledgingIn } from '../../transactions/acknowledging-in.js';
+import { acknowledgeInTransaction } from '../../transactions/acknowledging-in.js';
 import { transactionOf, type OpenTransaction } from '../../transactions/open-transaction.js';
 import type { EmbeddedBroker } from '../../broker/embedded-broker.js';
 import { TopicAttachment } from './topic-attachment.js';
@@ -27,7 +31,7 @@ import type { TopicSource } from './topic-source.js';
 /** Permits cost no round trip here, so a larger queue would only use memory. */
 const MAX_ADAPTIVE_PREFETCH = 32;
 
-export interface EmbeddedSubscriptionParts {
+export interface EmbeddedSubscriptionDependencies {
   readonly broker: EmbeddedBroker;
   readonly spec: SubscriptionSpec;
   readonly source: TopicSource;
@@ -37,22 +41,22 @@ export interface EmbeddedSubscriptionParts {
 }
 
 export class EmbeddedSubscription implements Subscription {
-  readonly #parts: EmbeddedSubscriptionParts;
+  readonly #deps: EmbeddedSubscriptionDependencies;
   readonly #spec: SubscriptionSpec;
   readonly #prefetch: number;
   readonly #queue = new ReceiveQueue();
   /** By full topic name, with one entry per partition. */
   readonly #attachments = new Map<string, TopicAttachment>();
-  readonly #listener = new StateListener<SubscriptionState>();
-  readonly #rationing: PermitRationing<TopicAttachment>;
+  readonly #stateListener = new StateListener<SubscriptionState>();
+  readonly #permitRationing: PermitRationing<TopicAttachment>;
   #paused = false;
   #closed = false;
 
   /** @internal */
   readonly prefetchControl: PrefetchControl = {
-    returnsTransparently: true,
-    attach: (worker) => (this.#rationing.worker = worker),
-    queued: () => this.#queue.filter(() => true),
+    canReturnWithoutSideEffects: true,
+    attach: (worker) => (this.#permitRationing.worker = worker),
+    queuedMessages: () => this.#queue.filter(() => true),
     returnEntries: (ids) => this.negativeAcknowledgeOrdered([], ids),
     closeConsumer: (topic) => {
       this.#attachments.get(topic)?.close();
@@ -61,12 +65,12 @@ export class EmbeddedSubscription implements Subscription {
   };
 
   /** Connects at once, to all topics or none. @throws TransportError CONSUMER_BUSY, TOPIC_NOT_FOUND. */
-  constructor(parts: EmbeddedSubscriptionParts) {
-    this.#parts = parts;
+  constructor(parts: EmbeddedSubscriptionDependencies) {
+    this.#deps = parts;
     this.#spec = parts.spec;
     const { source, spec } = parts;
     this.#prefetch = spec.adaptivePrefetch === true ? Math.min(spec.prefetch, MAX_ADAPTIVE_PREFETCH) : spec.prefetch;
-    this.#rationing = new PermitRationing({
+    this.#permitRationing = new PermitRationing({
       clock: parts.broker.clock,
       isStarved: () => this.#queue.hasWaiter && !this.#paused,
       topicCount: () => this.#attachments.size,
@@ -79,7 +83,7 @@ export class EmbeddedSubscription implements Subscription {
       throw error;
     }
     source.follow(() => this.#syncTopics());
-    for (const attachment of this.#attachments.values()) attachment.report();
+    for (const attachment of this.#attachments.values()) attachment.reportConnected();
   }
 
   async receive(signal: AbortSignal): Promise<ReceivedMessage | undefined> {
@@ -94,13 +98,13 @@ export class EmbeddedSubscription implements Subscription {
     const next = this.#queue.wait(signal);
     // Otherwise the last receive already granted a permit, and scanning many topics is expensive.
     if (this.#prefetch === 0) this.#grantAllPermits();
-    else this.#rationing.grantIfStarved();
+    else this.#permitRationing.grantIfStarved();
     return next;
   }
 
   async acknowledge(ids: readonly MessageId[], options?: InTransaction): Promise<void> {
     checkMessageIdList(ids);
-    const transaction = transactionOf(options, this.#parts.broker.transactions?.place);
+    const transaction = transactionOf(options, this.#deps.broker.transactions?.place);
     if (transaction !== undefined) return this.#acknowledgeIn(transaction, ids);
     const [only] = ids;
     if (only !== undefined && ids.length === 1) {
@@ -109,7 +113,7 @@ export class EmbeddedSubscription implements Subscription {
       return;
     }
     // Group by topic first, so that an id from another topic fails the call before any ack is sent (G-04).
-    const links = [...this.#byAttachment(ids)].map(([one, own]) => [one.connectedLink(), own] as const);
+    const links = [...this.#groupByAttachment(ids)].map(([one, own]) => [one.connectedLink(), own] as const);
     for (const [link, own] of links) {
       const stored = link.acknowledge(own);
       if (stored !== undefined) await stored;
@@ -118,9 +122,9 @@ export class EmbeddedSubscription implements Subscription {
 
   /** Atomic per topic. A failure on one topic prevents the whole commit. */
   #acknowledgeIn(transaction: OpenTransaction, ids: readonly MessageId[]): Promise<void> {
-    return acknowledgingIn(transaction, () => {
-      for (const { topic } of this.#byAttachment(ids).keys()) transaction.checkTopic(topic);
-      const links = [...this.#byAttachment(ids)].map(([one, own]) => [one.connectedLink(), own] as const);
+    return acknowledgeInTransaction(transaction, () => {
+      for (const { topic } of this.#groupByAttachment(ids).keys()) transaction.checkTopic(topic);
+      const links = [...this.#groupByAttachment(ids)].map(([one, own]) => [one.connectedLink(), own] as const);
       return links.map(
         ([link, own]) =>
           (sending) =>
@@ -130,16 +134,16 @@ export class EmbeddedSubscription implements Subscription {
   }
 
   async acknowledgeCumulative(id: MessageId, options?: InTransaction): Promise<void> {
-    const transaction = transactionOf(options, this.#parts.broker.transactions?.place);
+    const transaction = transactionOf(options, this.#deps.broker.transactions?.place);
     const checkedLink = () => {
       const attachment = this.#attachmentOf(id);
-      if (!redeliversSingly(this.#spec.type)) attachment.chunks.unreadable.checkCumulative(id);
+      if (!supportsIndividualRedelivery(this.#spec.type)) attachment.chunks.unreadable.checkCumulativeAck(id);
       const link = attachment.connectedLink();
       link.handle.checkCumulative();
       return link;
     };
     if (transaction === undefined) return checkedLink().acknowledgeCumulative(id);
-    return acknowledgingIn(transaction, () => {
+    return acknowledgeInTransaction(transaction, () => {
       transaction.checkTopic(this.#attachmentOf(id).topic);
       const link = checkedLink();
       return [(sending) => link.acknowledgeCumulativeIn(transaction, id, sending)];
@@ -147,12 +151,12 @@ export class EmbeddedSubscription implements Subscription {
   }
 
   async redeliver(ids: readonly MessageId[]): Promise<void> {
-    const byAttachment = this.#byAttachment(ids);
+    const byAttachment = this.#groupByAttachment(ids);
     if (ids.length === 0) return;
-    const affected = redeliversSingly(this.#spec.type) ? byAttachment.keys() : this.#attachments.values();
+    const affected = supportsIndividualRedelivery(this.#spec.type) ? byAttachment.keys() : this.#attachments.values();
     // All or nothing: retrying after a partial failure would count some redeliveries twice.
     for (const attachment of affected) attachment.connectedLink();
-    if (redeliversSingly(this.#spec.type)) {
+    if (supportsIndividualRedelivery(this.#spec.type)) {
       for (const [attachment, own] of byAttachment) this.#redeliverIndividually(attachment, own);
     } else {
       this.#dropQueued(() => true);
@@ -163,8 +167,8 @@ export class EmbeddedSubscription implements Subscription {
 
   /** Skip lost connections. Their messages are redelivered anyway. */
   negativeAcknowledgeOrdered(nacked: readonly MessageId[], returned: readonly MessageId[]): void {
-    const failed = this.#byAttachmentIfSubscribed(nacked);
-    const back = this.#byAttachmentIfSubscribed(returned);
+    const failed = this.#groupBySubscribedAttachment(nacked);
+    const back = this.#groupBySubscribedAttachment(returned);
     for (const attachment of new Set([...failed.keys(), ...back.keys()])) {
       const { orderedNegativeAck = false } = attachment.state;
       const own = back.get(attachment) ?? [];
@@ -177,7 +181,7 @@ export class EmbeddedSubscription implements Subscription {
   }
 
   backlog(): number {
-    const { broker } = this.#parts;
+    const { broker } = this.#deps;
     const topics = [...this.#attachments.keys()].filter((topic) => broker.hasTopic(topic));
     const own = topics.map((topic) => broker.stats(topic).subscriptions.get(this.#spec.subscription));
     return own.reduce((sum, subscription) => sum + (subscription?.backlog ?? 0), 0);
@@ -188,7 +192,7 @@ export class EmbeddedSubscription implements Subscription {
     this.#checkOpen();
     const extents = new Map<string, BacklogExtent>();
     for (const [topic, attachment] of this.#attachments) {
-      const entries = this.#parts.broker.stats(topic).subscriptions.get(this.#spec.subscription)?.backlog;
+      const entries = this.#deps.broker.stats(topic).subscriptions.get(this.#spec.subscription)?.backlog;
       extents.set(topic, { last: attachment.connectedLink().handle.lastMessage(), entries });
     }
     return extents;
@@ -205,11 +209,11 @@ export class EmbeddedSubscription implements Subscription {
 
   async seek(to: SeekTarget): Promise<void> {
     this.#checkOpen();
-    const attachments = seeksMessage(to) ? [this.#attachmentOf(to)] : [...this.#attachments.values()];
+    const attachments = isMessageIdTarget(to) ? [this.#attachmentOf(to)] : [...this.#attachments.values()];
     const links = attachments.map((attachment) => attachment.connectedLink());
     for (const link of links) link.seek(to);
     for (const attachment of attachments) attachment.reconnect();
-    const written = this.#parts.broker.written();
+    const written = this.#deps.broker.written();
     if (written !== undefined) await written;
   }
 
@@ -226,22 +230,22 @@ export class EmbeddedSubscription implements Subscription {
   onState(report: (state: SubscriptionState) => void): void {
     const states = [...this.#attachments.values()].map(({ state }) => state);
     const reported = states.filter(({ connection }) => connection > 0);
-    this.#listener.listen(report, reported);
+    this.#stateListener.listen(report, reported);
   }
 
   async close(): Promise<void> {
     if (this.#closed) return;
     this.#closed = true;
-    this.#parts.source.close();
-    this.#rationing.close();
+    this.#deps.source.close();
+    this.#permitRationing.close();
     for (const attachment of this.#attachments.values()) attachment.close();
     this.#queue.remove(() => true);
     this.#queue.resolveWaiter(undefined);
-    this.#parts.forget();
+    this.#deps.forget();
   }
 
   #attach(topic: string, initialPosition: InitialPosition): TopicAttachment {
-    const { broker, spec, reports } = this.#parts;
+    const { broker, spec, reports } = this.#deps;
     const { subscription, type, consumerName, orderedNegativeAck: mode = 'disabled' } = spec;
     const { priorityLevel: priority, stickyRanges } = spec;
     const request = { topic, subscription, type, initialPosition, consumerName, priority, stickyRanges };
@@ -253,12 +257,12 @@ export class EmbeddedSubscription implements Subscription {
       reports,
     };
     const attachment = new TopicAttachment(broker, settings, {
-      arrived: (to, messages) => this.#arrived(to, messages),
+      onMessages: (to, messages) => this.#onMessages(to, messages),
       redeliver: (from, ids) => this.#requestRedelivery(from, ids),
-      lost: ({ topic: lost }) => void this.#queue.remove(({ id }) => id.topic === lost),
-      connected: (connected) => this.#grantPermits(connected),
-      stateChanged: (state) => this.#listener.notify(state),
-      isSubscribedTo: (wanted) => this.#parts.source.wants(wanted),
+      onConnectionLost: ({ topic: lost }) => void this.#queue.remove(({ id }) => id.topic === lost),
+      onConnected: (connected) => this.#grantPermits(connected),
+      onStateChanged: (state) => this.#stateListener.notify(state),
+      isSubscribedTo: (wanted) => this.#deps.source.wants(wanted),
     });
     this.#attachments.set(topic, attachment);
     return attachment;
@@ -266,7 +270,7 @@ export class EmbeddedSubscription implements Subscription {
 
   /** Updates the attachments after topics are added or removed. */
   #syncTopics(): void {
-    const topics = new Set(this.#parts.source.topics());
+    const topics = new Set(this.#deps.source.topics());
     const read = new Set([...this.#attachments.keys()].map(withoutPartition));
     for (const [topic, attachment] of this.#attachments) if (!topics.has(topic)) this.#detach(attachment);
     for (const topic of topics) {
@@ -282,13 +286,13 @@ export class EmbeddedSubscription implements Subscription {
     this.#attachments.delete(attachment.topic);
     attachment.close();
     this.#queue.remove(({ id }) => id.topic === attachment.topic);
-    this.#listener.notify({ ...attachment.state, state: 'lost' });
+    this.#stateListener.notify({ ...attachment.state, state: 'lost' });
   }
 
-  #arrived(attachment: TopicAttachment, messages: readonly ReceivedMessage[]): void {
+  #onMessages(attachment: TopicAttachment, messages: readonly ReceivedMessage[]): void {
     if (messages.length === 0) this.#grantPermits(attachment);
     for (const message of messages) this.#queue.push(message);
-    this.#rationing.worker?.messagesQueued();
+    this.#permitRationing.worker?.messagesQueued();
     if (!this.#queue.hasWaiter) return;
     const first = this.#queue.take();
     if (first === undefined) return;
@@ -312,7 +316,7 @@ export class EmbeddedSubscription implements Subscription {
   /** With `prefetch` 0, grants one permit per topic, and only while a `receive` is waiting. */
   #grantPermits(attachment: TopicAttachment): void {
     if (this.#paused) return;
-    if (this.#rationing.withholds(attachment)) return this.#rationing.grantIfStarved();
+    if (this.#permitRationing.shouldWithholdPermits(attachment)) return this.#permitRationing.grantIfStarved();
     const share = this.#prefetchPerTopic;
     const target = share === 0 && this.#queue.hasWaiter ? 1 : share;
     if (target > 0) attachment.link?.grantPermitsUpTo(target);
@@ -323,7 +327,7 @@ export class EmbeddedSubscription implements Subscription {
   }
 
   #requestRedelivery(attachment: TopicAttachment, ids: readonly MessageId[]): void {
-    if (redeliversSingly(this.#spec.type)) this.#redeliverIndividually(attachment, ids);
+    if (supportsIndividualRedelivery(this.#spec.type)) this.#redeliverIndividually(attachment, ids);
     else {
       this.#dropQueued(({ id }) => id.topic === attachment.topic);
       attachment.connectedLink().redeliverAll();
@@ -347,22 +351,22 @@ export class EmbeddedSubscription implements Subscription {
     for (const { id } of this.#queue.remove(drop)) this.#attachments.get(id.topic)?.link?.onDequeued(1);
   }
 
-  #byAttachment(ids: readonly MessageId[]): Map<TopicAttachment, MessageId[]> {
+  #groupByAttachment(ids: readonly MessageId[]): Map<TopicAttachment, MessageId[]> {
     this.#checkOpen();
-    return groupedByPart(ids, (id) => this.#attachmentOf(id));
+    return groupIdsByTopic(ids, (id) => this.#attachmentOf(id));
   }
 
   /** Excludes messages from topics that have since been removed. */
-  #byAttachmentIfSubscribed(ids: readonly MessageId[]): Map<TopicAttachment, MessageId[]> {
+  #groupBySubscribedAttachment(ids: readonly MessageId[]): Map<TopicAttachment, MessageId[]> {
     this.#checkOpen();
     checkMessageIdList(ids);
-    const read = ids.filter((id) => partOf(this.#attachments, id) !== undefined);
-    return this.#byAttachment(read);
+    const read = ids.filter((id) => findByMessageTopic(this.#attachments, id) !== undefined);
+    return this.#groupByAttachment(read);
   }
 
   #attachmentOf(id: MessageId): TopicAttachment {
     this.#checkOpen();
-    const attachment = partOf(this.#attachments, id);
+    const attachment = findByMessageTopic(this.#attachments, id);
     if (attachment === undefined) throw foreignMessageIdError(this.#spec.subscription, id);
     return attachment;
   }

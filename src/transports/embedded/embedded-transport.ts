@@ -12,7 +12,7 @@ import { OptionChecker } from '../../core/base/options.js';
 import {
   SUBSCRIPTION_FIELDS,
   checkSubscriptionFields,
-  sourceText,
+  describeTopics,
   type SubscriptionSpec,
 } from '../../core/message/subscription-spec.js';
 import { topicPattern } from '../../core/message/topic-pattern.js';
@@ -100,7 +100,7 @@ export function embedded(options: EmbeddedOptions = {}, metadata?: () => Metadat
   const { broker, store, transactions, clock } = options;
   const logger = options.logger === undefined ? undefined : safeLogger(options.logger);
   if (broker === undefined) {
-    const own = ownBroker(options, metadata);
+    const own = createOwnedBroker(options, metadata);
     return new EmbeddedTransport(own, logger, () => own.close());
   }
   if (!((broker as unknown) instanceof EmbeddedBroker)) {
@@ -118,7 +118,7 @@ export function embedded(options: EmbeddedOptions = {}, metadata?: () => Metadat
 }
 
 /** Transactions use the same storage as topics: the durable store, or memory. */
-function ownBroker(
+function createOwnedBroker(
   { store, options, transactions, clock = systemClock }: EmbeddedOptions,
   metadata: (() => MetadataStore) | undefined,
 ): EmbeddedBroker {
@@ -137,7 +137,7 @@ export class EmbeddedTransport implements Transport {
   readonly broker: EmbeddedBroker;
   readonly #reports: TransportReports;
   readonly #closeBroker: () => Promise<void>;
-  readonly #open = new Set<{ close(): Promise<void> }>();
+  readonly #openResources = new Set<{ close(): Promise<void> }>();
   /** The open transactions. */
   readonly #transactions = new Set<OpenTransaction>();
   #closed = false;
@@ -198,10 +198,10 @@ export class EmbeddedTransport implements Transport {
   async subscribe(spec: SubscriptionSpec): Promise<EmbeddedSubscription> {
     this.#checkOpen('subscribe');
     if (!this.broker.isOpen) await this.#openBroker('subscribe');
-    const source = checkedSource(this.broker, spec);
+    const source = createTopicSource(this.broker, spec);
     if (spec.schema !== undefined)
       for (const topic of spec.topics) this.broker.schemas.admit(this.broker.fullName(topic), spec.schema);
-    const forget = (): void => void this.#open.delete(subscription);
+    const forget = (): void => void this.#openResources.delete(subscription);
     const subscription = new EmbeddedSubscription({
       broker: this.broker,
       spec: { ...spec },
@@ -209,7 +209,7 @@ export class EmbeddedTransport implements Transport {
       reports: this.#reports,
       forget,
     });
-    this.#open.add(subscription);
+    this.#openResources.add(subscription);
     if (this.broker.clock === systemClock) this.#releaseKeepAlive ??= keepAlive();
     await this.#whenWritten(subscription);
     return subscription;
@@ -218,10 +218,10 @@ export class EmbeddedTransport implements Transport {
   async publisher(topic: string, options: EmbeddedPublisherOptions = {}): Promise<EmbeddedPublisher> {
     this.#checkOpen('publisher');
     if (!this.broker.isOpen) await this.#openBroker('publisher');
-    const { initialSubscription, producerName, accessMode = 'shared' } = checkedOptions(topic, options);
+    const { initialSubscription, producerName, accessMode = 'shared' } = validatePublisherOptions(topic, options);
     const full = this.broker.fullName(topic);
     if (options.schema !== undefined) this.broker.schemas.register(full, options.schema);
-    const forget = (): void => void this.#open.delete(publisher);
+    const forget = (): void => void this.#openResources.delete(publisher);
     const publisher = new EmbeddedPublisher({
       ...{ broker: this.broker, topic: full, producerName, accessMode, reports: this.#reports, forget },
       maxChunkBytes: resolvedChunkBytes(options),
@@ -232,7 +232,7 @@ export class EmbeddedTransport implements Transport {
     // As on Pulsar, non-persistent topics get no initial subscription.
     if (initialSubscription !== undefined && !isNonPersistentName(full))
       this.broker.createSubscription(full, initialSubscription);
-    this.#open.add(publisher);
+    this.#openResources.add(publisher);
     await publisher.open();
     await this.#whenWritten(publisher);
     return publisher;
@@ -287,7 +287,7 @@ export class EmbeddedTransport implements Transport {
     // Do this first, so that abandoned transactions do not block other consumers.
     if (this.#transactions.size > 0)
       await Promise.all([...this.#transactions].map((transaction) => transaction.close()));
-    await Promise.all([...this.#open].map((opened) => opened.close()));
+    await Promise.all([...this.#openResources].map((opened) => opened.close()));
     this.#releaseKeepAlive?.();
     this.#releaseKeepAlive = undefined;
     await this.#closeBroker();
@@ -320,7 +320,7 @@ export class EmbeddedTransport implements Transport {
   }
 }
 
-function checkedSource(broker: EmbeddedBroker, spec: SubscriptionSpec): TopicSource {
+function createTopicSource(broker: EmbeddedBroker, spec: SubscriptionSpec): TopicSource {
   const check = new OptionChecker('subscribe');
   const given: unknown = spec;
   if (!check.object('spec', given)) throw new ConfigurationError(check.problems);
@@ -330,7 +330,9 @@ function checkedSource(broker: EmbeddedBroker, spec: SubscriptionSpec): TopicSou
     check.problem('"orderedNegativeAck" can be "required" only on a "key-shared" subscription');
   check.throwIfAny();
   if (spec.orderedNegativeAck === 'required' && !broker.options.keySharedNegativeAckOrdering)
-    throw notSupported(`${sourceText(spec)}: "orderedNegativeAck" is "required", but the broker does not support it`);
+    throw notSupported(
+      `${describeTopics(spec)}: "orderedNegativeAck" is "required", but the broker does not support it`,
+    );
   const { pattern, topics, subscription } = spec;
   if (pattern === undefined) return new NamedTopics(broker, topics);
   const parsed = topicPattern(pattern, subscription, undefined);
@@ -338,7 +340,7 @@ function checkedSource(broker: EmbeddedBroker, spec: SubscriptionSpec): TopicSou
   throw new ConfigurationError([`subscribe: "pattern" ${parsed}, got ${describeValue(String(pattern))}`]);
 }
 
-function checkedOptions(topic: string, options: EmbeddedPublisherOptions): EmbeddedPublisherOptions {
+function validatePublisherOptions(topic: string, options: EmbeddedPublisherOptions): EmbeddedPublisherOptions {
   const check = new OptionChecker('publisher');
   check.options(options, ['initialSubscription', 'schema', ...PRODUCER_OPTION_NAMES, 'maxChunkBytes']);
   check.nonEmptyString('initialSubscription', options.initialSubscription);

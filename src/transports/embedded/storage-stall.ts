@@ -1,5 +1,5 @@
 // Reports failing writes of a durable broker, such as a full disk or a removed folder, as a stall.
-import { isClosed, toError } from '../../core/base/errors.js';
+import { isClosedError, toError } from '../../core/base/errors.js';
 import { seconds } from '../../core/base/options.js';
 import type { Stored } from '../../ports/broker-store.js';
 import type { Clock, Timer } from '../../ports/clock.js';
@@ -11,8 +11,8 @@ const STALL_EXPIRY_MS = seconds(60);
 export class StorageStall {
   readonly #slot: StallSlot;
   readonly #clock: Clock;
-  #watched: Stored;
-  #expiry: Timer | undefined;
+  #watchedCommit: Stored;
+  #expiryTimer: Timer | undefined;
   #closed = false;
 
   constructor(reporter: StallReporter, clock: Clock, topic: string) {
@@ -22,11 +22,11 @@ export class StorageStall {
 
   /** @param commit shared by many messages; undefined for a broker in memory. */
   watch(commit: Stored): void {
-    if (commit === undefined || commit === this.#watched) return;
-    this.#watched = commit;
+    if (commit === undefined || commit === this.#watchedCommit) return;
+    this.#watchedCommit = commit;
     commit.then(
       () => this.#clear(),
-      (error: unknown) => this.#failed(toError(error)),
+      (error: unknown) => this.#onWriteFailed(toError(error)),
     );
   }
 
@@ -35,15 +35,15 @@ export class StorageStall {
     this.#clear();
   }
 
-  #failed(error: Error): void {
-    if (this.#closed || isClosed(error)) return;
+  #onWriteFailed(error: Error): void {
+    if (this.#closed || isClosedError(error)) return;
     this.#slot.set(error);
-    this.#expiry?.cancel();
-    this.#expiry = this.#clock.setTimer(STALL_EXPIRY_MS, () => this.#clear());
+    this.#expiryTimer?.cancel();
+    this.#expiryTimer = this.#clock.setTimer(STALL_EXPIRY_MS, () => this.#clear());
   }
 
   #clear(): void {
-    this.#expiry?.cancel();
+    this.#expiryTimer?.cancel();
     this.#slot.clear();
   }
 }

@@ -16,13 +16,13 @@ import { inMicrotask } from '../../core/base/microtask.js';
 const RECONNECT_DELAY_MS = 1_000;
 
 export interface AttachmentOwner {
-  arrived(attachment: TopicAttachment, messages: readonly ReceivedMessage[]): void;
+  onMessages(attachment: TopicAttachment, messages: readonly ReceivedMessage[]): void;
   /** Requests redelivery without raising redelivery counts. Exclusive and Failover redeliver everything. */
   redeliver(attachment: TopicAttachment, ids: readonly MessageId[]): void;
   /** Drops queued messages, because they will not be settled on the next connection. */
-  lost(attachment: TopicAttachment): void;
-  connected(attachment: TopicAttachment): void;
-  stateChanged(state: SubscriptionState): void;
+  onConnectionLost(attachment: TopicAttachment): void;
+  onConnected(attachment: TopicAttachment): void;
+  onStateChanged(state: SubscriptionState): void;
   /** Whether to keep reading the topic. A pattern subscription must not recreate a deleted topic. */
   isSubscribedTo(topic: string): boolean;
 }
@@ -46,9 +46,9 @@ export class TopicAttachment implements LinkOwner {
   readonly #owner: AttachmentOwner;
   /** Undefined while it is not connected. */
   #link: TopicLink | undefined;
-  #connection = 0;
+  #connectionGeneration = 0;
   #state: SubscriptionState['state'] = 'lost';
-  #reconnect: Timer | undefined;
+  #reconnectTimer: Timer | undefined;
   #seekTarget: MessageId | undefined;
   #closed = false;
 
@@ -66,7 +66,7 @@ export class TopicAttachment implements LinkOwner {
     this.unackedStall = new StallSlot(reports, { kind: 'unacked-limit', topic, subscription: request.subscription });
     this.chunks = new ChunkedMessages({
       ...{ topic, clock: broker.clock, logger: reports.logger },
-      deliver: deliverUnreadable ? (message) => this.#link?.deliverLate(message) : undefined,
+      deliver: deliverUnreadable ? (message) => this.#link?.enqueueMessage(message) : undefined,
       canReceive: () => this.#link?.hasPermits === true,
       discard: (ids) => this.#defer((link) => void link.acknowledge(ids)?.catch(() => undefined)),
       redeliver: (ids) => this.#defer(() => owner.redeliver(this, ids)),
@@ -79,7 +79,7 @@ export class TopicAttachment implements LinkOwner {
 
   get state(): SubscriptionState {
     const { topic } = this;
-    const state = { topic, connection: this.#connection, state: this.#state };
+    const state = { topic, connection: this.#connectionGeneration, state: this.#state };
     return this.#orderedNegativeAck ? { ...state, orderedNegativeAck: true } : state;
   }
 
@@ -101,44 +101,44 @@ export class TopicAttachment implements LinkOwner {
 
   /** @throws TransportError CONSUMER_BUSY, TOPIC_NOT_FOUND. */
   connect(): void {
-    const link = new TopicLink(this.topic, this.#connection + 1, this);
-    link.connected(this.#broker.subscribe(this.#request, link), this.#seekTarget);
+    const link = new TopicLink(this.topic, this.#connectionGeneration + 1, this);
+    link.onConnected(this.#broker.subscribe(this.#request, link), this.#seekTarget);
     this.#seekTarget = undefined;
     this.#link = link;
-    this.chunks.acks.registered();
-    this.#connection += 1;
+    this.chunks.acks.onSubscribed();
+    this.#connectionGeneration += 1;
   }
 
   /** Reports the connection that `connect` established. */
-  report(): void {
+  reportConnected(): void {
     this.#setState('connected');
-    this.#owner.connected(this);
+    this.#owner.onConnected(this);
   }
 
   /** Reconnects because the broker closed the consumer or is about to. */
   reconnect(): void {
     if (this.#closed) return;
-    this.#leave();
-    this.#owner.lost(this);
+    this.#closeLink();
+    this.#owner.onConnectionLost(this);
     this.#setState('lost');
     try {
       if (this.#owner.isSubscribedTo(this.topic)) this.connect();
     } catch {
-      // Another consumer connected first. The state stays `lost`.
+      // Another consumer connected first. The state stays `onConnectionLost`.
     }
-    if (this.link !== undefined) this.report();
-    else this.#reconnect = this.#broker.clock.setTimer(RECONNECT_DELAY_MS, () => this.reconnect());
+    if (this.link !== undefined) this.reportConnected();
+    else this.#reconnectTimer = this.#broker.clock.setTimer(RECONNECT_DELAY_MS, () => this.reconnect());
   }
 
   close(): void {
     this.#closed = true;
-    this.#leave();
+    this.#closeLink();
   }
 
-  arrived(link: TopicLink, messages: readonly ReceivedMessage[]): void {
+  onMessages(link: TopicLink, messages: readonly ReceivedMessage[]): void {
     if (link !== this.#link) return;
-    if (messages[0] !== undefined) this.chunks.unreadable.arrived(messages[0].id);
-    this.#owner.arrived(this, messages);
+    if (messages[0] !== undefined) this.chunks.unreadable.onEntryReceived(messages[0].id);
+    this.#owner.onMessages(this, messages);
   }
 
   afterSeek(to: SeekTarget): void {
@@ -148,17 +148,17 @@ export class TopicAttachment implements LinkOwner {
   activeChanged(link: TopicLink): void {
     if (link !== this.#link) return;
     // The remaining chunks go to the new active consumer.
-    if (link.active !== true) this.chunks.forgetIncomplete();
-    this.#setState(link.active === true ? 'active' : 'standby');
+    if (link.isActiveConsumer !== true) this.chunks.discardIncompleteChunks();
+    this.#setState(link.isActiveConsumer === true ? 'active' : 'standby');
   }
 
-  disconnected(link: TopicLink): void {
+  onDisconnected(link: TopicLink): void {
     if (link === this.#link) this.reconnect();
   }
 
-  #leave(): void {
-    this.#reconnect?.cancel();
-    this.chunks.forgetIncomplete();
+  #closeLink(): void {
+    this.#reconnectTimer?.cancel();
+    this.chunks.discardIncompleteChunks();
     this.#link?.handle.close();
     this.#link = undefined;
     this.unackedStall.clear();
@@ -180,6 +180,6 @@ export class TopicAttachment implements LinkOwner {
   #setState(state: SubscriptionState['state']): void {
     if (this.#state === state && state !== 'connected') return;
     this.#state = state;
-    this.#owner.stateChanged(this.state);
+    this.#owner.onStateChanged(this.state);
   }
 }

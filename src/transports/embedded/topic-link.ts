@@ -1,5 +1,5 @@
 // One connection of a subscription to a topic or partition: its consumer, permits, deliveries and settlements.
-import { containRejection } from '../../core/base/errors.js';
+import { catchIfPromise } from '../../core/base/errors.js';
 import type { ReceivedMessage } from '../../core/message/message.js';
 import type { MessageId } from '../../core/message/message-id.js';
 import type { ConsumerSink, DeliveredEntry } from '../../broker/dispatch/broker-consumer.js';
@@ -40,35 +40,35 @@ export interface LinkOwner {
   readonly chunks: ChunkedMessages;
   readonly unackedStall: StallSlot;
   /** Also called without messages after a non-final chunk, so that permits are replenished. */
-  arrived(link: TopicLink, messages: readonly ReceivedMessage[]): void;
+  onMessages(link: TopicLink, messages: readonly ReceivedMessage[]): void;
   activeChanged(link: TopicLink): void;
   afterSeek(to: SeekTarget): void;
-  disconnected(link: TopicLink): void;
+  onDisconnected(link: TopicLink): void;
 }
 
 export class TopicLink implements ConsumerSink {
   /** Full name, with its partition. */
   readonly topic: string;
   /** Failover only. Undefined until the broker reports whether this consumer is active. */
-  active: boolean | undefined;
+  isActiveConsumer: boolean | undefined;
   /** Whether the topic was terminated and the subscription has acknowledged all of it. */
   hasReachedEnd = false;
   readonly #owner: LinkOwner;
-  readonly #connection: number;
+  readonly #connectionGeneration: number;
   readonly #partition: number;
   readonly #pool = new BytePool();
   #handle: ConsumerHandle | undefined;
   /** Undefined if the broker tracks batches itself. */
   #batches: BatchProgress | undefined;
   /** The number of messages in the receive queue. */
-  #queued = 0;
+  #queuedCount = 0;
   /** Permits granted minus messages received. A batch can make this negative (S-11). */
   #permits = 0;
   readonly #limitsReached = new Set<UnackedScope>();
 
-  constructor(topic: string, connection: number, owner: LinkOwner) {
+  constructor(topic: string, connectionGeneration: number, owner: LinkOwner) {
     this.topic = topic;
-    this.#connection = connection;
+    this.#connectionGeneration = connectionGeneration;
     this.#owner = owner;
     this.#partition = partitionOf(topic);
   }
@@ -79,7 +79,7 @@ export class TopicLink implements ConsumerSink {
   }
 
   /** @param seekTarget of the seek that ended the previous connection. Earlier messages of its batch are skipped. */
-  connected(handle: ConsumerHandle, seekTarget?: MessageId): void {
+  onConnected(handle: ConsumerHandle, seekTarget?: MessageId): void {
     this.#handle = handle;
     if (!handle.batchIndexAck) this.#batches = new BatchProgress();
     if (seekTarget !== undefined)
@@ -95,11 +95,11 @@ export class TopicLink implements ConsumerSink {
   acknowledge(given: readonly MessageId[]): Stored {
     const ids = this.#batches === undefined ? given : [...given, ...this.#batches.acknowledge(given)];
     const { chunks } = this.#owner;
-    const messages = chunks.chunkedAmong(ids);
+    const messages = chunks.findChunkedMessages(ids);
     if (messages.length === 0) return this.handle.acknowledge(ids);
     const stored = this.handle.acknowledge(chunks.entriesOf(ids));
-    if (stored !== undefined) return stored.then(() => chunks.confirmed(messages));
-    chunks.confirmed(messages);
+    if (stored !== undefined) return stored.then(() => chunks.onAcksConfirmed(messages));
+    chunks.onAcksConfirmed(messages);
     return undefined;
   }
 
@@ -109,17 +109,17 @@ export class TopicLink implements ConsumerSink {
    * @throws TransportError TRANSACTION_CONFLICT, TRANSACTION_ENDED, BROKER_ERROR.
    */
   async acknowledgeIn(transaction: OpenTransaction, ids: readonly MessageId[], sending: () => void): Promise<void> {
-    transaction.checkMayChange();
+    transaction.checkAcceptsOperations();
     const { chunks } = this.#owner;
-    const messages = chunks.chunkedAmong(ids);
+    const messages = chunks.findChunkedMessages(ids);
     const entries = messages.flatMap((message) => message.entries);
-    const single = ids.filter((id) => chunks.chunkedAmong([id]).length === 0);
+    const single = ids.filter((id) => chunks.findChunkedMessages([id]).length === 0);
     sending();
     await this.handle.acknowledgeIn(transactionKey(transaction.id), [...single, ...chunks.idsOf(entries)]);
     const committed = (): void => {
-      chunks.confirmed(messages);
+      chunks.onAcksConfirmed(messages);
       // If this fails, the batch is redelivered.
-      containRejection(this.#completeBatches(single));
+      catchIfPromise(this.#completeBatches(single));
     };
     transaction.join({ committed, aborted: () => undefined });
   }
@@ -128,19 +128,19 @@ export class TopicLink implements ConsumerSink {
   acknowledgeCumulative(id: MessageId): Stored {
     const [completed] = this.#batches?.acknowledgeThrough(id) ?? [];
     const stored = this.handle.acknowledgeCumulative(completed ?? id);
-    this.#owner.chunks.acks.acknowledgedThrough(id);
+    this.#owner.chunks.acks.onCumulativeAck(id);
     return stored;
   }
 
   /** Like `acknowledgeIn`, for all messages up to and including `id`. */
   async acknowledgeCumulativeIn(transaction: OpenTransaction, id: MessageId, sending: () => void): Promise<void> {
-    transaction.checkMayChange();
+    transaction.checkAcceptsOperations();
     sending();
     await this.handle.acknowledgeCumulativeIn(transactionKey(transaction.id), id);
     const committed = (): void => {
-      this.#owner.chunks.acks.acknowledgedThrough(id);
+      this.#owner.chunks.acks.onCumulativeAck(id);
       const batch = Array.from({ length: id.batchIndex + 1 }, (_, batchIndex) => ({ ...id, batchIndex }));
-      containRejection(this.#completeBatches(batch));
+      catchIfPromise(this.#completeBatches(batch));
     };
     transaction.join({ committed, aborted: () => undefined });
   }
@@ -150,14 +150,14 @@ export class TopicLink implements ConsumerSink {
   }
 
   redeliverAll(): void {
-    this.#owner.chunks.forgetIncomplete();
+    this.#owner.chunks.discardIncompleteChunks();
     this.handle.redeliverAll();
   }
 
   /** Chunked messages do not block their key (K-43). Their redelivery is requested when the retry is due. */
   negativeAcknowledgeOrdered(nacked: readonly MessageId[], returned: readonly MessageId[]): void {
     const { chunks } = this.#owner;
-    const whole = nacked.filter((id) => chunks.chunkedAmong([id]).length === 0);
+    const whole = nacked.filter((id) => chunks.findChunkedMessages([id]).length === 0);
     this.handle.negativeAcknowledgeOrdered(whole, chunks.releaseForRedelivery(returned));
   }
 
@@ -168,8 +168,8 @@ export class TopicLink implements ConsumerSink {
 
   /** Call when this many of the link's messages leave the receive queue. */
   onDequeued(messages: number): void {
-    this.#queued -= messages;
-    if (this.#limitsReached.size > 0) this.#reportLimit();
+    this.#queuedCount -= messages;
+    if (this.#limitsReached.size > 0) this.#reportUnackedLimit();
   }
 
   /**
@@ -177,7 +177,7 @@ export class TopicLink implements ConsumerSink {
    * (S-10). Only a batch can exceed the target.
    */
   grantPermitsUpTo(target: number): void {
-    const missing = target - this.#queued - this.#permits;
+    const missing = target - this.#queuedCount - this.#permits;
     if (missing < 1 || missing < Math.floor(target / 2)) return;
     this.#permits += missing;
     this.handle.flow(missing);
@@ -189,41 +189,42 @@ export class TopicLink implements ConsumerSink {
     const messages: ReceivedMessage[] = [];
     const left = this.#batches?.unacknowledged(delivered);
     for (let index = 0; index < entry.messageCount; index++) {
-      if (unacked?.has(index) !== false && left?.has(index) !== false) messages.push(this.#received(delivered, index));
+      if (unacked?.has(index) !== false && left?.has(index) !== false)
+        messages.push(this.#toReceivedMessage(delivered, index));
     }
     this.#permits -= unacked?.count ?? entry.messageCount;
-    this.#queued += messages.length;
-    this.#owner.arrived(this, messages);
+    this.#queuedCount += messages.length;
+    this.#owner.onMessages(this, messages);
   }
 
   /** Queues a message whose entries arrived earlier. */
-  deliverLate(message: ReceivedMessage): void {
-    this.#queued += 1;
-    this.#owner.arrived(this, [message]);
+  enqueueMessage(message: ReceivedMessage): void {
+    this.#queuedCount += 1;
+    this.#owner.onMessages(this, [message]);
   }
 
   unackedLimit(scope: UnackedScope, reached: boolean): void {
     if (reached) this.#limitsReached.add(scope);
     else this.#limitsReached.delete(scope);
-    this.#reportLimit();
+    this.#reportUnackedLimit();
   }
 
   /** A consumer that is still working through its queue is not stalled. */
-  #reportLimit(): void {
+  #reportUnackedLimit(): void {
     const [scope] = this.#limitsReached;
     const { unackedStall } = this.#owner;
     if (scope === undefined) return unackedStall.clear();
     const setting = scope === 'consumer' ? 'maxUnackedPerConsumer' : 'maxUnackedPerSubscription';
-    if (this.#queued === 0) unackedStall.set(unackedLimitError(scope, this.topic, setting));
+    if (this.#queuedCount === 0) unackedStall.set(unackedLimitError(scope, this.topic, setting));
   }
 
   activeChanged(active: boolean): void {
-    this.active = active;
+    this.isActiveConsumer = active;
     this.#owner.activeChanged(this);
   }
 
   disconnected(): void {
-    this.#owner.disconnected(this);
+    this.#owner.onDisconnected(this);
   }
 
   endOfTopic(): void {
@@ -237,13 +238,13 @@ export class TopicLink implements ConsumerSink {
 
   /** Only the last chunk takes up space in the receive queue. */
   #deliverChunk(delivered: DeliveredEntry, chunk: ChunkOrigin): void {
-    const whole = this.#owner.chunks.arrived(this.#received(delivered, 0), chunk);
+    const whole = this.#owner.chunks.addChunk(this.#toReceivedMessage(delivered, 0), chunk);
     this.#permits -= 1;
-    if (whole !== undefined) this.#queued += 1;
-    this.#owner.arrived(this, whole === undefined ? [] : [whole]);
+    if (whole !== undefined) this.#queuedCount += 1;
+    this.#owner.onMessages(this, whole === undefined ? [] : [whole]);
   }
 
-  #received(delivered: DeliveredEntry, index: number): ReceivedMessage {
+  #toReceivedMessage(delivered: DeliveredEntry, index: number): ReceivedMessage {
     const { entry, ledgerId, entryId, redeliveryCount } = delivered;
     const { batchSize } = entry;
     const message = entry.messageAt(index);
@@ -270,7 +271,7 @@ export class TopicLink implements ConsumerSink {
       publishTimeMs: entry.publishTimeMs,
       redeliveryCount,
       producerName: entry.producerName,
-      connection: this.#connection,
+      connection: this.#connectionGeneration,
     };
   }
 }

@@ -23,8 +23,8 @@ export class NamedTopics implements TopicSource {
   readonly #broker: EmbeddedBroker;
   readonly #sinceMs: number;
   /** Known partition counts, by the full form of each requested name. 0 for a non-partitioned topic. */
-  readonly #counts = new Map<string, number>();
-  #changed: () => void = () => undefined;
+  readonly #partitionCounts = new Map<string, number>();
+  #onTopicsChanged: () => void = () => undefined;
   #unwatch: (() => void) | undefined;
   #timer: Timer | undefined;
 
@@ -34,24 +34,24 @@ export class NamedTopics implements TopicSource {
     this.#sinceMs = broker.clock.now();
     for (const name of names) {
       broker.partitionsOf(name);
-      this.#counts.set(broker.fullName(name), broker.partitionCount(name));
+      this.#partitionCounts.set(broker.fullName(name), broker.partitionCount(name));
     }
   }
 
   topics(): readonly string[] {
-    return [...this.#counts].flatMap(([name, count]) =>
+    return [...this.#partitionCounts].flatMap(([name, count]) =>
       count === 0 ? [name] : Array.from({ length: count }, (_, index) => partitionName(name, index)),
     );
   }
 
   wants(topic: string): boolean {
     const parent = withoutPartition(topic);
-    return (this.#counts.get(parent) ?? 0) === 0 || partitionOf(topic) < this.#broker.partitionCount(parent);
+    return (this.#partitionCounts.get(parent) ?? 0) === 0 || partitionOf(topic) < this.#broker.partitionCount(parent);
   }
 
   follow(changed: () => void): void {
-    this.#changed = changed;
-    const isPartitioned = [...this.#counts.values()].some((count) => count > 0);
+    this.#onTopicsChanged = changed;
+    const isPartitioned = [...this.#partitionCounts.values()].some((count) => count > 0);
     if (isPartitioned) this.#unwatch = this.#broker.watchTopics(() => this.#schedulePoll());
   }
 
@@ -65,7 +65,7 @@ export class NamedTopics implements TopicSource {
    * idle program can therefore exit, and virtual time has no recurring timer.
    */
   #schedulePoll(): void {
-    if (this.#timer !== undefined || ![...this.#counts.keys()].some((name) => this.#hasGrown(name))) return;
+    if (this.#timer !== undefined || ![...this.#partitionCounts.keys()].some((name) => this.#hasGrown(name))) return;
     const { clock } = this.#broker;
     const passedMs = (clock.now() - this.#sinceMs) % PARTITIONS_UPDATE_MS;
     this.#timer = clock.setTimer(PARTITIONS_UPDATE_MS - passedMs, () => this.#poll());
@@ -73,14 +73,14 @@ export class NamedTopics implements TopicSource {
 
   #poll(): void {
     this.#timer = undefined;
-    for (const name of this.#counts.keys()) {
-      if (this.#hasGrown(name)) this.#counts.set(name, this.#broker.partitionCount(name));
+    for (const name of this.#partitionCounts.keys()) {
+      if (this.#hasGrown(name)) this.#partitionCounts.set(name, this.#broker.partitionCount(name));
     }
-    this.#changed();
+    this.#onTopicsChanged();
   }
 
   #hasGrown(name: string): boolean {
-    const known = this.#counts.get(name) ?? 0;
+    const known = this.#partitionCounts.get(name) ?? 0;
     return known > 0 && this.#broker.partitionCount(name) > known;
   }
 }

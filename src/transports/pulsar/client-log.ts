@@ -1,20 +1,20 @@
 // Reads the official client's log. It is the only place where the client says why a connection failed, that the broker
 // rejected a reconnect, or that it discarded an entry.
 import type { Clock } from '../../ports/clock.js';
-import type { LineLevel, Logger } from '../../ports/logger.js';
+import type { LogLineLevel, Logger } from '../../ports/logger.js';
 import type { OfficialModule } from './official-client.js';
 
 /** Indexed by the client's LogLevel. */
-export const LOG_LEVELS: readonly LineLevel[] = ['debug', 'info', 'warn', 'error'];
+export const LOG_LEVELS: readonly LogLineLevel[] = ['debug', 'info', 'warn', 'error'];
 
 /** The client's longest pause between connection attempts. An older line belongs to an earlier outage. */
-const CAUSE_LIFETIME_MS = 60_000;
+const LAST_PROBLEM_TTL_MS = 60_000;
 
 /**
  * The addon has one log handler for the whole process, so all transports receive all lines. The key is its `MessageId`
  * class, because one addon can appear as several module objects, such as a namespace and its default export.
  */
-const readers = new WeakMap<OfficialModule['MessageId'], Set<ClientLog>>();
+const logsByAddon = new WeakMap<OfficialModule['MessageId'], Set<ClientLog>>();
 
 interface Watcher {
   readonly prefix: string;
@@ -30,7 +30,7 @@ export class ClientLog {
   #lastProblem: { readonly line: string; readonly atMs: number } | undefined;
 
   /** @param logger must not throw: an exception in the log handler ends the process. */
-  constructor(logger: Logger, minLevel: LineLevel, clock: Clock) {
+  constructor(logger: Logger, minLevel: LogLineLevel, clock: Clock) {
     this.#logger = logger;
     this.#minLevel = LOG_LEVELS.indexOf(minLevel);
     this.#clock = clock;
@@ -44,15 +44,15 @@ export class ClientLog {
   /** The latest warning or error, if it is recent. */
   get lastProblem(): string | undefined {
     const last = this.#lastProblem;
-    return last !== undefined && this.#clock.elapsedMs() - last.atMs <= CAUSE_LIFETIME_MS ? last.line : undefined;
+    return last !== undefined && this.#clock.elapsedMs() - last.atMs <= LAST_PROBLEM_TTL_MS ? last.line : undefined;
   }
 
   start(module: OfficialModule): void {
-    const logs = readers.get(module.MessageId) ?? new Set();
-    if (!readers.has(module.MessageId)) {
-      readers.set(module.MessageId, logs);
+    const logs = logsByAddon.get(module.MessageId) ?? new Set();
+    if (!logsByAddon.has(module.MessageId)) {
+      logsByAddon.set(module.MessageId, logs);
       module.Client.setLogHandler((level, file, line, message) => {
-        for (const log of logs) log.#read(level, message, `${file}:${line}`);
+        for (const log of logs) log.#onLogLine(level, message, `${file}:${line}`);
       });
     }
     logs.add(this);
@@ -60,7 +60,7 @@ export class ClientLog {
   }
 
   stop(): void {
-    if (this.#module !== undefined) readers.get(this.#module.MessageId)?.delete(this);
+    if (this.#module !== undefined) logsByAddon.get(this.#module.MessageId)?.delete(this);
   }
 
   /** Calls `onLine` with each warning or error that starts with `prefix`, until the returned function is called. */
@@ -70,7 +70,7 @@ export class ClientLog {
     return () => void this.#watchers.delete(watcher);
   }
 
-  #read(level: number, line: string, at: string): void {
+  #onLogLine(level: number, line: string, at: string): void {
     const name = LOG_LEVELS[level] ?? 'info';
     if (level >= this.#minLevel && this.#logger.isEnabled?.(name) !== false)
       this.#logger[name](`pulsar-client: ${line}`, { at });
@@ -81,12 +81,12 @@ export class ClientLog {
 }
 
 /** The broker's answer, if the line reports a rejected reconnect, in the form of the client's own errors. */
-export function rejectedReconnect(line: string): Error | undefined {
+export function parseRejectedReconnect(line: string): Error | undefined {
   const text = /Failed to reconnect (?:consumer|producer): \w+/.exec(line)?.[0];
   return text === undefined ? undefined : new Error(text);
 }
 
 /** `ledger:entry`, if the line reports that the client acknowledged a corrupt entry instead of delivering it. */
-export function discardedEntry(line: string): string | undefined {
+export function parseDiscardedEntry(line: string): string | undefined {
   return /Discarding corrupted message at (\d+:\d+)/.exec(line)?.[1];
 }

@@ -10,10 +10,12 @@ const ACCESS_MODES = {
   'wait-for-exclusive': 'WaitForExclusive',
   'exclusive-with-fencing': 'ExclusiveWithFencing',
 } as const;
-const UNSUPPORTED = ['encryptWith', 'priorityLevel', 'subscriptionProperties'] as const;
+const UNSUPPORTED_OPTIONS = ['encryptWith', 'priorityLevel', 'subscriptionProperties'] as const;
 
-export function unsupportedByAddon(options: { readonly [K in (typeof UNSUPPORTED)[number]]?: unknown }): string[] {
-  return UNSUPPORTED.filter((name) => options[name] !== undefined).map(
+export function unsupportedByAddon(options: {
+  readonly [K in (typeof UNSUPPORTED_OPTIONS)[number]]?: unknown;
+}): string[] {
+  return UNSUPPORTED_OPTIONS.filter((name) => options[name] !== undefined).map(
     (name) => `"${name}" is not supported by pulsework/pulsar; remove it or use pulsework/wire`,
   );
 }

@@ -3,11 +3,11 @@ import { consumerSettings } from './client-options.js';
 import { TransportError, toError } from '../../core/base/errors.js';
 import type { ReceivedMessage } from '../../core/message/message.js';
 import type { MessageId } from '../../core/message/message-id.js';
-import { redeliversSingly, type SubscriptionSpec } from '../../core/message/subscription-spec.js';
-import { seeksMessage, type SeekTarget } from '../../core/client/topic-parts.js';
+import { supportsIndividualRedelivery, type SubscriptionSpec } from '../../core/message/subscription-spec.js';
+import { isMessageIdTarget, type SeekTarget } from '../../core/client/topic-parts.js';
 import { StallSlot } from '../../ports/stall-slot.js';
 import type { Stall, SubscriptionState } from '../../ports/transport.js';
-import { ConsumerKeeper } from './consumer-keeper.js';
+import { ReconnectingConsumer } from './consumer-keeper.js';
 import { NEGATIVE_ACK_DELAY_MS, NegativeAckQueue } from './negative-ack-queue.js';
 import type {
   OfficialConsumer,
@@ -17,13 +17,18 @@ import type {
 } from './official-client.js';
 import type { OfficialConnection } from './official-connection.js';
 import { connectionLost, notSupported, transportError } from './official-errors.js';
-import { officialIdOf, portIdOf, seekIdOf } from './official-ids.js';
+import { officialIdOf, toMessageId, seekIdOf } from './official-ids.js';
 import { receivedMessageOf } from './received-message.js';
 import { UnsettledIds, isBefore } from './unsettled-ids.js';
 import { schemaConfig } from './official-schema.js';
 
-const TYPES = { exclusive: 'Exclusive', failover: 'Failover', shared: 'Shared', 'key-shared': 'KeyShared' } as const;
-const POSITIONS = { earliest: 'Earliest', latest: 'Latest' } as const;
+const SUBSCRIPTION_TYPE_NAMES = {
+  exclusive: 'Exclusive',
+  failover: 'Failover',
+  shared: 'Shared',
+  'key-shared': 'KeyShared',
+} as const;
+const INITIAL_POSITION_NAMES = { earliest: 'Earliest', latest: 'Latest' } as const;
 
 /** Pulsar's default `maxUnackedMessagesPerConsumer`. The addon cannot ask the broker whether it has stopped delivering. */
 const DEFAULT_UNACKED_LIMIT = 50_000;
@@ -46,52 +51,53 @@ interface ConnectionGap {
 
 export class ConsumerLink {
   readonly topic: string;
-  readonly #official: OfficialConnection;
-  readonly #keeper: ConsumerKeeper;
+  readonly #addonConnection: OfficialConnection;
+  readonly #consumer: ReconnectingConsumer;
   readonly #owner: LinkOwner;
   readonly #redeliversIndividually: boolean;
-  readonly #ids = new UnsettledIds();
+  readonly #unsettledIds = new UnsettledIds();
   readonly #nacks: NegativeAckQueue;
-  readonly #ordered: boolean;
-  readonly #unreadable: StallSlot;
-  readonly #disconnected: StallSlot;
-  readonly #unackedLimit: StallSlot;
+  readonly #preservesOrder: boolean;
+  readonly #unreadableStall: StallSlot;
+  readonly #disconnectedStall: StallSlot;
+  readonly #unackedLimitStall: StallSlot;
   #arrivedSinceReport = false;
-  #connection = 1;
+  #connectionGeneration = 1;
   #connected = true;
   /** Set behind an unreadable entry that later messages must not overtake. */
-  #halted = false;
+  #isHaltedByUnreadable = false;
   /** The target of the last seek, if it is inside a batch. The broker sends the whole batch. */
   #seekStart: MessageId | undefined;
-  #seeking: Promise<unknown> = Promise.resolve();
+  #seekChain: Promise<unknown> = Promise.resolve();
   /** Messages that arrived during a seek. */
   #receivedDuringSeek: OfficialMessage[] | undefined;
   /** Set from a disconnect until the first message after it. */
-  #gap: ConnectionGap | undefined;
+  #connectionGap: ConnectionGap | undefined;
   #closing: Promise<void> | undefined;
 
   private constructor(
-    official: OfficialConnection,
+    addonConnection: OfficialConnection,
     owner: LinkOwner,
     spec: SubscriptionSpec,
     { config, consumer }: { config: OfficialConsumerConfig; consumer: OfficialConsumer },
   ) {
     const { topic, subscription } = config;
     this.topic = topic;
-    this.#official = official;
-    this.#keeper = new ConsumerKeeper(official, config, consumer, {
-      arrived: (message) => this.#arrived(message),
-      failed: (error) => owner.failed(error),
-      changed: () => this.#setConnected(this.#keeper.isConnected),
+    this.#addonConnection = addonConnection;
+    this.#consumer = new ReconnectingConsumer(addonConnection, config, consumer, {
+      onMessage: (message) => this.#onMessage(message),
+      onReceiveFailed: (error) => owner.failed(error),
+      onConsumerChanged: () => this.#setConnected(this.#consumer.isConnected),
     });
-    this.#ordered = spec.type !== 'shared';
-    const slot = (kind: Stall['kind']): StallSlot => new StallSlot(official.reports, { kind, topic, subscription });
-    this.#unreadable = slot('unreadable-entry');
-    this.#disconnected = slot('connection');
-    this.#unackedLimit = slot('unacked-limit');
+    this.#preservesOrder = spec.type !== 'shared';
+    const slot = (kind: Stall['kind']): StallSlot =>
+      new StallSlot(addonConnection.reports, { kind, topic, subscription });
+    this.#unreadableStall = slot('unreadable-entry');
+    this.#disconnectedStall = slot('connection');
+    this.#unackedLimitStall = slot('unacked-limit');
     this.#owner = owner;
-    this.#redeliversIndividually = redeliversSingly(spec.type);
-    this.#nacks = new NegativeAckQueue(official.options.clock, (entry, id) => this.#nack(entry, id));
+    this.#redeliversIndividually = supportsIndividualRedelivery(spec.type);
+    this.#nacks = new NegativeAckQueue(addonConnection.options.clock, (entry, id) => this.#nack(entry, id));
   }
 
   /**
@@ -107,8 +113,8 @@ export class ConsumerLink {
     const config: OfficialConsumerConfig = {
       topic,
       subscription: spec.subscription,
-      subscriptionType: TYPES[spec.type],
-      subscriptionInitialPosition: POSITIONS[spec.initialPosition],
+      subscriptionType: SUBSCRIPTION_TYPE_NAMES[spec.type],
+      subscriptionInitialPosition: INITIAL_POSITION_NAMES[spec.initialPosition],
       receiverQueueSize: queueSize,
       consumerName: spec.consumerName,
       ...schemaConfig(spec.schema),
@@ -127,33 +133,34 @@ export class ConsumerLink {
   }
 
   get state(): SubscriptionState {
-    return { topic: this.topic, connection: this.#connection, state: this.#connected ? 'connected' : 'lost' };
+    return { topic: this.topic, connection: this.#connectionGeneration, state: this.#connected ? 'connected' : 'lost' };
   }
 
   /** Requests one message, unless a request is pending. It cannot be cancelled, so a late message is queued. */
   requestMessage(): void {
-    if (!this.#halted) this.#keeper.requestMessage();
+    if (!this.#isHaltedByUnreadable) this.#consumer.requestMessage();
   }
 
   /** Polls the connection state, because the client has no event for it. */
   pollConnection(): void {
     if (this.#closed) return;
-    const connected = this.#keeper.isConnected;
+    const connected = this.#consumer.isConnected;
     const hasReconnected = connected && !this.#connected && this.#receivedDuringSeek === undefined;
     // Without the client's log, a rejected reconnect looks like a successful one.
-    if (hasReconnected && !this.#official.log.isReading) this.#keeper.replace(this.#keeper.outage);
+    if (hasReconnected && !this.#addonConnection.log.isReading) this.#consumer.replace(this.#consumer.disconnectReason);
     else this.#setConnected(connected);
   }
 
   /** Called periodically. */
   reportStalls(): void {
-    if (this.#connected) this.#disconnected.clear();
-    else this.#disconnected.set(this.#keeper.outage);
-    const count = this.#redeliversIndividually && !this.#arrivedSinceReport ? this.#ids.countUnacknowledged() : 0;
+    if (this.#connected) this.#disconnectedStall.clear();
+    else this.#disconnectedStall.set(this.#consumer.disconnectReason);
+    const count =
+      this.#redeliversIndividually && !this.#arrivedSinceReport ? this.#unsettledIds.countUnacknowledged() : 0;
     this.#arrivedSinceReport = false;
-    if (count < DEFAULT_UNACKED_LIMIT) return this.#unackedLimit.clear();
+    if (count < DEFAULT_UNACKED_LIMIT) return this.#unackedLimitStall.clear();
     const text = `the consumer of "${this.topic}" holds ${count} unacknowledged messages, and by default the broker stops delivering at ${DEFAULT_UNACKED_LIMIT}; use a retry topic for long delays`;
-    this.#unackedLimit.set(new TransportError('BROKER_ERROR', text, { retriable: true }));
+    this.#unackedLimitStall.set(new TransportError('BROKER_ERROR', text, { retriable: true }));
   }
 
   /**
@@ -167,7 +174,7 @@ export class ConsumerLink {
 
   /** @throws TransportError NOT_SUPPORTED for a message of a batch that this consumer has not received. */
   checkId(id: MessageId): void {
-    if (id.batchIndex < 0 || this.#ids.find(id) !== undefined) return;
+    if (id.batchIndex < 0 || this.#unsettledIds.find(id) !== undefined) return;
     throw notSupported(
       `message ${id.batchIndex} of the batch ${id.ledgerId}:${id.entryId} was not received by this consumer, so "pulsar-client" cannot acknowledge it individually`,
     );
@@ -178,25 +185,25 @@ export class ConsumerLink {
    * @throws TransportError
    */
   async acknowledge(id: MessageId): Promise<void> {
-    const known = this.#ids.find(id);
-    const official = known ?? officialIdOf(this.#official.module, id);
-    await this.#settle('acknowledging', this.#keeper.consumer.acknowledgeId(official));
+    const known = this.#unsettledIds.find(id);
+    const official = known ?? officialIdOf(this.#addonConnection.module, id);
+    await this.#settle('acknowledging', this.#consumer.consumer.acknowledgeId(official));
     // The message stays unsettled if the call failed, or if a new copy arrived meanwhile.
-    if (this.#ids.find(id) !== known) return;
-    if (this.#ids.acknowledged(id)) this.#nacks.forget(UnsettledIds.keyOf(id));
+    if (this.#unsettledIds.find(id) !== known) return;
+    if (this.#unsettledIds.acknowledged(id)) this.#nacks.forget(UnsettledIds.keyOf(id));
   }
 
   async acknowledgeCumulative(id: MessageId): Promise<void> {
-    const official = this.#ids.find(id) ?? officialIdOf(this.#official.module, id);
-    await this.#settle('acknowledging cumulatively', this.#keeper.consumer.acknowledgeCumulativeId(official));
-    this.#ids.acknowledgedUpTo(id);
+    const official = this.#unsettledIds.find(id) ?? officialIdOf(this.#addonConnection.module, id);
+    await this.#settle('acknowledging cumulatively', this.#consumer.consumer.acknowledgeCumulativeId(official));
+    this.#unsettledIds.acknowledgedUpTo(id);
   }
 
   /** Resolves once the client has the request. Ignores settled and unknown messages. */
   async redeliver(ids: readonly MessageId[]): Promise<void> {
     const requests = new Set<Promise<void>>();
     for (const id of ids) {
-      const official = this.#ids.unsettledOf(id);
+      const official = this.#unsettledIds.unsettledOf(id);
       if (official !== undefined) requests.add(this.#nacks.add(UnsettledIds.keyOf(id), official));
     }
     await Promise.all(requests);
@@ -204,14 +211,14 @@ export class ConsumerLink {
 
   /** On Exclusive and Failover one request sends everything again. */
   async redeliverAll(): Promise<void> {
-    const any = this.#ids.anyUnsettled();
+    const any = this.#unsettledIds.anyUnsettled();
     if (any !== undefined) await this.#nacks.add(...any);
   }
 
   /** Serializes seeks, because the client rejects concurrent ones. A failed seek changes nothing. */
   seek(to: SeekTarget): Promise<void> {
-    const seeking = this.#seeking.then(() => this.#seek(to));
-    this.#seeking = seeking.catch(() => undefined);
+    const seeking = this.#seekChain.then(() => this.#seek(to));
+    this.#seekChain = seeking.catch(() => undefined);
     return seeking;
   }
 
@@ -227,14 +234,14 @@ export class ConsumerLink {
 
   async #close(): Promise<void> {
     this.#nacks.close();
-    for (const stall of [this.#unreadable, this.#disconnected, this.#unackedLimit]) stall.clear();
-    await this.#keeper.close();
+    for (const stall of [this.#unreadableStall, this.#disconnectedStall, this.#unackedLimitStall]) stall.clear();
+    await this.#consumer.close();
   }
 
   #setConnected(connected: boolean): void {
     if (connected === this.#connected) return;
     this.#connected = connected;
-    if (connected) this.#connection += 1;
+    if (connected) this.#connectionGeneration += 1;
     else this.#onConnectionLost();
     this.#owner.stateChanged(this.state);
   }
@@ -243,16 +250,16 @@ export class ConsumerLink {
     const seeking = this.#seekTo(to);
     this.#receivedDuringSeek = [];
     try {
-      await this.#official.unlessDestroyed(seeking);
+      await this.#addonConnection.rejectOnDestroy(seeking);
       if (this.#closed) return;
-      this.#ids.clear();
-      this.#gap = undefined;
+      this.#unsettledIds.clear();
+      this.#connectionGap = undefined;
       this.#restart();
-      this.#seekStart = seeksMessage(to) && to.batchIndex > 0 ? to : undefined;
+      this.#seekStart = isMessageIdTarget(to) && to.batchIndex > 0 ? to : undefined;
       // A seek always reconnects, even if polling missed it.
       this.#owner.stateChanged({ ...this.state, state: 'lost' });
       this.#connected = true;
-      this.#connection += 1;
+      this.#connectionGeneration += 1;
       this.#owner.stateChanged(this.state);
     } catch (error) {
       throw transportError(`seeking on "${this.topic}"`, error);
@@ -260,28 +267,28 @@ export class ConsumerLink {
       // Deliver the held messages. They may be from the new connection, and would not be sent again.
       const held = this.#receivedDuringSeek;
       this.#receivedDuringSeek = undefined;
-      if (!this.#closed) for (const message of held) this.#arrived(message);
+      if (!this.#closed) for (const message of held) this.#onMessage(message);
     }
   }
 
-  #arrived(message: OfficialMessage): void {
+  #onMessage(message: OfficialMessage): void {
     if (this.#receivedDuringSeek !== undefined) return void this.#receivedDuringSeek.push(message);
     this.pollConnection();
     let received: ReceivedMessage;
     try {
       const official = message.getMessageId();
-      const id = portIdOf(official, () => this.topic);
+      const id = toMessageId(official, () => this.topic);
       if (this.#dropsAtReconnect(id)) return this.requestMessage();
-      if (message.getEncryptionContext?.()?.isDecryptionFailed === true) return this.#encrypted(id);
+      if (message.getEncryptionContext?.()?.isDecryptionFailed === true) return this.#onEncryptedEntry(id);
       if (this.#isBeforeSeekStart(id)) {
         // Otherwise the batch would never be acknowledged completely. If this fails, the message is redelivered.
-        this.#keeper.consumer.acknowledgeId(official).catch(() => undefined);
+        this.#consumer.consumer.acknowledgeId(official).catch(() => undefined);
         return this.requestMessage();
       }
-      this.#ids.received(id, official);
+      this.#unsettledIds.received(id, official);
       // A message of a batch may have been waiting in the client's queue, so it does not show that the entry was redelivered.
       if (id.batchIndex < 0) this.#nacks.forget(UnsettledIds.keyOf(id));
-      received = receivedMessageOf(message, id, this.#connection);
+      received = receivedMessageOf(message, id, this.#connectionGeneration);
     } catch (error) {
       // A message without an id cannot be delivered or settled.
       this.#owner.failed(toError(error));
@@ -297,16 +304,17 @@ export class ConsumerLink {
    * message came from, so only a new consumer is certain to restore the order.
    */
   #dropsAtReconnect(id: MessageId): boolean {
-    const gap = this.#gap;
+    const gap = this.#connectionGap;
     if (gap === undefined) return !this.#connected;
     const followsDropped = gap.oldestDropped !== undefined && isBefore(gap.oldestDropped, id);
     if (!this.#connected) {
       if (!followsDropped) gap.oldestDropped = id;
       return true;
     }
-    this.#gap = undefined;
-    const mayOvertake = gap.consumer === this.#keeper.consumer && (followsDropped || this.#ids.hasUnsettledBefore(id));
-    if (mayOvertake) this.#keeper.replace(connectionLost(`the consumer of "${this.topic}"`));
+    this.#connectionGap = undefined;
+    const mayOvertake =
+      gap.consumer === this.#consumer.consumer && (followsDropped || this.#unsettledIds.hasUnsettledBefore(id));
+    if (mayOvertake) this.#consumer.replace(connectionLost(`the consumer of "${this.topic}"`));
     return mayOvertake;
   }
 
@@ -318,47 +326,48 @@ export class ConsumerLink {
   }
 
   /** The entry stays unacknowledged. A dead letter would lack the metadata that is needed to decrypt it. */
-  #encrypted(id: MessageId): void {
+  #onEncryptedEntry(id: MessageId): void {
     const remedy = 'consume it with a client that has the key, or skip it, then unload the topic';
-    this.#unreadable.set(
+    this.#unreadableStall.set(
       notSupported(`entry ${UnsettledIds.keyOf(id)} of "${this.topic}" is encrypted and cannot be read; ${remedy}`),
     );
-    this.#halted = this.#ordered;
+    this.#isHaltedByUnreadable = this.#preservesOrder;
     this.requestMessage();
   }
 
   /** The broker sends everything again, including an unreadable entry that is still there. */
   #restart(): void {
     this.#nacks.clear();
-    this.#halted = false;
-    this.#unreadable.clear();
+    this.#isHaltedByUnreadable = false;
+    this.#unreadableStall.clear();
     this.#owner.dropQueued(this.topic);
   }
 
   #nack(entry: string, id: OfficialMessageId): void {
     if (this.#closed) return;
     // The client would request only the last chunk and then wait for the others forever. A new consumer gets all of them.
-    if (this.#redeliversIndividually && portIdOf(id, () => this.topic).firstChunk !== undefined)
-      return this.#keeper.replace(connectionLost(`the consumer of "${this.topic}"`));
-    this.#keeper.consumer.negativeAcknowledgeId(id);
-    if (this.#redeliversIndividually) this.#ids.nacked(entry);
-    else this.#ids.clear();
+    if (this.#redeliversIndividually && toMessageId(id, () => this.topic).firstChunk !== undefined)
+      return this.#consumer.replace(connectionLost(`the consumer of "${this.topic}"`));
+    this.#consumer.consumer.negativeAcknowledgeId(id);
+    if (this.#redeliversIndividually) this.#unsettledIds.nacked(entry);
+    else this.#unsettledIds.clear();
   }
 
   #onConnectionLost(): void {
-    this.#ids.connectionLost();
-    const { consumer } = this.#keeper;
-    if (this.#ordered && this.#gap?.consumer !== consumer) this.#gap = { consumer, oldestDropped: undefined };
+    this.#unsettledIds.connectionLost();
+    const { consumer } = this.#consumer;
+    if (this.#preservesOrder && this.#connectionGap?.consumer !== consumer)
+      this.#connectionGap = { consumer, oldestDropped: undefined };
     if (this.#receivedDuringSeek !== undefined) this.#receivedDuringSeek = [];
     this.#restart();
   }
 
   #seekTo(to: SeekTarget): Promise<unknown> {
-    const { module } = this.#official;
-    if (to instanceof Date) return this.#keeper.consumer.seekTimestamp(Math.max(0, to.getTime()));
-    if (to === 'earliest') return this.#keeper.consumer.seek(module.MessageId.earliest());
-    if (to === 'latest') return this.#keeper.consumer.seek(module.MessageId.latest());
-    return this.#keeper.consumer.seek(seekIdOf(module, to));
+    const { module } = this.#addonConnection;
+    if (to instanceof Date) return this.#consumer.consumer.seekTimestamp(Math.max(0, to.getTime()));
+    if (to === 'earliest') return this.#consumer.consumer.seek(module.MessageId.earliest());
+    if (to === 'latest') return this.#consumer.consumer.seek(module.MessageId.latest());
+    return this.#consumer.consumer.seek(seekIdOf(module, to));
   }
 
   async #settle(what: string, settling: Promise<unknown>): Promise<void> {

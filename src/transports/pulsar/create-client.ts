@@ -7,7 +7,7 @@ import type { PulsarAuthentication, ResolvedPulsarOptions } from './pulsar-optio
 import type { TokenSupplier } from './token-supplier.js';
 
 /** Makes the user's token supplier safe for the addon to call. */
-type SupplierGuard = (supplier: TokenSupplier) => () => Promise<string>;
+type TokenSupplierWrapper = (supplier: TokenSupplier) => () => Promise<string>;
 
 export function hasTokenSupplier({ authentication }: ResolvedPulsarOptions): boolean {
   return authentication?.method === 'token' && typeof authentication.token === 'function';
@@ -17,7 +17,7 @@ export function hasTokenSupplier({ authentication }: ResolvedPulsarOptions): boo
 export function createClient(
   module: OfficialModule,
   options: ResolvedPulsarOptions,
-  guard: SupplierGuard,
+  guard: TokenSupplierWrapper,
 ): OfficialClient {
   try {
     // The first client is never freed, and a client with a token supplier must be. An unused one takes that place.
@@ -38,7 +38,7 @@ export function createClient(
 function configOf(
   module: OfficialModule,
   { authentication, tls, ...options }: ResolvedPulsarOptions,
-  guard: SupplierGuard,
+  guard: TokenSupplierWrapper,
 ): Record<string, unknown> {
   const config: Record<string, unknown> = {
     serviceUrl: options.serviceUrl,
@@ -58,7 +58,7 @@ function configOf(
   return Object.fromEntries(Object.entries(config).filter(([, value]) => value !== undefined));
 }
 
-function authenticationOf(module: OfficialModule, given: PulsarAuthentication, guard: SupplierGuard): object {
+function authenticationOf(module: OfficialModule, given: PulsarAuthentication, guard: TokenSupplierWrapper): object {
   switch (given.method) {
     case 'token': {
       const { token } = given;

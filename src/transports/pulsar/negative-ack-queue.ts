@@ -14,8 +14,8 @@ export class NegativeAckQueue {
   readonly #clock: Clock;
   readonly #sendNack: (entry: string, id: OfficialMessageId) => void;
   /** Keyed by entry, because the client redelivers whole entries. */
-  #waiting = new Map<string, OfficialMessageId>();
-  #burst: Deferred | undefined;
+  #pendingNacks = new Map<string, OfficialMessageId>();
+  #nextBurst: Deferred | undefined;
   #timer: Timer | undefined;
   #lastBurstMs = -Infinity;
   #closed = false;
@@ -28,36 +28,36 @@ export class NegativeAckQueue {
   /** Resolves when the client has the request, or it is no longer needed. */
   add(entry: string, id: OfficialMessageId): Promise<void> {
     if (this.#closed) return Promise.resolve();
-    this.#waiting.set(entry, id);
-    this.#burst ??= deferred();
+    this.#pendingNacks.set(entry, id);
+    this.#nextBurst ??= deferred();
     const waitMs = this.#lastBurstMs + BURST_INTERVAL_MS - this.#clock.now();
     // Always defer, so that requests from one event loop turn form one burst.
     this.#timer ??= this.#clock.setTimer(Math.max(0, waitMs), () => this.#flush());
-    return this.#burst.promise;
+    return this.#nextBurst.promise;
   }
 
   /** Cancels a request after an acknowledgement or a redelivery. It would otherwise nack the copy being handled. */
   forget(entry: string): void {
-    this.#waiting.delete(entry);
+    this.#pendingNacks.delete(entry);
   }
 
   /** Call when the broker will redeliver all unacknowledged messages anyway. */
   clear(): void {
-    this.#waiting.clear();
+    this.#pendingNacks.clear();
   }
 
   close(): void {
     this.#closed = true;
-    this.#waiting.clear();
+    this.#pendingNacks.clear();
     this.#timer?.cancel();
-    this.#burst?.resolve();
+    this.#nextBurst?.resolve();
   }
 
   #flush(): void {
-    const waiting = this.#waiting;
-    const burst = this.#burst;
-    this.#waiting = new Map();
-    this.#burst = undefined;
+    const waiting = this.#pendingNacks;
+    const burst = this.#nextBurst;
+    this.#pendingNacks = new Map();
+    this.#nextBurst = undefined;
     this.#timer = undefined;
     if (waiting.size > 0) this.#lastBurstMs = this.#clock.now();
     for (const [entry, id] of waiting) this.#sendNack(entry, id);

@@ -32,14 +32,14 @@ export class OfficialConnection {
   /** Consumers and producers that have not finished closing. */
   readonly #handles = new Set<Handle>();
   /** Calls that would never end if the client were closed first. */
-  readonly #unfinished = new Set<Promise<unknown>>();
+  readonly #callsBlockingClose = new Set<Promise<unknown>>();
   readonly #onDestroy = new Set<() => void>();
   #module: OfficialModule | undefined;
   /** No other object of the transport refers to the client, so that it can be collected after closing. */
   #client: OfficialClient | undefined;
   #opening: Promise<void> | undefined;
   #closing: Promise<void> | undefined;
-  #creating = 0;
+  #pendingCreations = 0;
   #destroyed = false;
 
   constructor(options: ResolvedPulsarOptions) {
@@ -68,7 +68,7 @@ export class OfficialConnection {
   /** The partitions of a topic, or the topic itself. Always asks a broker. @throws TransportError */
   async partitionsOf(topic: string): Promise<readonly string[]> {
     try {
-      const names = await this.unlessDestroyed(this.#openClient().getPartitionsForTopic(topic));
+      const names = await this.rejectOnDestroy(this.#openClient().getPartitionsForTopic(topic));
       return names.length === 0 || partitionOf(topic) >= 0 ? [topic] : names;
     } catch (error) {
       throw transportError(`looking up the partitions of "${topic}"`, error);
@@ -100,18 +100,18 @@ export class OfficialConnection {
     const closing = handle.close().finally(() => {
       if (this.#handles.delete(handle)) release(handle);
     });
-    await closeQuietly(this.unlessDestroyed(closing), subject);
+    await closeQuietly(this.rejectOnDestroy(closing), subject);
   }
 
   /** Keeps the client open until the call has ended. */
   finishBeforeClosing(call: Promise<unknown>): void {
-    const forget = (): void => void this.#unfinished.delete(call);
-    this.#unfinished.add(call);
+    const forget = (): void => void this.#callsBlockingClose.delete(call);
+    this.#callsBlockingClose.add(call);
     call.then(forget, forget);
   }
 
   /** Settles like `call`, or rejects with ALREADY_CLOSED when the transport is destroyed. */
-  unlessDestroyed<T>(call: Promise<T>): Promise<T> {
+  rejectOnDestroy<T>(call: Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
       const abandon = (): void => reject(closedError());
       if (this.#destroyed) abandon();
@@ -123,9 +123,9 @@ export class OfficialConnection {
   /** Closes the client, unless the user supplied it. If a consumer or producer is being created, that happens later. */
   close(): Promise<void> {
     if (this.#closing === undefined) {
-      const closing = closeQuietly(this.unlessDestroyed(this.#close()), 'closing the client');
+      const closing = closeQuietly(this.rejectOnDestroy(this.#close()), 'closing the client');
       closing.catch(() => undefined);
-      this.#closing = this.#creating === 0 ? closing : Promise.resolve();
+      this.#closing = this.#pendingCreations === 0 ? closing : Promise.resolve();
     }
     return this.#closing;
   }
@@ -154,7 +154,7 @@ export class OfficialConnection {
   /** Separate from `#open`, so that the supplier's closure does not refer to the client. */
   #createClient(module: OfficialModule): OfficialClient {
     return createClient(module, this.options, (supplier) =>
-      safeTokenSupplier(() => this.unlessDestroyed(Promise.resolve(supplier())), this.reports.logger),
+      safeTokenSupplier(() => this.rejectOnDestroy(Promise.resolve(supplier())), this.reports.logger),
     );
   }
 
@@ -164,7 +164,7 @@ export class OfficialConnection {
   }
 
   async #create<T extends Handle>(subject: string, create: (client: OfficialClient) => Promise<T>): Promise<T> {
-    this.#creating += 1;
+    this.#pendingCreations += 1;
     try {
       const creating = create(this.#openClient()).then((handle) => {
         if (this.#destroyed) forceClose(handle);
@@ -173,11 +173,11 @@ export class OfficialConnection {
         return handle;
       });
       this.finishBeforeClosing(creating);
-      return await this.unlessDestroyed(creating);
+      return await this.rejectOnDestroy(creating);
     } catch (error) {
       throw transportError(subject, error);
     } finally {
-      this.#creating -= 1;
+      this.#pendingCreations -= 1;
     }
   }
 
@@ -201,7 +201,7 @@ export class OfficialConnection {
     if (client === undefined) return;
     try {
       if (this.options.client !== undefined) return;
-      await Promise.allSettled(this.#unfinished);
+      await Promise.allSettled(this.#callsBlockingClose);
       await client.close();
     } finally {
       release(client);

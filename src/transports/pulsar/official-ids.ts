@@ -13,27 +13,27 @@ export const UNKNOWN_BATCH_SIZE = 2 ** 31 - 1;
 type Position = Pick<MessageId, 'ledgerId' | 'entryId'>;
 
 /** Fields of MessageIdData. */
-const LEDGER = 1;
-const ENTRY = 2;
-const PARTITION = 3;
-const BATCH_INDEX = 4;
-const BATCH_SIZE = 6;
-const FIRST_CHUNK = 7;
+const LEDGER_ID_FIELD = 1;
+const ENTRY_ID_FIELD = 2;
+const PARTITION_FIELD = 3;
+const BATCH_INDEX_FIELD = 4;
+const BATCH_SIZE_FIELD = 6;
+const FIRST_CHUNK_FIELD = 7;
 
 const VARINT = 0;
 const LENGTH_DELIMITED = 2;
 /** Unsigned 64-bit -1, rounded to a double. Brokers return it for a duplicate. Nearby values are invalid anyway. */
-const MINUS_ONE = 2 ** 64;
+const UINT64_MINUS_ONE = 2 ** 64;
 
 /** @param topicOf the full topic name for a partition, -1 for none. @throws PulseworkError MESSAGE_ID_INVALID. */
-export function portIdOf(id: OfficialMessageId, topicOf: (partition: number) => string): MessageId {
+export function toMessageId(id: OfficialMessageId, topicOf: (partition: number) => string): MessageId {
   const { fields, firstChunk } = readFields(id.serialize());
-  const partition = fields[PARTITION] ?? -1;
-  const batchIndex = fields[BATCH_INDEX] ?? -1;
-  const batchSize = fields[BATCH_SIZE] ?? 0;
+  const partition = fields[PARTITION_FIELD] ?? -1;
+  const batchIndex = fields[BATCH_INDEX_FIELD] ?? -1;
+  const batchSize = fields[BATCH_SIZE_FIELD] ?? 0;
   const result = {
-    ledgerId: required(fields[LEDGER]),
-    entryId: required(fields[ENTRY]),
+    ledgerId: required(fields[LEDGER_ID_FIELD]),
+    entryId: required(fields[ENTRY_ID_FIELD]),
     partition,
     batchIndex,
     batchSize: batchIndex < 0 ? 0 : batchSize > 0 ? batchSize : UNKNOWN_BATCH_SIZE,
@@ -48,7 +48,7 @@ export function portIdOf(id: OfficialMessageId, topicOf: (partition: number) => 
 export function officialIdOf({ MessageId: ids }: OfficialModule, id: MessageId): OfficialMessageId {
   checkMessageId(id);
   const bytes = positionBytes(id);
-  if (id.partition >= 0) bytes.push(PARTITION << 3, ...varint(BigInt(id.partition)));
+  if (id.partition >= 0) bytes.push(PARTITION_FIELD << 3, ...varint(BigInt(id.partition)));
   return ids.deserialize(Buffer.from(bytes));
 }
 
@@ -61,17 +61,17 @@ export function seekIdOf({ MessageId: ids }: OfficialModule, id: MessageId): Off
   checkMessageId(id);
   const first = positionBytes(id.firstChunk ?? id);
   const last = positionBytes({ ledgerId: -1, entryId: -1 });
-  return ids.deserialize(Buffer.from([...last, (FIRST_CHUNK << 3) | LENGTH_DELIMITED, first.length, ...first]));
+  return ids.deserialize(Buffer.from([...last, (FIRST_CHUNK_FIELD << 3) | LENGTH_DELIMITED, first.length, ...first]));
 }
 
 function positionBytes({ ledgerId, entryId }: Position): number[] {
   const unsigned = (value: number): number[] => varint(BigInt.asUintN(64, BigInt(value)));
-  return [LEDGER << 3, ...unsigned(ledgerId), ENTRY << 3, ...unsigned(entryId)];
+  return [LEDGER_ID_FIELD << 3, ...unsigned(ledgerId), ENTRY_ID_FIELD << 3, ...unsigned(entryId)];
 }
 
 function readPosition(bytes: Uint8Array): Position {
   const { fields } = readFields(bytes);
-  return { ledgerId: required(fields[LEDGER]), entryId: required(fields[ENTRY]) };
+  return { ledgerId: required(fields[LEDGER_ID_FIELD]), entryId: required(fields[ENTRY_ID_FIELD]) };
 }
 
 /** Reads numeric fields by number and skips unknown ones. Avoids BigInt and Map, because it runs per message. */
@@ -84,34 +84,34 @@ function readFields(bytes: Uint8Array): {
   let at = 0;
   const next = (): number => {
     let value = 0;
-    for (let unit = 1; unit < MINUS_ONE; unit *= 0x80) {
+    for (let unit = 1; unit < UINT64_MINUS_ONE; unit *= 0x80) {
       const byte = bytes[at];
       at += 1;
       if (byte === undefined) break;
       value += (byte & 0x7f) * unit;
-      if (byte < 0x80) return value === MINUS_ONE ? -1 : value;
+      if (byte < 0x80) return value === UINT64_MINUS_ONE ? -1 : value;
     }
-    throw unreadable();
+    throw unreadableIdError();
   };
   while (at < bytes.length) {
     const tag = next();
     const wireType = tag % 8;
-    if (wireType !== VARINT && wireType !== LENGTH_DELIMITED) throw unreadable();
+    if (wireType !== VARINT && wireType !== LENGTH_DELIMITED) throw unreadableIdError();
     const value = next();
     const field = Math.floor(tag / 8);
-    if (field === FIRST_CHUNK) firstChunk = readPosition(bytes.subarray(at, at + value));
+    if (field === FIRST_CHUNK_FIELD) firstChunk = readPosition(bytes.subarray(at, at + value));
     if (wireType === LENGTH_DELIMITED) at += value;
-    else if (field <= BATCH_SIZE) fields[field] = value;
+    else if (field <= BATCH_SIZE_FIELD) fields[field] = value;
   }
   return { fields, firstChunk };
 }
 
-function unreadable(): PulseworkError {
+function unreadableIdError(): PulseworkError {
   return new PulseworkError('MESSAGE_ID_INVALID', '"pulsar-client" returned a message id in an unknown format');
 }
 
 function required(value: number | undefined): number {
-  if (value === undefined) throw unreadable();
+  if (value === undefined) throw unreadableIdError();
   return value;
 }
 

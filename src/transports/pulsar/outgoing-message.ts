@@ -18,7 +18,7 @@ const PROPERTY_OVERHEAD_BYTES = 8;
 
 const NUL = '\0';
 /** Dead letter properties that describe a failure. They may quote a binary payload, which must not block the dead letter. */
-const FAILURE_TEXT = /^pulsework-(reason|fingerprint|error-name|error-message|stack|cause-chain)$/;
+const FAILURE_PROPERTY_PATTERN = /^pulsework-(reason|fingerprint|error-name|error-message|stack|cause-chain)$/;
 const strictUtf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
 /**
@@ -62,8 +62,8 @@ function propertiesOf(topic: string, { properties, deliverAtMs }: EncodedMessage
   for (const [name, value] of Object.entries(properties)) {
     if (!name.includes(NUL) && !value.includes(NUL)) copy[name] = value;
     // One byte for one byte: the dead letter was already cut to fit the size limit.
-    else if (FAILURE_TEXT.test(name)) copy[name] = value.replaceAll(NUL, '?');
-    else throw hasNul(topic, `property ${JSON.stringify(name)}`);
+    else if (FAILURE_PROPERTY_PATTERN.test(name)) copy[name] = value.replaceAll(NUL, '?');
+    else throw containsNulError(topic, `property ${JSON.stringify(name)}`);
   }
   if (deliverAtMs !== undefined) copy[DELIVER_AT_PROPERTY] = String(Math.ceil(deliverAtMs));
   return copy;
@@ -74,7 +74,7 @@ function keyOf(topic: string, key: MessageKey): string {
     throw notSupported(
       `message for topic "${topic}" has a binary key, which "pulsar-client" does not support; use a string key or pulsework/wire`,
     );
-  if (key.includes(NUL)) throw hasNul(topic, 'its key');
+  if (key.includes(NUL)) throw containsNulError(topic, 'its key');
   return key;
 }
 
@@ -87,11 +87,11 @@ function orderingKeyOf(topic: string, bytes: Uint8Array): string {
       `message for topic "${topic}" has an ordering key that is not valid UTF-8, which "pulsar-client" does not support; use pulsework/wire`,
     );
   }
-  if (text.includes(NUL)) throw hasNul(topic, 'its ordering key');
+  if (text.includes(NUL)) throw containsNulError(topic, 'its ordering key');
   return text;
 }
 
-function hasNul(topic: string, what: string): TransportError {
+function containsNulError(topic: string, what: string): TransportError {
   return notSupported(
     `message for topic "${topic}": ${what} contains a NUL character, and "pulsar-client" would drop the text after that character; remove the character or use pulsework/wire`,
   );
@@ -112,13 +112,13 @@ function checkSize(topic: string, message: OfficialOutgoingMessage, limit: numbe
   for (const [name, value] of properties) metadata += utf8Length(name) + utf8Length(value);
   const bytes = message.data.length + metadata;
   if (bytes > limit)
-    throw tooLarge(`message for topic "${topic}" has ${bytes} bytes, but "maxMessageBytes" is ${limit}`);
+    throw tooLargeError(`message for topic "${topic}" has ${bytes} bytes, but "maxMessageBytes" is ${limit}`);
   metadata += properties.length * PROPERTY_OVERHEAD_BYTES;
   if (metadata <= MAX_METADATA_BYTES) return;
   const text = `message for topic "${topic}" has ${metadata} bytes of keys and properties, but "pulsar-client" supports at most ${MAX_METADATA_BYTES}`;
-  throw tooLarge(`${text}; shorten the keys and properties or use pulsework/wire`);
+  throw tooLargeError(`${text}; shorten the keys and properties or use pulsework/wire`);
 }
 
-function tooLarge(text: string): TransportError {
+function tooLargeError(text: string): TransportError {
   return new TransportError('MESSAGE_TOO_LARGE', text, { retriable: false });
 }

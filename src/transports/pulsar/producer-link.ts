@@ -6,34 +6,34 @@ import type { TransportError } from '../../core/base/errors.js';
 import type { MessageId } from '../../core/message/message-id.js';
 import { partitionOf } from '../../core/message/topic-name.js';
 import { StallSlot } from '../../ports/stall-slot.js';
-import { rejectedReconnect } from './client-log.js';
+import { parseRejectedReconnect } from './client-log.js';
 import type { OfficialOutgoingMessage, OfficialProducer } from './official-client.js';
 import type { OfficialConnection } from './official-connection.js';
 import { closeQuietly, publishError, transportError } from './official-errors.js';
-import { portIdOf } from './official-ids.js';
+import { toMessageId } from './official-ids.js';
 import { schemaConfig } from './official-schema.js';
 
 export class ProducerLink {
   readonly #topic: string;
   readonly #partition: number;
-  readonly #official: OfficialConnection;
+  readonly #addonConnection: OfficialConnection;
   readonly #producer: OfficialProducer;
   readonly #stall: StallSlot;
   readonly #stopWatching: () => void;
-  #pending = 0;
+  #pendingSends = 0;
   /** Why the broker rejected the latest reconnect, until the next receipt. */
   #rejection: TransportError | undefined;
   #failure: TransportError | undefined;
   #closing: Promise<void> | undefined;
 
-  private constructor(official: OfficialConnection, topic: string, producer: OfficialProducer) {
+  private constructor(addonConnection: OfficialConnection, topic: string, producer: OfficialProducer) {
     this.#topic = topic;
     this.#partition = partitionOf(topic);
-    this.#official = official;
+    this.#addonConnection = addonConnection;
     this.#producer = producer;
-    this.#stall = new StallSlot(official.reports, { kind: 'publish', topic });
+    this.#stall = new StallSlot(addonConnection.reports, { kind: 'publish', topic });
     const prefix = `[${topic}, ${producer.getProducerName?.() ?? ''}]`;
-    this.#stopWatching = official.log.watch(prefix, (line) => this.#onLogLine(line));
+    this.#stopWatching = addonConnection.log.watch(prefix, (line) => this.#onLogLine(line));
   }
 
   /** @throws TransportError */
@@ -60,16 +60,16 @@ export class ProducerLink {
   async send(message: OfficialOutgoingMessage): Promise<MessageId> {
     if (this.#failure !== undefined) throw this.#failure;
     if (this.#rejection !== undefined) this.#stall.set(this.#rejection);
-    this.#pending += 1;
+    this.#pendingSends += 1;
     try {
-      const id = portIdOf(await this.#producer.send(message), () => this.#topic);
+      const id = toMessageId(await this.#producer.send(message), () => this.#topic);
       this.#rejection = undefined;
       return { ...id, partition: this.#partition };
     } catch (error) {
       throw (this.#failure as TransportError | undefined) ?? publishError(this.#topic, error, this.#rejection);
     } finally {
-      this.#pending -= 1;
-      if (this.#pending === 0 || this.#rejection === undefined) this.#stall.clear();
+      this.#pendingSends -= 1;
+      if (this.#pendingSends === 0 || this.#rejection === undefined) this.#stall.clear();
     }
   }
 
@@ -82,11 +82,11 @@ export class ProducerLink {
   }
 
   #onLogLine(line: string): void {
-    const answer = rejectedReconnect(line);
+    const answer = parseRejectedReconnect(line);
     if (answer === undefined) return;
     this.#rejection = transportError(`publishing to "${this.#topic}"`, answer);
     // An idle producer is left to reconnect: the cause may be gone before the next message.
-    if (this.#pending === 0 && this.#rejection.code !== 'TOPIC_TERMINATED') return;
+    if (this.#pendingSends === 0 && this.#rejection.code !== 'TOPIC_TERMINATED') return;
     if (this.#rejection.retriable) return this.#stall.set(this.#rejection);
     this.#failure = this.#rejection;
     // Closing fails the pending sends.
@@ -95,7 +95,7 @@ export class ProducerLink {
 
   #closeProducer(): Promise<void> {
     this.#stopWatching();
-    this.#closing ??= this.#official.closeHandle(this.#producer, `closing the producer of "${this.#topic}"`);
+    this.#closing ??= this.#addonConnection.closeHandle(this.#producer, `closing the producer of "${this.#topic}"`);
     return this.#closing;
   }
 }

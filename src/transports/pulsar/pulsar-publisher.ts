@@ -20,10 +20,10 @@ interface PublisherSetup {
   readonly partitions: readonly string[];
   readonly request: PublisherRequest;
   /** Called once, when the publisher has closed. */
-  readonly forget: (closed: PulsarPublisher) => void;
+  readonly onClosed: (closed: PulsarPublisher) => void;
 }
 
-interface Waiting {
+interface QueuedPublish {
   readonly message: OfficialOutgoingMessage;
   readonly resolve: (id: Promise<MessageId>) => void;
   readonly reject: (error: Error) => void;
@@ -31,23 +31,23 @@ interface Waiting {
 
 export class PulsarPublisher implements Publisher {
   readonly topic: string;
-  readonly #official: OfficialConnection;
+  readonly #addonConnection: OfficialConnection;
   readonly #setup: PublisherSetup;
   /** Indexed by partition. */
   readonly #links: ProducerLink[] = [];
-  readonly #sending = new Set<Promise<unknown>>();
+  readonly #pendingSends = new Set<Promise<unknown>>();
   /** In call order. */
-  readonly #waiting: Waiting[] = [];
+  readonly #queuedPublishes: QueuedPublish[] = [];
   #lastSequenceId: number;
   /** Round robin for messages without a key. The start varies, so that short-lived publishers spread their load. */
   #roundRobinIndex: number;
   #nextPartitionCheckMs: number;
   #closing: Promise<void> | undefined;
 
-  private constructor(official: OfficialConnection, setup: PublisherSetup) {
-    const { clock } = official.options;
+  private constructor(addonConnection: OfficialConnection, setup: PublisherSetup) {
+    const { clock } = addonConnection.options;
     this.topic = setup.topic;
-    this.#official = official;
+    this.#addonConnection = addonConnection;
     this.#setup = setup;
     // A deduplicating broker drops ids that a producer of this name has used before, and the addon does not reveal the
     // last one. The time in microseconds is above it, because the addon cannot send a message per microsecond.
@@ -70,7 +70,7 @@ export class PulsarPublisher implements Publisher {
 
   async publish(message: EncodedMessage, sequenceId: number): Promise<MessageId> {
     if (this.#closing !== undefined) throw alreadyClosed(`publisher of "${this.topic}"`);
-    const { clock, maxMessageBytes, maxPendingMessages } = this.#official.options;
+    const { clock, maxMessageBytes, maxPendingMessages } = this.#addonConnection.options;
     const { request } = this.#setup;
     const official = officialMessageOf(
       this.topic,
@@ -83,10 +83,10 @@ export class PulsarPublisher implements Publisher {
     this.#lastSequenceId = Math.max(this.#lastSequenceId, sequenceId);
     const isPartitioned = this.#setup.partitions[0] !== this.topic;
     if (isPartitioned && clock.elapsedMs() >= this.#nextPartitionCheckMs) void this.#findNewPartitions();
-    if (this.#sending.size < maxPendingMessages) return this.#send(official);
+    if (this.#pendingSends.size < maxPendingMessages) return this.#send(official);
     // The client copies the bytes when it sends. Until then the caller could change them.
     official.data = Buffer.from(official.data);
-    return new Promise((resolve, reject) => this.#waiting.push({ message: official, resolve, reject }));
+    return new Promise((resolve, reject) => this.#queuedPublishes.push({ message: official, resolve, reject }));
   }
 
   /** Rejects messages that wait for room, and waits up to `sendTimeoutMs` for the receipts of the others. */
@@ -96,9 +96,9 @@ export class PulsarPublisher implements Publisher {
   }
 
   async #close(): Promise<void> {
-    for (const { reject } of this.#waiting.splice(0)) reject(alreadyClosed(`publisher of "${this.topic}"`));
-    await Promise.allSettled(this.#sending);
-    await closeAll(this.#links).finally(() => this.#setup.forget(this));
+    for (const { reject } of this.#queuedPublishes.splice(0)) reject(alreadyClosed(`publisher of "${this.topic}"`));
+    await Promise.allSettled(this.#pendingSends);
+    await closeAll(this.#links).finally(() => this.#setup.onClosed(this));
   }
 
   async #attach(partitions: readonly string[]): Promise<void> {
@@ -107,7 +107,7 @@ export class PulsarPublisher implements Publisher {
     const isShared = (request.accessMode ?? 'shared') === 'shared';
     const opening: Promise<ProducerLink>[] = [];
     for (const name of added) {
-      const open = (): Promise<ProducerLink> => ProducerLink.open(this.#official, name, request);
+      const open = (): Promise<ProducerLink> => ProducerLink.open(this.#addonConnection, name, request);
       // Acquire partitions in order, or two exclusive publishers could deadlock.
       opening.push(isShared ? open() : (opening.at(-1)?.then(open) ?? open()));
     }
@@ -118,10 +118,10 @@ export class PulsarPublisher implements Publisher {
 
   /** Started by a publish, because a timer would keep an idle process alive. */
   async #findNewPartitions(): Promise<void> {
-    const { options, reports } = this.#official;
+    const { options, reports } = this.#addonConnection;
     this.#nextPartitionCheckMs = Infinity;
     try {
-      await this.#attach(await this.#official.partitionsOf(this.topic));
+      await this.#attach(await this.#addonConnection.partitionsOf(this.topic));
     } catch (error) {
       if (this.#closing === undefined)
         reports.logger.warn('checking for new partitions failed', { topic: this.topic, error: toError(error) });
@@ -131,18 +131,18 @@ export class PulsarPublisher implements Publisher {
 
   async #send(message: OfficialOutgoingMessage): Promise<MessageId> {
     const sending = this.#linkFor(message).send(message);
-    this.#sending.add(sending);
+    this.#pendingSends.add(sending);
     try {
       return await sending;
     } finally {
-      this.#sending.delete(sending);
-      const next = this.#waiting.shift();
+      this.#pendingSends.delete(sending);
+      const next = this.#queuedPublishes.shift();
       next?.resolve(this.#send(next.message));
     }
   }
 
   #linkFor({ partitionKey }: OfficialOutgoingMessage): ProducerLink {
-    const hash = KEY_HASHES[this.#setup.request.keyHash ?? this.#official.options.keyHash];
+    const hash = KEY_HASHES[this.#setup.request.keyHash ?? this.#addonConnection.options.keyHash];
     const position = partitionKey === undefined ? this.#roundRobinIndex++ : hash(partitionKey);
     const link = this.#links[position % this.#links.length];
     if (link === undefined) throw alreadyClosed(`publisher of "${this.topic}"`);

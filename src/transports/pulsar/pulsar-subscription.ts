@@ -5,12 +5,12 @@ import type { ReceivedMessage } from '../../core/message/message.js';
 import { checkMessageIdList, type MessageId } from '../../core/message/message-id.js';
 import { ReceiveQueue, signalProblem } from '../../core/client/receive-queue.js';
 import { StateListener } from '../../core/client/state-listener.js';
-import { redeliversSingly, type SubscriptionSpec } from '../../core/message/subscription-spec.js';
+import { supportsIndividualRedelivery, type SubscriptionSpec } from '../../core/message/subscription-spec.js';
 import {
-  groupedByPart,
+  groupIdsByTopic,
   foreignMessageIdError,
-  partOf,
-  seeksMessage,
+  findByMessageTopic,
+  isMessageIdTarget,
   type SeekTarget,
 } from '../../core/client/topic-parts.js';
 import type { Timer } from '../../ports/clock.js';
@@ -30,15 +30,15 @@ const MAX_DEFAULT_PREFETCH = 100;
 
 export class PulsarSubscription implements Subscription, LinkOwner {
   readonly #spec: SubscriptionSpec;
-  readonly #official: OfficialConnection;
-  readonly #silence: SilenceWatch;
-  readonly #forget: (closed: PulsarSubscription) => void;
+  readonly #addonConnection: OfficialConnection;
+  readonly #silenceWatch: SilenceWatch;
+  readonly #onClosed: (closed: PulsarSubscription) => void;
   readonly #queue = new ReceiveQueue();
   /** Keyed by the full name of the topic or partition. */
   readonly #links = new Map<string, ConsumerLink>();
-  readonly #listener = new StateListener<SubscriptionState>();
+  readonly #stateListener = new StateListener<SubscriptionState>();
   /** Rejects the pending `receive`. */
-  #reject: (error: Error) => void = () => undefined;
+  #rejectReceive: (error: Error) => void = () => undefined;
   readonly #timers = new Set<Timer>();
   #warnedAboutKeys = false;
   #paused = false;
@@ -46,13 +46,13 @@ export class PulsarSubscription implements Subscription, LinkOwner {
 
   private constructor(
     spec: SubscriptionSpec,
-    official: OfficialConnection,
-    forget: (closed: PulsarSubscription) => void,
+    addonConnection: OfficialConnection,
+    onClosed: (closed: PulsarSubscription) => void,
   ) {
     this.#spec = spec;
-    this.#official = official;
-    this.#silence = new SilenceWatch(official, spec);
-    this.#forget = forget;
+    this.#addonConnection = addonConnection;
+    this.#silenceWatch = new SilenceWatch(addonConnection, spec);
+    this.#onClosed = onClosed;
   }
 
   /**
@@ -84,7 +84,7 @@ export class PulsarSubscription implements Subscription, LinkOwner {
     const next = this.#queue.wait(signal);
     this.#requestMessages();
     return new Promise((resolve, reject) => {
-      this.#reject = reject;
+      this.#rejectReceive = reject;
       next.then(resolve, reject);
     });
   }
@@ -99,7 +99,7 @@ export class PulsarSubscription implements Subscription, LinkOwner {
   }
 
   async acknowledgeCumulative(id: MessageId): Promise<void> {
-    if (redeliversSingly(this.#spec.type)) {
+    if (supportsIndividualRedelivery(this.#spec.type)) {
       const text = `subscription "${this.#spec.subscription}" is ${this.#spec.type}: cumulative acknowledgement needs exclusive or failover`;
       throw notSupported(text);
     }
@@ -110,10 +110,10 @@ export class PulsarSubscription implements Subscription, LinkOwner {
   }
 
   async redeliver(ids: readonly MessageId[]): Promise<void> {
-    const byLink = groupedByPart(ids, (id) => this.#linkOf(id));
+    const byLink = groupIdsByTopic(ids, (id) => this.#linkOf(id));
     this.#checkOpen();
     if (ids.length === 0) return;
-    const singly = redeliversSingly(this.#spec.type);
+    const singly = supportsIndividualRedelivery(this.#spec.type);
     const links = singly ? [...byLink.keys()] : [...this.#links.values()];
     // Check every topic first. Retrying after a partial failure would count some redeliveries twice.
     for (const link of links) link.checkConnected();
@@ -133,14 +133,14 @@ export class PulsarSubscription implements Subscription, LinkOwner {
 
   async seek(to: SeekTarget): Promise<void> {
     this.#checkOpen();
-    const links = seeksMessage(to) ? [this.#linkOf(to)] : [...this.#links.values()];
+    const links = isMessageIdTarget(to) ? [this.#linkOf(to)] : [...this.#links.values()];
     for (const link of links) link.checkConnected();
     await Promise.all(links.map((link) => link.seek(to)));
   }
 
   onState(report: (state: SubscriptionState) => void): void {
     const states = [...this.#links.values()].map(({ state }) => state);
-    this.#listener.listen(report, states);
+    this.#stateListener.listen(report, states);
   }
 
   /** Repeated calls share one promise, because the client must not close while a consumer is closing. */
@@ -155,14 +155,14 @@ export class PulsarSubscription implements Subscription, LinkOwner {
 
   async #close(): Promise<void> {
     for (const timer of this.#timers) timer.cancel();
-    this.#silence.close();
+    this.#silenceWatch.close();
     this.#queue.remove(() => true);
     this.#queue.resolveWaiter(undefined);
-    await closeAll(this.#links.values()).finally(() => this.#forget(this));
+    await closeAll(this.#links.values()).finally(() => this.#onClosed(this));
   }
 
   arrived(message: ReceivedMessage): void {
-    this.#silence.arrived();
+    this.#silenceWatch.recordArrival();
     if (message.key === undefined && message.orderingKey === undefined) this.#warnAboutKeys(message);
     this.#queue.push(message);
     if (this.#queue.hasWaiter) this.#queue.resolveWaiter(this.#queue.take());
@@ -175,17 +175,17 @@ export class PulsarSubscription implements Subscription, LinkOwner {
   }
 
   stateChanged(state: SubscriptionState): void {
-    this.#listener.notify(state);
+    this.#stateListener.notify(state);
   }
 
   failed(error: Error): void {
-    this.#reject(error);
+    this.#rejectReceive(error);
     this.#queue.resolveWaiter(undefined);
   }
 
   /** Opens a consumer on every topic or partition that has none yet. */
   async #attach(spec: SubscriptionSpec): Promise<void> {
-    const official = this.#official;
+    const official = this.#addonConnection;
     const topics = new Set((await Promise.all(spec.topics.map((topic) => official.partitionsOf(topic)))).flat());
     const prefetch = spec.adaptivePrefetch === true ? Math.min(spec.prefetch, MAX_DEFAULT_PREFETCH) : spec.prefetch;
     const queueSize = Math.min(Math.max(1, Math.floor(prefetch / topics.size)), MAX_INT32);
@@ -207,7 +207,7 @@ export class PulsarSubscription implements Subscription, LinkOwner {
       await this.#attach({ ...this.#spec, initialPosition: 'earliest' });
     } catch (error) {
       const fields = { subscription: this.#spec.subscription, error: toError(error) };
-      if (!this.#closed) this.#official.reports.logger.warn('checking for new partitions failed', fields);
+      if (!this.#closed) this.#addonConnection.reports.logger.warn('checking for new partitions failed', fields);
     }
   }
 
@@ -215,7 +215,7 @@ export class PulsarSubscription implements Subscription, LinkOwner {
   #warnAboutKeys({ id }: ReceivedMessage): void {
     if (this.#warnedAboutKeys || this.#spec.type !== 'key-shared') return;
     this.#warnedAboutKeys = true;
-    this.#official.reports.logger.warn(
+    this.#addonConnection.reports.logger.warn(
       'a message arrived without a key and is not ordered; pulsar-client cannot read binary ordering keys, so use pulsework/wire if the producer sets them',
       { topic: id.topic, subscription: this.#spec.subscription },
     );
@@ -231,7 +231,7 @@ export class PulsarSubscription implements Subscription, LinkOwner {
     this.#repeat(STALL_CHECK_INTERVAL_MS, () => {
       const links = [...this.#links.values()];
       for (const link of links) link.reportStalls();
-      this.#silence.check(links.some(({ state }) => state.state === 'lost'));
+      this.#silenceWatch.check(links.some(({ state }) => state.state === 'lost'));
     });
     this.#repeat(PARTITION_CHECK_INTERVAL_MS, () => this.#findNewPartitions());
   }
@@ -239,7 +239,7 @@ export class PulsarSubscription implements Subscription, LinkOwner {
   /** Runs `task` until the subscription closes, with a pause before each run. */
   #repeat(pauseMs: number, task: () => Promise<void> | void): void {
     if (this.#closed) return;
-    const timer = this.#official.options.clock.setTimer(pauseMs, () => {
+    const timer = this.#addonConnection.options.clock.setTimer(pauseMs, () => {
       this.#timers.delete(timer);
       void Promise.resolve(task()).then(() => this.#repeat(pauseMs, task));
     });
@@ -248,7 +248,7 @@ export class PulsarSubscription implements Subscription, LinkOwner {
 
   #linkOf(id: MessageId): ConsumerLink {
     this.#checkOpen();
-    const link = partOf(this.#links, id);
+    const link = findByMessageTopic(this.#links, id);
     if (link === undefined) throw foreignMessageIdError(this.#spec.subscription, id);
     return link;
   }

@@ -57,7 +57,7 @@ export class PulsarTransport implements Transport {
   readonly capabilities = CAPABILITIES;
   readonly #options: ResolvedPulsarOptions;
   readonly #connection: OfficialConnection;
-  readonly #open = new Set<Closable>();
+  readonly #openResources = new Set<Closable>();
   #warnedAboutClient = false;
   #closing: Promise<void> | undefined;
 
@@ -74,16 +74,18 @@ export class PulsarTransport implements Transport {
   /** @throws also PulseworkError PEER_NOT_INSTALLED, PEER_NOT_LOADABLE. */
   async subscribe(spec: SubscriptionSpec): Promise<Subscription> {
     checkSpec(spec);
-    const topics = spec.topics.map((topic) => checkedTopic(topic));
+    const topics = spec.topics.map((topic) => validateTopic(topic));
     const official = await this.#connect();
     const checked = { ...spec, topics };
-    return this.#track(await PulsarSubscription.open(official, checked, (closed) => void this.#open.delete(closed)));
+    return this.#track(
+      await PulsarSubscription.open(official, checked, (closed) => void this.#openResources.delete(closed)),
+    );
   }
 
   /** @throws also PulseworkError PEER_NOT_INSTALLED, PEER_NOT_LOADABLE. */
   async publisher(topic: string, request: PublisherRequest = {}): Promise<Publisher> {
     const { initialSubscription, producerName, ...options } = request;
-    const full = checkedTopic(topic);
+    const full = validateTopic(topic);
     const check = new OptionChecker(`publisher of "${full}"`);
     checkName('initialSubscription', initialSubscription, check);
     checkName('producerName', producerName, check);
@@ -94,8 +96,8 @@ export class PulsarTransport implements Transport {
     const partitions = await official.partitionsOf(full);
     if (initialSubscription !== undefined)
       await Promise.all(partitions.map((name) => createSubscription(official, name, initialSubscription)));
-    const forget = (closed: PulsarPublisher): void => void this.#open.delete(closed);
-    return this.#track(await PulsarPublisher.open(official, { topic: full, partitions, forget, request }));
+    const forget = (closed: PulsarPublisher): void => void this.#openResources.delete(closed);
+    return this.#track(await PulsarPublisher.open(official, { topic: full, partitions, onClosed: forget, request }));
   }
 
   unsupportedOptions(options: ProducerOptions & ConsumerOptions): readonly string[] {
@@ -104,7 +106,7 @@ export class PulsarTransport implements Transport {
 
   /** @internal */
   async hasScalableTopic(topic: string): Promise<boolean> {
-    return isScalableTopic(checkedTopic(topic));
+    return isScalableTopic(validateTopic(topic));
   }
 
   supportsSchema(schema: SchemaInfo): boolean {
@@ -132,7 +134,7 @@ export class PulsarTransport implements Transport {
   async #closeAll(): Promise<void> {
     this.#connection.reports.close();
     try {
-      await closeAll(this.#open);
+      await closeAll(this.#openResources);
     } finally {
       await this.#connection.close();
     }
@@ -151,7 +153,7 @@ export class PulsarTransport implements Transport {
 
   /** Tracks a new resource, or closes it if `close()` was called while it was opening. */
   async #track<T extends Closable>(opened: T): Promise<T> {
-    this.#open.add(opened);
+    this.#openResources.add(opened);
     if (this.#closing === undefined) return opened;
     await opened.close();
     throw alreadyClosed('the pulsar transport');
@@ -179,7 +181,7 @@ function checkName(name: string, value: unknown, check: OptionChecker): void {
     check.problem(`${JSON.stringify(name)} must not contain a NUL character`);
 }
 
-function checkedTopic(topic: string): string {
+function validateTopic(topic: string): string {
   const full = fullTopicName(topic);
   if (isScalableTopic(full))
     throw notSupported(

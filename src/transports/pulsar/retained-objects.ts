@@ -2,16 +2,16 @@
 // collecting a consumer during `receive()` crashes the process. Objects are therefore retained until they are closed.
 
 /** Reference counts, because two transports may share a client. */
-const retained = new Map<object, number>();
+const referenceCounts = new Map<object, number>();
 
 export function retain(object: object): void {
-  retained.set(object, (retained.get(object) ?? 0) + 1);
+  referenceCounts.set(object, (referenceCounts.get(object) ?? 0) + 1);
 }
 
 export function release(object: object): void {
-  const count = (retained.get(object) ?? 0) - 1;
-  if (count > 0) retained.set(object, count);
-  else retained.delete(object);
+  const count = (referenceCounts.get(object) ?? 0) - 1;
+  if (count > 0) referenceCounts.set(object, count);
+  else referenceCounts.delete(object);
 }
 
 /** Keyed by module. Only tests use more than one. */

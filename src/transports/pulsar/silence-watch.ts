@@ -9,20 +9,20 @@ import type { OfficialConnection } from './official-connection.js';
 export const STALL_CHECK_INTERVAL_MS = 1_500;
 
 export class SilenceWatch {
-  readonly #official: OfficialConnection;
+  readonly #addonConnection: OfficialConnection;
   readonly #spec: SubscriptionSpec;
   readonly #stall: StallSlot;
-  #probing = false;
-  #answered = true;
+  #isProbing = false;
+  #wasProbeAnswered = true;
   #arrivalsSinceCheck = 0;
 
-  constructor(official: OfficialConnection, spec: SubscriptionSpec) {
-    this.#official = official;
+  constructor(addonConnection: OfficialConnection, spec: SubscriptionSpec) {
+    this.#addonConnection = addonConnection;
     this.#spec = spec;
-    this.#stall = new StallSlot(official.reports, { kind: 'connection', subscription: spec.subscription });
+    this.#stall = new StallSlot(addonConnection.reports, { kind: 'connection', subscription: spec.subscription });
   }
 
-  arrived(): void {
+  recordArrival(): void {
     this.#arrivalsSinceCheck += 1;
   }
 
@@ -31,13 +31,13 @@ export class SilenceWatch {
     // Fewer messages could all have come from the client's queue.
     const isFlowing = this.#arrivalsSinceCheck > this.#spec.prefetch;
     this.#arrivalsSinceCheck = 0;
-    if (this.#answered || isFlowing) this.#stall.clear();
+    if (this.#wasProbeAnswered || isFlowing) this.#stall.clear();
     else if (!isDisconnected) {
-      const { serviceUrl = 'the service URL' } = this.#official.options;
+      const { serviceUrl = 'the service URL' } = this.#addonConnection.options;
       const text = `a broker at ${serviceUrl} does not answer; check the broker and the network`;
       this.#stall.set(new TransportError('CONNECTION_LOST', text, { retriable: true }));
     }
-    if (!this.#probing && !isDisconnected) void this.#probe();
+    if (!this.#isProbing && !isDisconnected) void this.#probe();
   }
 
   close(): void {
@@ -45,12 +45,12 @@ export class SilenceWatch {
   }
 
   async #probe(): Promise<void> {
-    this.#probing = true;
-    this.#answered = false;
-    this.#answered = await this.#official.partitionsOf(this.#spec.topics[0] ?? '').then(
+    this.#isProbing = true;
+    this.#wasProbeAnswered = false;
+    this.#wasProbeAnswered = await this.#addonConnection.partitionsOf(this.#spec.topics[0] ?? '').then(
       () => true,
       (error: unknown) => error instanceof TransportError && error.code !== 'CONNECTION_LOST',
     );
-    this.#probing = false;
+    this.#isProbing = false;
   }
 }

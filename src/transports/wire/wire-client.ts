@@ -1,8 +1,8 @@
 // The standalone client for Pulsar's binary protocol. `WireTransport` adapts it to the runtime.
 import { isSchemaRejection } from '../../core/client/message-copies.js';
-import { EarlyMessages } from './consumer/early-messages.js';
+import { DelayedDeliveryBuffer } from './consumer/early-messages.js';
 import { fullTopicName, isScalableTopic, withDomain } from '../../core/message/topic-name.js';
-import { redeliversSingly } from '../../core/message/subscription-spec.js';
+import { supportsIndividualRedelivery } from '../../core/message/subscription-spec.js';
 import type { Transaction, TransactionOptions } from '../../ports/transaction.js';
 import type { TransportObserver } from '../../ports/transport.js';
 import { ClusterInspector } from './cluster/cluster-inspector.js';
@@ -18,7 +18,7 @@ import {
 } from './producer/publisher-options.js';
 import { alreadyClosed, connectionLost, requiredSubscriptionPrefix } from './network/server-errors.js';
 import { NamedTopics, PatternTopics } from './cluster/topic-source.js';
-import { fetchSchema, schemaData, withoutVersion, type TopicSchema } from './cluster/topic-schema.js';
+import { fetchSchema, toSchemaData, withoutVersion, type TopicSchema } from './cluster/topic-schema.js';
 import { resolveTransactionOptions } from '../../transactions/transaction-options.js';
 import { WireTransactions } from './cluster/wire-transactions.js';
 import { ConsumerDeadLetters } from './consumer/dead-letter-policy.js';
@@ -27,7 +27,7 @@ import { ConsumerOrder } from './consumer/wire-consumer-order.js';
 import {
   resolveConsumerOptions,
   resolveSubscribeOptions,
-  type OwnerSubscribeOptions,
+  type OrderedSubscribeOptions,
   type ResolvedConsumer,
   type ResolvedSubscription,
   type WireConsumerOptions,
@@ -42,7 +42,7 @@ import { WireSubscription } from './consumer/wire-subscription.js';
 
 export class WireClient {
   readonly #context: WireContext;
-  readonly #open = new Set<{ close(): Promise<void> }>();
+  readonly #openResources = new Set<{ close(): Promise<void> }>();
   readonly #transactions: WireTransactions;
   #closed = false;
 
@@ -96,13 +96,15 @@ export class WireClient {
   async subscribe(options: WireConsumerOptions): Promise<WireConsumer> {
     this.#checkOpen();
     const resolved = resolveConsumerOptions(options, this.#context.options);
-    return this.#track(this.#createConsumer(await this.#attach(resolved), resolved));
+    return this.#trackResource(this.#createConsumer(await this.#openSubscription(resolved), resolved));
   }
 
   /** Like `subscribe`, without redelivery delays or an ack timeout. For callers that manage those, like the runtime. */
-  async openSubscription(options: OwnerSubscribeOptions): Promise<WireSubscription> {
+  async openSubscription(options: OrderedSubscribeOptions): Promise<WireSubscription> {
     this.#checkOpen();
-    return this.#track(await this.#attach(resolveSubscribeOptions(options, this.#context.options.random)));
+    return this.#trackResource(
+      await this.#openSubscription(resolveSubscribeOptions(options, this.#context.options.random)),
+    );
   }
 
   /**
@@ -119,16 +121,16 @@ export class WireClient {
       WirePublisher.open(this.#context, full, {
         options: { ...resolved, schema },
         maxMessageBytes: () => this.maxMessageBytes,
-        forget: (closed) => void this.#open.delete(closed),
+        forget: (closed) => void this.#openResources.delete(closed),
       });
     const publisher = await open(resolved.schema).catch(async (error: unknown) => {
       const registered = isSchemaRejection(error)
         ? await findEquivalentSchema(options.schema, (version) => this.topicSchema(full, version))
         : undefined;
       if (registered === undefined) throw error;
-      return open(schemaData(registered));
+      return open(toSchemaData(registered));
     });
-    return this.#track(publisher);
+    return this.#trackResource(publisher);
   }
 
   /**
@@ -147,14 +149,14 @@ export class WireClient {
       WireReader.open(
         this.#context,
         { ...resolved, spec: { ...resolved.spec, subscription } },
-        (closed) => void this.#open.delete(closed),
+        (closed) => void this.#openResources.delete(closed),
       );
     const reader = await open(resolved.spec.subscription).catch((error: unknown) => {
       const role = requiredSubscriptionPrefix(error);
       if (role === undefined) throw error;
       return open(`${role}-${resolved.spec.subscription}`);
     });
-    return this.#track(reader);
+    return this.#trackResource(reader);
   }
 
   /**
@@ -172,7 +174,7 @@ export class WireClient {
       () => pool.askService((host) => fetchSchema(host, full, number), { cluster }),
       options,
     );
-    await this.#learnSizeLimit(full);
+    await this.#fetchMaxMessageSize(full);
     return schema;
   }
 
@@ -227,19 +229,21 @@ export class WireClient {
     this.#checkOpen();
     const resolved = resolveTransactionOptions(options);
     this.#resolveTopic('pulsar/system/transaction_coordinator_assign');
-    return this.#track(await this.#transactions.begin(resolved, (ended) => void this.#open.delete(ended)));
+    return this.#trackResource(
+      await this.#transactions.begin(resolved, (ended) => void this.#openResources.delete(ended)),
+    );
   }
 
   /** @internal */
   checkOutcomeRepeats(topic: string, subscription: string): void {
-    if (!isScalableTopic(topic)) this.#transactions.checkRepeats({ topic, subscription });
+    if (!isScalableTopic(topic)) this.#transactions.checkOutcomeResendAllowed({ topic, subscription });
   }
 
   /** Aborts open transactions and closes all consumers, publishers, readers and connections. Idempotent. */
   async close(): Promise<void> {
     this.#closed = true;
     this.#context.reports.close();
-    await Promise.all([...this.#open].map((opened) => opened.close()));
+    await Promise.all([...this.#openResources].map((opened) => opened.close()));
     await this.#transactions.close();
     await this.#context.pool.close();
     this.#context.options.logger?.close();
@@ -251,19 +255,19 @@ export class WireClient {
     void Promise.allSettled([this.close(), this.#context.pool.destroy()]);
   }
 
-  async #attach(resolved: ResolvedSubscription): Promise<WireSubscription> {
+  async #openSubscription(resolved: ResolvedSubscription): Promise<WireSubscription> {
     const { spec, pattern } = resolved;
     // A lookup does not create the topic.
     for (const topic of pattern === undefined ? spec.topics : [`${pattern.namespace}/lookup`])
       this.#resolveTopic(topic);
     await this.#connect();
     // A pattern may match no topic yet.
-    if (pattern !== undefined) await this.#learnSizeLimit(fullTopicName(`${pattern.namespace}/lookup`));
+    if (pattern !== undefined) await this.#fetchMaxMessageSize(fullTopicName(`${pattern.namespace}/lookup`));
     const source =
       pattern === undefined
         ? new NamedTopics(this.#context, spec.topics, resolved)
         : new PatternTopics(this.#context, pattern, resolved);
-    const forget = (closed: WireSubscription): void => void this.#open.delete(closed);
+    const forget = (closed: WireSubscription): void => void this.#openResources.delete(closed);
     return WireSubscription.open(this.#context, spec, { source, forget });
   }
 
@@ -280,13 +284,13 @@ export class WireClient {
         },
         acknowledge: (id) => consumer.acknowledge([id]),
       });
-    const early = resolved.delaysInClient ? new EarlyMessages(options.clock) : undefined;
+    const early = resolved.delaysDeliveryInClient ? new DelayedDeliveryBuffer(options.clock) : undefined;
     const redelivery = new ConsumerRedelivery(
       {
         subscription,
         early,
         deadLetters,
-        redeliversIndividually: redeliversSingly(spec.type),
+        redeliversIndividually: supportsIndividualRedelivery(spec.type),
         subject: `subscription "${spec.subscription}"`,
         onRedeliveryRequested: (ids) => order?.redeliveryRequested(ids),
       },
@@ -297,7 +301,7 @@ export class WireClient {
     const { hasAdmission } = resolved;
     const parts = { subscription, redelivery, clock: options.clock, hasAdmission };
     const order = keepsOrder ? new ConsumerOrder(parts) : undefined;
-    const forget = (closed: WireConsumer): void => void this.#open.delete(closed);
+    const forget = (closed: WireConsumer): void => void this.#openResources.delete(closed);
     const consumer: WireConsumer = new WireConsumer(subscription, { redelivery, order, early, forget });
     return consumer;
   }
@@ -315,15 +319,15 @@ export class WireClient {
   }
 
   /** A proxy reports the limit only on a connection to a broker. After a failure, the next producer or consumer learns it. */
-  async #learnSizeLimit(topic: string): Promise<void> {
+  async #fetchMaxMessageSize(topic: string): Promise<void> {
     const { pool, lookup } = this.#context;
     if (pool.maxMessageBytes === undefined)
       await lookup.connectionFor(isScalableTopic(topic) ? lookupName(topic) : topic).catch(() => undefined);
   }
 
   /** Tracks a new resource, or closes it if `close()` was called while it was opening. */
-  async #track<T extends { close(): Promise<void> }>(opened: T): Promise<T> {
-    this.#open.add(opened);
+  async #trackResource<T extends { close(): Promise<void> }>(opened: T): Promise<T> {
+    this.#openResources.add(opened);
     if (!this.#closed) return opened;
     await opened.close();
     throw alreadyClosed('the wire client');

@@ -1,6 +1,6 @@
 // Configures the wire transport from environment variables.
 import { toError } from '../../core/base/errors.js';
-import { OptionChecker, withoutAbsent } from '../../core/base/options.js';
+import { OptionChecker, withoutUndefined } from '../../core/base/options.js';
 import { systemEnvironment } from '../../system/environment.js';
 import {
   tlsAuthentication,
@@ -15,7 +15,7 @@ import type { TlsOptions } from './network/tls-options.js';
 import type { WireOptions } from './network/wire-options.js';
 import { wire, type WireTransport } from './wire-transport.js';
 
-type Variable = (name: string) => string | undefined;
+type EnvReader = (name: string) => string | undefined;
 
 /**
  * Creates a wire transport from `PULSAR_URL`, `PULSAR_TOKEN`, `PULSAR_TOKEN_FILE`, `PULSAR_OAUTH2_*`, `PULSAR_TLS_*`,
@@ -30,7 +30,7 @@ export function wireFromEnv(
   overrides: { readonly [K in keyof WireOptions]?: WireOptions[K] | undefined } = {},
   env?: Readonly<Record<string, string | undefined>>,
 ): WireTransport {
-  const variable: Variable = (name) => {
+  const variable: EnvReader = (name) => {
     const value = (env === undefined ? systemEnvironment.variable(name) : env[name])?.trim();
     return value === '' ? undefined : value;
   };
@@ -45,13 +45,13 @@ export function wireFromEnv(
   const authentication = overrides.authentication ?? authenticationOf(variable, check);
   check.throwIfAny();
   const addresses = { adminUrl: variable('PULSAR_ADMIN_URL'), listenerName: variable('PULSAR_LISTENER_NAME') };
-  return wire({ ...addresses, ...withoutAbsent(overrides), serviceUrl, tls, authentication });
+  return wire({ ...addresses, ...withoutUndefined(overrides), serviceUrl, tls, authentication });
 }
 
-function tlsOf(variable: Variable, check: OptionChecker): TlsOptions | undefined {
+function tlsOf(variable: EnvReader, check: OptionChecker): TlsOptions | undefined {
   const verify = variable('PULSAR_TLS_VERIFY_HOSTNAME')?.toLowerCase();
   check.oneOf('PULSAR_TLS_VERIFY_HOSTNAME', verify, ['true', 'false']);
-  const tls = withoutAbsent({
+  const tls = withoutUndefined({
     caFile: variable('PULSAR_TLS_CA_FILE'),
     certFile: variable('PULSAR_TLS_CERT_FILE'),
     keyFile: variable('PULSAR_TLS_KEY_FILE'),
@@ -63,10 +63,10 @@ function tlsOf(variable: Variable, check: OptionChecker): TlsOptions | undefined
   return Object.keys(tls).length === 0 ? undefined : tls;
 }
 
-function authenticationOf(variable: Variable, check: OptionChecker): Authentication | undefined {
+function authenticationOf(variable: EnvReader, check: OptionChecker): Authentication | undefined {
   const token = variable('PULSAR_TOKEN');
   const tokenFile = variable('PULSAR_TOKEN_FILE');
-  const oauth2 = withoutAbsent({
+  const oauth2 = withoutUndefined({
     issuerUrl: variable('PULSAR_OAUTH2_ISSUER_URL'),
     clientId: variable('PULSAR_OAUTH2_CLIENT_ID'),
     clientSecret: variable('PULSAR_OAUTH2_CLIENT_SECRET'),

@@ -4,59 +4,62 @@ import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js'
 import type { Controller } from '../events/controller-record.js';
 import {
   ARRIVALS_PREFIX,
-  byStart,
+  compareByStart,
   limiterKey,
-  nextRequest,
-  sendRequest,
+  nextPermitRequest,
+  sendPermitRequest,
   type ArrivalsState,
   type PermitRequest,
 } from '../limits/limit-protocol.js';
-import type { ActivationParts } from '../worker/activation-parts.js';
+import type { ActivationDependencies } from '../worker/activation-parts.js';
 
-const PAGE = 100;
+const PAGE_SIZE = 100;
 
-type Parts = Pick<ActivationParts, 'store' | 'clock' | 'wake' | 'workflowFor'>;
+type Dependencies = Pick<ActivationDependencies, 'store' | 'clock' | 'wake' | 'workflowFor'>;
 
-export function arrivals({ name }: WorkflowKey, parts: Parts): Controller<ArrivalsState, PermitRequest> {
+export function createArrivalsController(
+  { name }: WorkflowKey,
+  parts: Dependencies,
+): Controller<ArrivalsState, PermitRequest> {
   const workflow = name.slice(ARRIVALS_PREFIX.length);
   return async (state, requests) => {
     const untilMs = requests.reduce((latest, { startedMs }) => Math.max(latest, startedMs + 1), state.queuedBeforeMs);
-    const earlier = await missingRequests(workflow, state.queuedBeforeMs, untilMs, requests, parts);
+    const earlier = await findMissingPermitRequests(workflow, state.queuedBeforeMs, untilMs, requests, parts);
     // A limiter drops a repeated request, so the turn may be repeated.
-    for (const request of [...earlier, ...requests].toSorted(byStart)) {
+    for (const request of [...earlier, ...requests].toSorted(compareByStart)) {
       await parts.store('updating a workflow limiter', (store) =>
-        sendRequest(store, workflow, request, parts.clock.now()),
+        sendPermitRequest(store, workflow, request, parts.clock.now()),
       );
       parts.wake(limiterKey(workflow, request.limiter), false);
     }
-    return { state: { queuedBeforeMs: untilMs }, next: undefined };
+    return { state: { queuedBeforeMs: untilMs }, nextTurnAt: undefined };
   };
 }
 
 /** Builds the requests of the workflows that started in this period and that no worker has run yet. */
-async function missingRequests(
+async function findMissingPermitRequests(
   name: string,
   createdFromMs: number,
   createdBeforeMs: number,
   received: readonly PermitRequest[],
-  parts: Parts,
+  parts: Dependencies,
 ): Promise<readonly PermitRequest[]> {
   const missing: PermitRequest[] = [];
   if (createdFromMs === createdBeforeMs) return missing;
   const known = new Set(received.map(({ id }) => id));
   let after: WorkflowRecord | undefined;
   do {
-    const filter = { name, status: 'running', createdFromMs, createdBeforeMs, after, limit: PAGE } as const;
+    const filter = { name, status: 'running', createdFromMs, createdBeforeMs, after, limit: PAGE_SIZE } as const;
     const page = await parts.store('listing workflows', (store) => store.list(filter));
     for (const record of page) {
       const workflow = parts.workflowFor(record);
       // A workflow that already waits for a limiter may have asked after this turn began.
       const isNew = record.createdMs === record.runStartedMs && record.waits.every(({ limiter }) => limiter);
       if (workflow === undefined || !isNew || known.has(record.id)) continue;
-      const request = await nextRequest(workflow, record, []);
+      const request = await nextPermitRequest(workflow, record, []);
       if (request !== undefined && !(request instanceof Error)) missing.push(request);
     }
-    after = page[PAGE - 1];
+    after = page[PAGE_SIZE - 1];
   } while (after !== undefined);
   return missing;
 }

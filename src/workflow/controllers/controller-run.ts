@@ -1,21 +1,21 @@
 // Runs a controller under its lease until it is idle. It is scheduled like the activation of a workflow.
 import type { AcquiredWorkflow, WorkflowKey } from '../../ports/workflow-store.js';
-import type { ActivationParts } from '../worker/activation-parts.js';
+import type { ActivationDependencies } from '../worker/activation-parts.js';
 import { Lease } from '../worker/lease.js';
 import type { Controller } from '../events/controller-record.js';
 
 export class ControllerRun<State, Command> {
   wasAcquired = false;
   wasWoken = false;
-  readonly #parts: ActivationParts;
+  readonly #deps: ActivationDependencies;
   readonly #controller: Controller<State, Command>;
   readonly #lease: Lease;
   #isDraining = false;
 
-  constructor(key: WorkflowKey, parts: ActivationParts, controller: Controller<State, Command>) {
-    this.#parts = parts;
+  constructor(key: WorkflowKey, deps: ActivationDependencies, controller: Controller<State, Command>) {
+    this.#deps = deps;
     this.#controller = controller;
-    this.#lease = new Lease(key, parts, () => this.wake());
+    this.#lease = new Lease(key, deps, () => this.wake());
   }
 
   /** @returns the next wake time. @throws store errors; a later run resumes the work */
@@ -26,7 +26,7 @@ export class ControllerRun<State, Command> {
     try {
       return await this.#runUntilIdle(acquired);
     } finally {
-      this.#lease.end();
+      this.#lease.stopRenewing();
     }
   }
 
@@ -43,19 +43,19 @@ export class ControllerRun<State, Command> {
   }
 
   abandon(): void {
-    this.#lease.lose();
+    this.#lease.markLost();
   }
 
   async #runUntilIdle({ record: { input, seed, version }, inbox }: AcquiredWorkflow): Promise<number | undefined> {
     let state = input as State;
     let seen = 0;
-    for (let events = inbox; ; events = await this.#lease.inbox(seen)) {
+    for (let events = inbox; ; events = await this.#lease.readInbox(seen)) {
       this.wasWoken = false;
       seen = events.at(-1)?.seq ?? seen;
       const commands = events.map(({ payload }) => payload as Command);
       const turn = await this.#controller(state, commands);
       state = turn.state;
-      const release = this.#releaseFor(turn.next, seen);
+      const release = this.#leaseReleaseFor(turn.nextTurnAt, seen);
       const { released } = await this.#lease.write({
         entries: [],
         outgoing: [],
@@ -64,16 +64,16 @@ export class ControllerRun<State, Command> {
         ...(release !== undefined && { release }),
       });
       if (released) return release?.wakeMs;
-      await this.#parts.turn();
+      await this.#deps.turn();
     }
   }
 
-  #releaseFor(
+  #leaseReleaseFor(
     next: 'now' | number | undefined,
     seen: number,
   ): { seen: number; wakeMs: number | undefined } | undefined {
     // Commands may never stop arriving, so a worker that shuts down leaves them to the others.
-    if (this.#isDraining) return { seen: Number.MAX_SAFE_INTEGER, wakeMs: this.#parts.clock.now() };
+    if (this.#isDraining) return { seen: Number.MAX_SAFE_INTEGER, wakeMs: this.#deps.clock.now() };
     return next === 'now' ? undefined : { seen, wakeMs: next };
   }
 }

@@ -1,12 +1,12 @@
 // The controllers that a worker runs for each of its workflow types.
 import type { WorkflowKey, WorkflowVersion } from '../../ports/workflow-store.js';
 import { ARRIVALS_PREFIX, LIMITER_PREFIX } from '../limits/limit-protocol.js';
-import { arrivals } from './arrivals.js';
-import { limiter } from './limiter.js';
+import { createArrivalsController } from './arrivals.js';
+import { createLimiterController } from './limiter.js';
 import { SCHEDULE_PREFIX } from '../schedules/schedule-state.js';
-import { scheduler } from './scheduler.js';
-import type { ActivationParts } from '../worker/activation-parts.js';
-import type { IntakeParts } from '../worker/event-intake.js';
+import { createScheduleController } from './scheduler.js';
+import type { ActivationDependencies } from '../worker/activation-parts.js';
+import type { IntakeDependencies } from '../worker/event-intake.js';
 import { CONTROLLER_VERSION } from '../events/controller-record.js';
 import { ControllerRun } from './controller-run.js';
 
@@ -23,9 +23,12 @@ export function controllerVersions(workflows: readonly string[]): WorkflowVersio
 }
 
 /** Returns undefined if the key belongs to a workflow. */
-export function controllerFor(key: WorkflowKey, parts: ActivationParts & IntakeParts): AnyControllerRun | undefined {
-  if (key.name.startsWith(SCHEDULE_PREFIX)) return new ControllerRun(key, parts, scheduler(key, parts));
-  if (key.name.startsWith(LIMITER_PREFIX)) return new ControllerRun(key, parts, limiter(key, parts));
-  if (key.name.startsWith(ARRIVALS_PREFIX)) return new ControllerRun(key, parts, arrivals(key, parts));
+export function controllerFor(
+  key: WorkflowKey,
+  parts: ActivationDependencies & IntakeDependencies,
+): AnyControllerRun | undefined {
+  if (key.name.startsWith(SCHEDULE_PREFIX)) return new ControllerRun(key, parts, createScheduleController(key, parts));
+  if (key.name.startsWith(LIMITER_PREFIX)) return new ControllerRun(key, parts, createLimiterController(key, parts));
+  if (key.name.startsWith(ARRIVALS_PREFIX)) return new ControllerRun(key, parts, createArrivalsController(key, parts));
   return undefined;
 }

@@ -2,34 +2,37 @@
 import { minutes } from '../../core/base/options.js';
 import { hasEnded } from '../../core/records/workflow-journal.js';
 import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
-import { nextPollMs, type Controller, type ControllerTurn } from '../events/controller-record.js';
+import { nextPollMs, type Controller, type ControllerTurnResult } from '../events/controller-record.js';
 import { decodeEvent, itemsOfKind } from '../events/inbox-item.js';
 import type { WorkflowLimit } from '../define/limit-options.js';
-import type { ActivationParts } from '../worker/activation-parts.js';
-import type { IntakeParts } from '../worker/event-intake.js';
-import { LIMITER_PREFIX, TYPE_LIMITER, grantEvent, ticketOf } from '../limits/limit-protocol.js';
+import type { ActivationDependencies } from '../worker/activation-parts.js';
+import type { IntakeDependencies } from '../worker/event-intake.js';
+import { LIMITER_PREFIX, TYPE_LIMITER_ID, grantEvent, permitTicketOf } from '../limits/limit-protocol.js';
 import {
   activePermit,
   applyCommand,
-  compact,
+  compactState,
   freePermits,
   rateUsage,
   type LimiterCommand,
   type LimiterState,
   type Permit,
-  type Waiter,
+  type PermitWaiter,
   type WaiterQueue,
 } from '../limits/limiter-state.js';
 import { discardPage, isEmpty, takeWaiters, writePages } from './waiter-queue.js';
 
 /** How often a limiter with waiters checks its permits, in case a workflow ended without telling it. */
-const AUDIT_MS = minutes(10);
+const PERMIT_AUDIT_INTERVAL_MS = minutes(10);
 /** Bounds the parallel store calls, and the grants per key in a turn. */
-const BATCH = 50;
+const BATCH_SIZE = 50;
 
-type Parts = ActivationParts & Pick<IntakeParts, 'dispatch'>;
+type Dependencies = ActivationDependencies & Pick<IntakeDependencies, 'dispatch'>;
 
-export function limiter(key: WorkflowKey, parts: Parts): Controller<LimiterState, LimiterCommand> {
+export function createLimiterController(
+  key: WorkflowKey,
+  parts: Dependencies,
+): Controller<LimiterState, LimiterCommand> {
   return (state, commands) => new LimiterTurn(key, state, parts).run(commands);
 }
 
@@ -38,78 +41,78 @@ class LimiterTurn {
   readonly #id: string;
   readonly #limit: WorkflowLimit;
   readonly #state: LimiterState;
-  readonly #parts: Parts;
+  readonly #deps: Dependencies;
   readonly #nowMs: number;
 
-  constructor({ name, id }: WorkflowKey, state: LimiterState, parts: Parts) {
+  constructor({ name, id }: WorkflowKey, state: LimiterState, deps: Dependencies) {
     this.#workflow = name.slice(LIMITER_PREFIX.length);
     this.#id = id;
-    const limits = parts.newest(this.#workflow)?.options.limits;
-    this.#limit = (id === TYPE_LIMITER ? limits : limits?.perKey) ?? {};
+    const limits = deps.newest(this.#workflow)?.options.limits;
+    this.#limit = (id === TYPE_LIMITER_ID ? limits : limits?.perKey) ?? {};
     this.#state = state;
-    this.#parts = parts;
-    this.#nowMs = parts.clock.now();
+    this.#deps = deps;
+    this.#nowMs = deps.clock.now();
   }
 
-  async run(commands: readonly LimiterCommand[]): Promise<ControllerTurn<LimiterState>> {
+  async run(commands: readonly LimiterCommand[]): Promise<ControllerTurnResult<LimiterState>> {
     const state = this.#state;
     for (const command of commands) applyCommand(state, command);
-    await inBatches(this.#permits('granted'), (permit) => this.#deliver(permit));
-    await inBatches(state.usedPages.splice(0), (id) => discardPage(id, this.#parts));
-    await this.#collectReturns();
-    compact(state, this.#limit, this.#nowMs);
+    await inBatches(this.#permitsWithStatus('granted'), (permit) => this.#deliverPermit(permit));
+    await inBatches(state.usedPages.splice(0), (id) => discardPage(id, this.#deps));
+    await this.#reclaimPermits();
+    compactState(state, this.#limit, this.#nowMs);
     for (const queue of state.queues) {
-      await this.#grant(queue);
-      await writePages(queue, this.#parts);
+      await this.#grantPermits(queue);
+      await writePages(queue, this.#deps);
     }
     state.queues = state.queues.filter((queue) => !isEmpty(queue));
-    if (state.queues.length > 0 && this.#nowMs >= state.auditedMs + AUDIT_MS) {
+    if (state.queues.length > 0 && this.#nowMs >= state.auditedMs + PERMIT_AUDIT_INTERVAL_MS) {
       state.auditedMs = this.#nowMs;
-      await inBatches(this.#permits('held'), (permit) => this.#verify(permit));
+      await inBatches(this.#permitsWithStatus('held'), (permit) => this.#reclaimIfStale(permit));
     }
-    const next = this.#next();
+    const next = this.#nextTurnTime();
     state.isIdle = next === undefined;
-    if (next === 'now' || state.queues.length === 0) return { state, next };
-    return { state, next: Math.min(next ?? Infinity, state.auditedMs + AUDIT_MS) };
+    if (next === 'now' || state.queues.length === 0) return { state, nextTurnAt: next };
+    return { state, nextTurnAt: Math.min(next ?? Infinity, state.auditedMs + PERMIT_AUDIT_INTERVAL_MS) };
   }
 
-  async #deliver(permit: Permit): Promise<void> {
+  async #deliverPermit(permit: Permit): Promise<void> {
     const key = { name: this.#workflow, id: permit.id };
     const isTimed = this.#limit.rate !== undefined;
     permit.status = 'held';
     if (!isTimed) permit.begunMs = this.#nowMs;
-    const record = await this.#unfinished(permit.id);
+    const record = await this.#findUnfinishedWorkflow(permit.id);
     // The workflow has ended, or it received the permit before a crash and has continued as new.
-    if (record === undefined || ticketOf(record) !== permit.ticket) {
-      await this.#verify(permit);
+    if (record === undefined || permitTicketOf(record) !== permit.ticket) {
+      await this.#reclaimIfStale(permit);
       if (activePermit(this.#state, permit.id) === permit) permit.begunMs ??= this.#nowMs;
       return;
     }
     const event = grantEvent({ limiter: this.#id, isTimed }, permit.ticket);
-    const times = { nowMs: this.#parts.clock.now(), keepMs: 0 };
-    const answer = await this.#parts.store('granting a workflow permit', (store) => store.append(key, event, times));
+    const times = { nowMs: this.#deps.clock.now(), keepMs: 0 };
+    const answer = await this.#deps.store('granting a workflow permit', (store) => store.append(key, event, times));
     // After a repeated request, a workflow that is already running does not report its beginning again.
     if (answer === 'known' && record.waits.some((wait) => wait.limiter === undefined)) permit.begunMs ??= this.#nowMs;
     if (answer === 'ended') permit.status = 'returned';
-    else this.#parts.dispatch(key, false);
+    else this.#deps.dispatch(key, false);
   }
 
-  #collectReturns(): Promise<void> {
+  #reclaimPermits(): Promise<void> {
     return inBatches(this.#state.ending.splice(0), async (ending) => {
       const permit = activePermit(this.#state, ending.id);
-      if (await this.#isCurrent(ending)) this.#state.ending.push(ending);
-      else if (permit !== undefined) await this.#verify(permit);
+      if (await this.#isPermitInUse(ending)) this.#state.ending.push(ending);
+      else if (permit !== undefined) await this.#reclaimIfStale(permit);
     });
   }
 
-  async #grant(queue: WaiterQueue): Promise<void> {
-    const count = Math.min(BATCH, this.#free(queue));
+  async #grantPermits(queue: WaiterQueue): Promise<void> {
+    const count = Math.min(BATCH_SIZE, this.#freePermitCount(queue));
     if (count <= 0) return;
-    for (const waiter of await takeWaiters(queue, count, this.#state.usedPages, this.#parts)) {
+    for (const waiter of await takeWaiters(queue, count, this.#state.usedPages, this.#deps)) {
       const earlier = activePermit(this.#state, waiter.id);
       if (earlier !== undefined) {
         // A request is either repeated or outdated, or the earlier permit belongs to a run that has ended.
-        if (earlier.ticket === waiter.ticket || !(await this.#isCurrent(waiter))) continue;
+        if (earlier.ticket === waiter.ticket || !(await this.#isPermitInUse(waiter))) continue;
         earlier.status = 'returned';
       }
       this.#state.permits.push({ ...waiter, key: queue.key, status: 'granted' });
@@ -117,29 +120,32 @@ class LimiterTurn {
   }
 
   /** Takes the permit back unless its workflow still has it. */
-  async #verify(permit: Permit): Promise<void> {
+  async #reclaimIfStale(permit: Permit): Promise<void> {
     const key = { name: this.#workflow, id: permit.id };
     const inbox =
-      (await this.#unfinished(permit.id)) === undefined
+      (await this.#findUnfinishedWorkflow(permit.id)) === undefined
         ? []
-        : await this.#parts.store('reading workflow events', (store) => store.inbox(key, 0));
+        : await this.#deps.store('reading workflow events', (store) => store.inbox(key, 0));
     if (!itemsOfKind(inbox.map(decodeEvent), 'permit').some(({ limiter: id }) => id === this.#id))
       permit.status = 'returned';
   }
 
-  async #isCurrent({ id, ticket }: Waiter): Promise<boolean> {
-    const record = await this.#unfinished(id);
-    return record !== undefined && ticketOf(record) === ticket;
+  async #isPermitInUse({ id, ticket }: PermitWaiter): Promise<boolean> {
+    const record = await this.#findUnfinishedWorkflow(id);
+    return record !== undefined && permitTicketOf(record) === ticket;
   }
 
-  async #unfinished(id: string): Promise<WorkflowRecord | undefined> {
-    const record = await this.#parts.store('reading a workflow', (store) => store.get({ name: this.#workflow, id }));
+  async #findUnfinishedWorkflow(id: string): Promise<WorkflowRecord | undefined> {
+    const record = await this.#deps.store('reading a workflow', (store) => store.get({ name: this.#workflow, id }));
     return record === undefined || hasEnded(record.status) ? undefined : record;
   }
 
-  #next(): ControllerTurn<LimiterState>['next'] {
+  #nextTurnTime(): ControllerTurnResult<LimiterState>['nextTurnAt'] {
     const { queues, ending, usedPages } = this.#state;
-    if (this.#permits('granted').length + usedPages.length > 0 || queues.some((queue) => this.#free(queue) > 0))
+    if (
+      this.#permitsWithStatus('granted').length + usedPages.length > 0 ||
+      queues.some((queue) => this.#freePermitCount(queue) > 0)
+    )
       return 'now';
     const times = [
       ...ending.map(({ atMs }) => nextPollMs(atMs, this.#nowMs)),
@@ -149,15 +155,15 @@ class LimiterTurn {
     return nextMs === Infinity ? undefined : nextMs;
   }
 
-  #free({ key }: WaiterQueue): number {
+  #freePermitCount({ key }: WaiterQueue): number {
     return freePermits(this.#state, key, this.#limit, this.#nowMs);
   }
 
-  #permits(status: Permit['status']): Permit[] {
+  #permitsWithStatus(status: Permit['status']): Permit[] {
     return this.#state.permits.filter((permit) => permit.status === status);
   }
 }
 
 async function inBatches<T>(items: readonly T[], run: (item: T) => Promise<void>): Promise<void> {
-  for (let i = 0; i < items.length; i += BATCH) await Promise.all(items.slice(i, i + BATCH).map(run));
+  for (let i = 0; i < items.length; i += BATCH_SIZE) await Promise.all(items.slice(i, i + BATCH_SIZE).map(run));
 }

@@ -3,19 +3,19 @@ import { minutes } from '../../core/base/options.js';
 import { hasEnded, journalError } from '../../core/records/workflow-journal.js';
 import type { LogFields } from '../../ports/logger.js';
 import type { WorkflowKey } from '../../ports/workflow-store.js';
-import { nextPollMs, type Controller, type ControllerTurn } from '../events/controller-record.js';
+import { nextPollMs, type Controller, type ControllerTurnResult } from '../events/controller-record.js';
 import type { EventMessage } from '../events/event-message.js';
-import { storeEvent, type IntakeParts } from '../worker/event-intake.js';
+import { storeEvent, type IntakeDependencies } from '../worker/event-intake.js';
 import {
-  MAX_QUEUED,
+  MAX_QUEUED_TICKS,
   SCHEDULE_ATTRIBUTE,
   SCHEDULE_PREFIX,
   applyCommand,
   firstTickAfterCatchUp,
   queueDueTicks,
-  splitQueue,
+  applyOverlapPolicy,
   tickId,
-  withStarts,
+  withScheduledStarts,
   type ScheduleCommand,
   type ScheduleState,
 } from '../schedules/schedule-state.js';
@@ -23,51 +23,60 @@ import {
 /** `running` is listed twice, so that a workflow that is resumed between two queries is not missed. */
 const LISTED_STATUSES = ['running', 'blocked', 'stuck', 'running'] as const;
 /** Further workflows are found once these have ended. */
-const MAX_LISTED = 100;
+const MAX_LISTED_WORKFLOWS = 100;
 
-type Parts = IntakeParts & { readonly leaseMs: number };
+type Dependencies = IntakeDependencies & { readonly leaseMs: number };
 
-export function scheduler(key: WorkflowKey, parts: Parts): Controller<ScheduleState, ScheduleCommand> {
+export function createScheduleController(
+  key: WorkflowKey,
+  parts: Dependencies,
+): Controller<ScheduleState, ScheduleCommand> {
   const own = new Scheduler(key, parts);
-  return (state, commands) => own.turn(state, commands);
+  return (state, commands) => own.runTurn(state, commands);
 }
 
 class Scheduler {
   readonly #workflow: string;
   readonly #id: string;
-  readonly #parts: Parts;
+  readonly #deps: Dependencies;
 
-  constructor({ name, id }: WorkflowKey, parts: Parts) {
+  constructor({ name, id }: WorkflowKey, deps: Dependencies) {
     this.#workflow = name.slice(SCHEDULE_PREFIX.length);
     this.#id = id;
-    this.#parts = parts;
+    this.#deps = deps;
   }
 
-  async turn(stored: ScheduleState, commands: readonly ScheduleCommand[]): Promise<ControllerTurn<ScheduleState>> {
+  async runTurn(
+    stored: ScheduleState,
+    commands: readonly ScheduleCommand[],
+  ): Promise<ControllerTurnResult<ScheduleState>> {
     // Read the time first: a pause that arrives during the starts must still prevent later ticks.
-    const nowMs = this.#parts.clock.now();
-    const commanded = commands.reduce((state, command) => this.#apply(state, command), await this.#start(stored));
+    const nowMs = this.#deps.clock.now();
+    const commanded = commands.reduce(
+      (state, command) => this.#applyCommand(state, command),
+      await this.#startDueWorkflows(stored),
+    );
     const state = await this.#applyOverlap(queueDueTicks(this.#catchUp(commanded, nowMs), nowMs));
     const { starting, queued, nextMs } = state;
-    if (starting.length > 0) return { state, next: 'now' };
-    if (queued[0] === undefined) return { state, next: nextMs };
+    if (starting.length > 0) return { state, nextTurnAt: 'now' };
+    if (queued[0] === undefined) return { state, nextTurnAt: nextMs };
     const pollMs = nextPollMs(state.lastStartMs ?? queued[0], nowMs);
-    return { state, next: queued.length < MAX_QUEUED ? Math.min(pollMs, nextMs ?? Infinity) : pollMs };
+    return { state, nextTurnAt: queued.length < MAX_QUEUED_TICKS ? Math.min(pollMs, nextMs ?? Infinity) : pollMs };
   }
 
-  #apply(state: ScheduleState, command: ScheduleCommand): ScheduleState {
+  #applyCommand(state: ScheduleState, command: ScheduleCommand): ScheduleState {
     const { kind, atMs } = command;
     const fromMs = state.queued[0] ?? state.nextMs ?? Infinity;
     if ((kind === 'pause' || kind === 'delete') && fromMs < atMs)
-      this.#parts.logger.warn('schedule dropped due ticks: it was paused or deleted before they started', {
-        ...this.#fields,
+      this.#deps.logger.warn('schedule dropped due ticks: it was paused or deleted before they started', {
+        ...this.#logFields,
         fromMs,
         beforeMs: atMs,
       });
     return applyCommand(state, command);
   }
 
-  async #start(state: ScheduleState): Promise<ScheduleState> {
+  async #startDueWorkflows(state: ScheduleState): Promise<ScheduleState> {
     if (state.starting.length === 0) return state;
     let error: Error | undefined;
     for (const { id, input, attributes } of state.starting) {
@@ -79,25 +88,25 @@ class Scheduler {
         attributes: { ...attributes, [SCHEDULE_ATTRIBUTE]: this.#id },
       });
       if (error !== undefined)
-        this.#parts.logger.error('schedule could not start its workflow; correct it with schedules.set()', {
-          ...this.#fields,
+        this.#deps.logger.error('schedule could not start its workflow; correct it with schedules.set()', {
+          ...this.#logFields,
           error,
         });
     }
     return {
       ...state,
       starting: [],
-      lastStartMs: this.#parts.clock.now(),
-      error: error && journalError(error, this.#parts.redact).message,
+      lastStartMs: this.#deps.clock.now(),
+      error: error && journalError(error, this.#deps.redact).message,
     };
   }
 
   #catchUp(state: ScheduleState, nowMs: number): ScheduleState {
     // A takeover after a crash delays ticks by a lease, which must not count as missing them.
-    const nextMs = firstTickAfterCatchUp(state, nowMs - Math.max(minutes(1), 2 * this.#parts.leaseMs), nowMs);
+    const nextMs = firstTickAfterCatchUp(state, nowMs - Math.max(minutes(1), 2 * this.#deps.leaseMs), nowMs);
     if (nextMs !== state.nextMs)
-      this.#parts.logger.warn('schedule skipped missed ticks; set catchUp to "all" to run them', {
-        ...this.#fields,
+      this.#deps.logger.warn('schedule skipped missed ticks; set catchUp to "all" to run them', {
+        ...this.#logFields,
         fromMs: state.nextMs,
         beforeMs: nextMs,
       });
@@ -111,15 +120,15 @@ class Scheduler {
     const busyIds = overlap === 'allow' ? [] : await this.#unfinishedRuns(state.lastId);
     if (overlap === 'replace')
       for (const id of busyIds) await this.#send({ v: 1, kind: 'cancel', id, eventId: 'schedule/replace' });
-    const { start, keep } = splitQueue(state, busyIds.length > 0);
+    const { start, keep } = applyOverlapPolicy(state, busyIds.length > 0);
     const ticks = state.queued.length - start.length - keep.length;
     if (ticks > 0)
-      this.#parts.logger.warn('schedule skipped ticks: its previous workflow has not ended', {
-        ...this.#fields,
+      this.#deps.logger.warn('schedule skipped ticks: its previous workflow has not ended', {
+        ...this.#logFields,
         ticks,
         id: busyIds[0],
       });
-    return withStarts(
+    return withScheduledStarts(
       { ...state, queued: keep },
       start.map((tickMs) => tickId(this.#id, tickMs)),
     );
@@ -127,8 +136,12 @@ class Scheduler {
 
   /** Includes triggered, retried and forked workflows. The latest one may have removed its search attribute. */
   async #unfinishedRuns(lastId: string | undefined): Promise<readonly string[]> {
-    const filter = { name: this.#workflow, attributes: { [SCHEDULE_ATTRIBUTE]: this.#id }, limit: MAX_LISTED };
-    const found = await this.#parts.store('listing workflows', async (store) => {
+    const filter = {
+      name: this.#workflow,
+      attributes: { [SCHEDULE_ATTRIBUTE]: this.#id },
+      limit: MAX_LISTED_WORKFLOWS,
+    };
+    const found = await this.#deps.store('listing workflows', async (store) => {
       const records = lastId === undefined ? [] : [await store.get({ name: this.#workflow, id: lastId })];
       for (const status of LISTED_STATUSES) records.push(...(await store.list({ ...filter, status })));
       return records;
@@ -139,14 +152,14 @@ class Scheduler {
   /** @returns the reason if the event is rejected */
   async #send(event: EventMessage): Promise<Error | undefined> {
     const { id, kind } = event;
-    const context = this.#parts.telemetry.contextOf({}, { workflow: this.#workflow, id, kind });
-    const result = await storeEvent(this.#workflow, event, context, this.#parts);
+    const context = this.#deps.telemetry.contextOf({}, { workflow: this.#workflow, id, kind });
+    const result = await storeEvent(this.#workflow, event, context, this.#deps);
     if (result.kind === 'invalid') return result.error;
-    this.#parts.dispatch({ name: this.#workflow, id }, false);
+    this.#deps.dispatch({ name: this.#workflow, id }, false);
     return undefined;
   }
 
-  get #fields(): LogFields {
+  get #logFields(): LogFields {
     return { workflow: this.#workflow, schedule: this.#id };
   }
 }

@@ -2,13 +2,13 @@
 // limiter's turn does not read and write its whole backlog.
 import type { WorkflowChange, WorkflowKey } from '../../ports/workflow-store.js';
 import { createRecord } from '../events/controller-record.js';
-import type { ActivationParts } from '../worker/activation-parts.js';
-import type { Waiter, WaiterQueue } from '../limits/limiter-state.js';
+import type { ActivationDependencies } from '../worker/activation-parts.js';
+import type { PermitWaiter, WaiterQueue } from '../limits/limiter-state.js';
 
-const PAGE_NAME = 'pulsework/limiter-page';
+const PAGE_RECORD_NAME = 'pulsework/limiter-page';
 const PAGE_SIZE = 100;
 
-type Parts = Pick<ActivationParts, 'store' | 'clock' | 'newSeed' | 'owner' | 'leaseMs'>;
+type Dependencies = Pick<ActivationDependencies, 'store' | 'clock' | 'newSeed' | 'owner' | 'leaseMs'>;
 
 export function isEmpty({ head, pages, tail }: WaiterQueue): boolean {
   return head.length + pages.length + tail.length === 0;
@@ -19,21 +19,21 @@ export async function takeWaiters(
   queue: WaiterQueue,
   count: number,
   usedPages: string[],
-  parts: Parts,
-): Promise<Waiter[]> {
+  parts: Dependencies,
+): Promise<PermitWaiter[]> {
   const id = queue.head.length === 0 ? queue.pages.shift() : undefined;
   if (id !== undefined) {
-    const page = await parts.store('reading queued workflows', (store) => store.get({ name: PAGE_NAME, id }));
-    queue.head = (page?.input ?? []) as Waiter[];
+    const page = await parts.store('reading queued workflows', (store) => store.get({ name: PAGE_RECORD_NAME, id }));
+    queue.head = (page?.input ?? []) as PermitWaiter[];
     usedPages.push(id);
   }
   return (queue.head.length > 0 ? queue.head : queue.tail).splice(0, count);
 }
 
-export async function writePages(queue: WaiterQueue, parts: Parts): Promise<void> {
+export async function writePages(queue: WaiterQueue, parts: Dependencies): Promise<void> {
   while (queue.tail.length >= PAGE_SIZE) {
     const nowMs = parts.clock.now();
-    const key = { name: PAGE_NAME, id: `${nowMs}-${parts.newSeed()}` };
+    const key = { name: PAGE_RECORD_NAME, id: `${nowMs}-${parts.newSeed()}` };
     const waiters = queue.tail.splice(0, PAGE_SIZE);
     await parts.store('storing queued workflows', (store) => createRecord(store, key, waiters, nowMs));
     // A new record is due, and every scan would have to skip it.
@@ -43,11 +43,11 @@ export async function writePages(queue: WaiterQueue, parts: Parts): Promise<void
 }
 
 /** The page is then purged like a finished workflow. */
-export function discardPage(id: string, parts: Parts): Promise<void> {
-  return changePage({ name: PAGE_NAME, id }, { status: 'completed' }, parts);
+export function discardPage(id: string, parts: Dependencies): Promise<void> {
+  return changePage({ name: PAGE_RECORD_NAME, id }, { status: 'completed' }, parts);
 }
 
-function changePage(key: WorkflowKey, change: WorkflowChange, parts: Parts): Promise<void> {
+function changePage(key: WorkflowKey, change: WorkflowChange, parts: Dependencies): Promise<void> {
   return parts.store('storing queued workflows', async (store) => {
     const nowMs = parts.clock.now();
     const page = await store.acquire(key, { owner: parts.owner, leaseMs: parts.leaseMs, nowMs });

@@ -62,14 +62,16 @@ type MethodSchemas<Instance> = {
 /** Decorators do not change the type of a class, so each public method counts as a signal, a query and an update. */
 interface MethodContract<Instance, In> {
   readonly input: StandardSchemaV1<In>;
-  readonly signals: { readonly [Name in keyof MethodSchemas<Instance>]: Field<MethodSchemas<Instance>[Name], 'input'> };
+  readonly signals: {
+    readonly [Name in keyof MethodSchemas<Instance>]: FieldOf<MethodSchemas<Instance>[Name], 'input'>;
+  };
   readonly queries: MethodSchemas<Instance>;
   readonly updates: MethodSchemas<Instance>;
 }
 
-type Field<T, Name> = Name extends keyof T ? T[Name] : unknown;
+type FieldOf<T, Name> = Name extends keyof T ? T[Name] : unknown;
 type NamesOf<Declared> = unknown extends Declared ? string : keyof NonNullable<Declared> & string;
-type Entry<Declared, N> = Field<NonNullable<Declared>, N>;
+type EntryOf<Declared, N> = FieldOf<NonNullable<Declared>, N>;
 
 /** `N` if it is `string` or a pattern. Such a name is checked at runtime. */
 type WideName<N extends string> = Partial<Record<N, never>> extends Record<N, unknown> ? N : never;
@@ -97,29 +99,29 @@ interface QueryTypes<Input, Result> {
 
 type QueryTypesOf<Declared> = Declared extends StandardSchemaV1
   ? QueryTypes<unknown, Declared>
-  : QueryTypes<Field<Declared, 'input'>, Field<Declared, 'result'>>;
+  : QueryTypes<FieldOf<Declared, 'input'>, FieldOf<Declared, 'result'>>;
 
 interface CallTypes<Signals, Queries, N> {
   readonly signalName: NamesOf<Signals>;
-  readonly sent: SchemaInput<Entry<Signals, N>>;
-  readonly received: SignalPayload<Entry<Signals, N>>;
+  readonly sent: SchemaInput<EntryOf<Signals, N>>;
+  readonly received: SignalPayload<EntryOf<Signals, N>>;
   readonly queryName: QueryNames<Queries>;
-  readonly query: QueryTypesOf<Entry<Queries, N>>;
+  readonly query: QueryTypesOf<EntryOf<Queries, N>>;
 }
 
 /** The compiler resolves an index into this type from the constraints of `W` and `N`, so generic callers compile. */
-type Calls<W, N = string> = W extends unknown
+type CallTypesOf<W, N = string> = W extends unknown
   ? N extends unknown
-    ? CallTypes<Field<ContractOf<W>, 'signals'>, Field<ContractOf<W>, 'queries'>, N>
+    ? CallTypes<FieldOf<ContractOf<W>, 'signals'>, FieldOf<ContractOf<W>, 'queries'>, N>
     : never
   : never;
 
-export type SignalName<W, N extends string> = Calls<W>['signalName'] | WideName<N>;
-export type SignalInput<W, N> = Calls<W, N>['sent'];
-export type SignalReceived<W, N> = Calls<W, N>['received'];
+export type SignalName<W, N extends string> = CallTypesOf<W>['signalName'] | WideName<N>;
+export type SignalInput<W, N> = CallTypesOf<W, N>['sent'];
+export type SignalReceived<W, N> = CallTypesOf<W, N>['received'];
 
-export type QueryName<W, N extends string> = Calls<W>['queryName'] | WideName<N>;
-export type QueryOf<W, N> = Calls<W, N>['query'];
+export type QueryName<W, N extends string> = CallTypesOf<W>['queryName'] | WideName<N>;
+export type QueryOf<W, N> = CallTypesOf<W, N>['query'];
 
 export type UpdatesOf<W> =
   ContractOf<W> extends { readonly updates: infer U extends DeclaredUpdates } ? U : DeclaredUpdates;
@@ -127,5 +129,5 @@ export type UpdateName<W> = keyof UpdatesOf<W> & string;
 export type UpdateInput<W, N extends UpdateName<W>> = SchemaInput<UpdatesOf<W>[N]['input']>;
 export type UpdateResult<W, N extends UpdateName<W>> = ResultOf<UpdatesOf<W>[N]>;
 
-export type NextInput<W> = InputOf<Field<ContractOf<W>, 'input'>>['input'];
+export type NextInput<W> = InputOf<FieldOf<ContractOf<W>, 'input'>>['input'];
 type InputOf<S> = S extends unknown ? { readonly input: SchemaInput<S> } : never;

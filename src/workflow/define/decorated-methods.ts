@@ -28,9 +28,9 @@ type MethodDecoratorOf<I, R, Rest extends unknown[]> = CheckedDecorator<
 // TypeScript creates that object only if this symbol exists.
 (Symbol as { metadata?: symbol }).metadata ??= Symbol.for('Symbol.metadata');
 
-const METHODS = Symbol.for('pulsework.workflow-methods');
+const METHODS_METADATA_KEY = Symbol.for('pulsework.workflow-methods');
 const DECORATORS = { signals: '@Signal', queries: '@Query', updates: '@Update' } as const;
-const UNCHECKED: StandardSchemaV1 = {
+const PASS_THROUGH_SCHEMA: StandardSchemaV1 = {
   '~standard': { version: 1, vendor: 'pulsework', validate: (value) => ({ value }) },
 };
 
@@ -85,15 +85,18 @@ function methodDecorator(
       ]);
     const holder = context === undefined ? (target as object).constructor : (context.metadata as object);
     const others = methodsOf(holder).filter((known) => known.kind !== declared.kind || known.name !== name);
-    Object.defineProperty(holder, METHODS, { value: [...others, { ...declared, name }], configurable: true });
+    Object.defineProperty(holder, METHODS_METADATA_KEY, {
+      value: [...others, { ...declared, name }],
+      configurable: true,
+    });
   };
 }
 
 /** A class and its metadata object both inherit from those of the parent class. */
 function methodsOf(
-  holder: { readonly [METHODS]?: readonly DecoratedMethod[] } | undefined,
+  holder: { readonly [METHODS_METADATA_KEY]?: readonly DecoratedMethod[] } | undefined,
 ): readonly DecoratedMethod[] {
-  return holder?.[METHODS] ?? [];
+  return holder?.[METHODS_METADATA_KEY] ?? [];
 }
 
 /** @param metadata the class's metadata object, with standard decorators */
@@ -106,9 +109,9 @@ export function withMethods(options: WorkflowOptions, methods: readonly Decorate
   return methods.reduce<WorkflowOptions>((all, { kind, name, schemas }) => {
     const given = schemas as QuerySchemas | undefined;
     const entry = {
-      signals: schemas ?? UNCHECKED,
+      signals: schemas ?? PASS_THROUGH_SCHEMA,
       queries: schemas ?? {},
-      updates: { ...given, input: given?.input ?? UNCHECKED },
+      updates: { ...given, input: given?.input ?? PASS_THROUGH_SCHEMA },
     }[kind];
     return { ...all, [kind]: { [name]: entry, ...all[kind] } };
   }, options);
@@ -127,12 +130,12 @@ export function checkMethods(
       check.problem(
         `${method} is not in the contract; its "${kind}" are: ${Object.keys(declared).join(', ') || 'none'}`,
       );
-    else if (!agrees(querySchemas(schemas), querySchemas(declared[name])))
+    else if (!matchesDeclaredSchemas(querySchemas(schemas), querySchemas(declared[name])))
       check.problem(`${method} has other schemas than "${kind}.${name}"; pass the same schemas to both`);
   }
 }
 
-function agrees(own: QuerySchemas, declared: QuerySchemas): boolean {
+function matchesDeclaredSchemas(own: QuerySchemas, declared: QuerySchemas): boolean {
   return (['input', 'result'] as const).every((part) => own[part] === undefined || own[part] === declared[part]);
 }
 

@@ -9,7 +9,7 @@ import {
   isContract,
   optionsOf,
   type WorkflowClass,
-  type WorkflowClassRecord,
+  type WorkflowClassMetadata,
   type WorkflowDefinition,
   type WorkflowOptions,
 } from './definition.js';
@@ -69,10 +69,10 @@ export function defineWorkflow<
 
 /** Names the cause of a mismatch first; see `Verdict`. The last member lets the compiler infer `Class`. */
 type WorkflowDecorator<Input, Result> = <Class>(
-  workflowClass: ClassVerdict<Class, Input, Result>['type'] | (Class extends never ? Class : never),
+  workflowClass: ClassCheckResult<Class, Input, Result>['type'] | (Class extends never ? Class : never),
 ) => void;
 
-type ClassVerdict<Class, Input, Result> =
+type ClassCheckResult<Class, Input, Result> =
   Class extends WorkflowClass<Input, Result>
     ? { readonly type: WorkflowClass<Input, Result> }
     : Class extends WorkflowClass<Input>
@@ -105,7 +105,7 @@ export function Workflow<I extends StandardSchemaV1, R extends StandardSchemaV1 
   return (given: unknown, context?: ClassDecoratorContext) => {
     const workflowClass = given as object;
     const methods = decoratedMethods(workflowClass, context?.metadata);
-    const record: WorkflowClassRecord = { name, options: hasContract ? own : withMethods(own, methods), methods };
+    const record: WorkflowClassMetadata = { name, options: hasContract ? own : withMethods(own, methods), methods };
     Object.defineProperty(workflowClass, WORKFLOW_CLASS, { value: record, configurable: true });
   };
 }

@@ -103,7 +103,7 @@ export interface DecoratedMethod {
   readonly validate?: ((input: never, workflow: never) => unknown) | undefined;
 }
 
-export interface WorkflowClassRecord {
+export interface WorkflowClassMetadata {
   readonly name: string;
   readonly options: WorkflowOptions;
   readonly methods?: readonly DecoratedMethod[] | undefined;
@@ -136,17 +136,17 @@ export type WorkflowResult<W> =
       : ResultOf<W>;
 
 /** The workflow name becomes part of a topic name, so only topic characters are allowed. */
-const NAME = /^[A-Za-z0-9][A-Za-z0-9_.-]*$/;
+const WORKFLOW_NAME_PATTERN = /^[A-Za-z0-9][A-Za-z0-9_.-]*$/;
 
 export function isWorkflowName(name: unknown): name is string {
-  return typeof name === 'string' && NAME.test(name);
+  return typeof name === 'string' && WORKFLOW_NAME_PATTERN.test(name);
 }
 
 /** @returns undefined if `reference` is not a workflow name, definition or class */
 export function referencedName(reference: unknown): string | undefined {
   if (typeof reference === 'string') return reference;
   if (isDefinition(reference) || isContract(reference)) return reference.name;
-  return typeof reference === 'function' ? recordOf(reference)?.name : undefined;
+  return typeof reference === 'function' ? classMetadataOf(reference)?.name : undefined;
 }
 
 export function isContract(value: unknown): value is WorkflowContract {
@@ -162,9 +162,9 @@ export function isDefinition(value: unknown): value is WorkflowDefinition {
 }
 
 /** Ignores inherited metadata, so a subclass does not take its parent's workflow name. */
-export function recordOf(workflowClass: object): WorkflowClassRecord | undefined {
+export function classMetadataOf(workflowClass: object): WorkflowClassMetadata | undefined {
   if (!Object.hasOwn(workflowClass, WORKFLOW_CLASS)) return undefined;
-  return (workflowClass as { readonly [WORKFLOW_CLASS]?: WorkflowClassRecord })[WORKFLOW_CLASS];
+  return (workflowClass as { readonly [WORKFLOW_CLASS]?: WorkflowClassMetadata })[WORKFLOW_CLASS];
 }
 
 /** Outcomes that a step can return instead of a value to control how its failure is handled. */

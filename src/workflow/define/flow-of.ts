@@ -13,7 +13,7 @@ import type {
 } from './contract-types.js';
 import type { SignalOptions, WorkflowContext } from './definition.js';
 
-type Received<W, N, S> = S extends StandardSchemaV1 ? SignalPayload<S> : SignalReceived<W, N>;
+type ReceivedSignal<W, N, S> = S extends StandardSchemaV1 ? SignalPayload<S> : SignalReceived<W, N>;
 
 /**
  * A `flow` whose signals, queries, updates and input are those of `W`: the type of a contract, or the workflow's own
@@ -26,11 +26,11 @@ export interface FlowOf<W> extends WorkflowContext<UpdatesOf<W>>, TypedBy<W> {
   signal<S extends StandardSchemaV1 | undefined = undefined, N extends string = string>(
     name: SignalName<W, N>,
     options: SignalOptions<S> & { readonly timeoutMs: number },
-  ): Promise<Received<W, N, S> | undefined>;
+  ): Promise<ReceivedSignal<W, N, S> | undefined>;
   signal<S extends StandardSchemaV1 | undefined = undefined, N extends string = string>(
     name: SignalName<W, N>,
     options?: SignalOptions<S>,
-  ): Promise<Received<W, N, S>>;
+  ): Promise<ReceivedSignal<W, N, S>>;
   onSignal<N extends string>(name: SignalName<W, N>, handler: (payload: SignalReceived<W, N>) => unknown): void;
   query<N extends string>(
     name: QueryName<W, N>,

@@ -3,9 +3,9 @@
 import { describeValue, isError, toError } from '../../core/base/errors.js';
 import { WorkflowError } from './workflow-errors.js';
 
-const TAG = '$pulsework';
+const TYPE_TAG_KEY = '$pulsework';
 
-class Unstorable extends Error {
+class UnstorableValueError extends Error {
   constructor(path: string, what: string) {
     super(`${path === '' ? 'it' : path} is ${what}`);
   }
@@ -16,24 +16,25 @@ class Unstorable extends Error {
  * @param what names the value in errors, for example `the result of step "charge"`
  * @throws WorkflowError WORKFLOW_VALUE_INVALID, naming the offending field
  */
-export function plainValue(value: unknown, what: string): unknown {
+export function toStoredValue(value: unknown, what: string): unknown {
   try {
     return value === undefined ? undefined : encode(value, '', new Set());
   } catch (error) {
     const rule = `${what} must consist of JSON data, Date, Map, Set, bigint and Uint8Array values`;
-    if (error instanceof Unstorable) throw new WorkflowError('WORKFLOW_VALUE_INVALID', `${rule}: ${error.message}`);
+    if (error instanceof UnstorableValueError)
+      throw new WorkflowError('WORKFLOW_VALUE_INVALID', `${rule}: ${error.message}`);
     // A getter threw, or deep nesting overflowed the stack.
     const message = `${rule}: it cannot be read: ${toError(error).message}`;
     throw new WorkflowError('WORKFLOW_VALUE_INVALID', message, { cause: error });
   }
 }
 
-/** Reverses `plainValue`. Other services write stored values too, so a malformed tag is read as ordinary data. */
-export function revivedValue(stored: unknown): unknown {
+/** Reverses `toStoredValue`. Other services write stored values too, so a malformed tag is read as ordinary data. */
+export function fromStoredValue(stored: unknown): unknown {
   if (typeof stored !== 'object' || stored === null) return stored;
-  if (Array.isArray(stored)) return stored.map(revivedValue);
-  const fields = mapFields(stored, revivedValue);
-  const revive = REVIVERS.get(fields[TAG]);
+  if (Array.isArray(stored)) return stored.map(fromStoredValue);
+  const fields = mapFields(stored, fromStoredValue);
+  const revive = REVIVERS.get(fields[TYPE_TAG_KEY]);
   try {
     return revive === undefined ? fields : revive(fields['value'] as never);
   } catch {
@@ -43,7 +44,11 @@ export function revivedValue(stored: unknown): unknown {
 
 /** Whether a stored value contains a type that JSON lacks. */
 export function hasTaggedValue(stored: unknown): boolean {
-  return typeof stored === 'object' && stored !== null && (TAG in stored || Object.values(stored).some(hasTaggedValue));
+  return (
+    typeof stored === 'object' &&
+    stored !== null &&
+    (TYPE_TAG_KEY in stored || Object.values(stored).some(hasTaggedValue))
+  );
 }
 
 /** Copies the data in a value that is used later. Instances of other classes cannot be copied and stay shared. */
@@ -55,7 +60,7 @@ export function snapshot<T>(value: T, above: readonly unknown[] = []): T {
   if (value instanceof Map) return new Map([...value].map(copy) as never) as T;
   if (value instanceof Set) return new Set([...value].map(copy)) as T;
   if (value instanceof Uint8Array) return Uint8Array.prototype.slice.call(value) as T;
-  return isLiteral(value) ? (mapFields(value, copy) as T) : value;
+  return isPlainObject(value) ? (mapFields(value, copy) as T) : value;
 }
 
 const REVIVERS = new Map<unknown, (value: never) => unknown>([
@@ -75,18 +80,19 @@ function bytesOf(base64: unknown): Uint8Array {
   return Buffer.from(base64, 'base64');
 }
 
-function tagged(type: string, value: unknown): unknown {
-  return { [TAG]: type, value };
+function taggedValue(type: string, value: unknown): unknown {
+  return { [TYPE_TAG_KEY]: type, value };
 }
 
 function encode(value: unknown, path: string, above: Set<object>): unknown {
-  if (value === undefined) return tagged('undefined', null);
-  if (typeof value === 'bigint') return tagged('bigint', String(value));
-  if (typeof value === 'number' && !Number.isFinite(value)) throw new Unstorable(path, String(value));
-  if (typeof value === 'symbol' || typeof value === 'function') throw new Unstorable(path, `a ${typeof value}`);
+  if (value === undefined) return taggedValue('undefined', null);
+  if (typeof value === 'bigint') return taggedValue('bigint', String(value));
+  if (typeof value === 'number' && !Number.isFinite(value)) throw new UnstorableValueError(path, String(value));
+  if (typeof value === 'symbol' || typeof value === 'function')
+    throw new UnstorableValueError(path, `a ${typeof value}`);
   // JSON has no negative zero.
   if (typeof value !== 'object' || value === null) return value === 0 ? 0 : value;
-  if (above.has(value)) throw new Unstorable(path, 'a circular reference');
+  if (above.has(value)) throw new UnstorableValueError(path, 'a circular reference');
   above.add(value);
   const encoded = encodeObject(value, path, above);
   above.delete(value);
@@ -98,27 +104,28 @@ function encodeObject(value: object, path: string, above: Set<object>): unknown 
   if (Array.isArray(value)) return Array.from(value, encodePart);
   // Unlike `instanceof`, this recognises values from other realms.
   const type = Object.prototype.toString.call(value).slice('[object '.length, -1);
-  if (type === 'Map' || type === 'Set') return tagged(type, Array.from(value as Iterable<unknown>, encodePart));
-  if (type === 'Date' && !Number.isNaN((value as Date).getTime())) return tagged(type, (value as Date).toISOString());
+  if (type === 'Map' || type === 'Set') return taggedValue(type, Array.from(value as Iterable<unknown>, encodePart));
+  if (type === 'Date' && !Number.isNaN((value as Date).getTime()))
+    return taggedValue(type, (value as Date).toISOString());
   if (type === 'Uint8Array' || type === 'ArrayBuffer')
-    return tagged(Buffer.isBuffer(value) ? 'Buffer' : type, Buffer.from(value as Uint8Array).toString('base64'));
-  if (type !== 'Object' || hasHiddenState(value)) throw new Unstorable(path, describeValue(value));
+    return taggedValue(Buffer.isBuffer(value) ? 'Buffer' : type, Buffer.from(value as Uint8Array).toString('base64'));
+  if (type !== 'Object' || hasHiddenState(value)) throw new UnstorableValueError(path, describeValue(value));
   const entries = Object.entries(value)
     .filter(([, part]) => part !== undefined)
     .map(([name, part]) => [name, encodePart(part, name)] as const);
-  return Object.hasOwn(value, TAG) ? tagged('Object', entries) : Object.fromEntries(entries);
+  return Object.hasOwn(value, TYPE_TAG_KEY) ? taggedValue('Object', entries) : Object.fromEntries(entries);
 }
 
 /** Detects objects that their enumerable fields do not describe. */
 function hasHiddenState(value: object): boolean {
   if (Symbol.iterator in value || isError(value)) return true;
   if (typeof (value as { readonly toJSON?: unknown }).toJSON === 'function') return true;
-  if (isLiteral(value) || Object.keys(value).length > 0) return false;
+  if (isPlainObject(value) || Object.keys(value).length > 0) return false;
   // An instance with methods or getters but no visible fields keeps its state in private fields.
   return Object.getOwnPropertyNames(Object.getPrototypeOf(value)).some((name) => name !== 'constructor');
 }
 
-function isLiteral(value: object): boolean {
+function isPlainObject(value: object): boolean {
   const prototype: unknown = Object.getPrototypeOf(value);
   return prototype === null || Object.getPrototypeOf(prototype) === null;
 }

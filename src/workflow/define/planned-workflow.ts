@@ -3,8 +3,8 @@ import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { toError } from '../../core/base/errors.js';
 import { issuesText } from '../../runtime/base/payload.js';
 import type { WorkflowMethod, WorkflowOptions } from './definition.js';
-import type { MethodWatch } from './determinism.js';
-import { revivedValue } from './plain-value.js';
+import type { DeterminismWatch } from './determinism.js';
+import { fromStoredValue } from './plain-value.js';
 
 /** The part of a definition that a client knows. */
 export interface DeclaredWorkflow {
@@ -16,22 +16,25 @@ export interface PlannedWorkflow extends DeclaredWorkflow {
   /** Returns the method for one execution. A class is resolved on each call. */
   readonly method: () => Promise<WorkflowMethod<never, unknown>>;
   /** Undefined if the determinism guard is off. */
-  readonly watch?: MethodWatch | undefined;
+  readonly watch?: DeterminismWatch | undefined;
 }
 
-export type Checked = { readonly value: unknown } | { readonly problem: string };
+export type ValidationResult = { readonly value: unknown } | { readonly problem: string };
 
-/** Like `checkedValue`, for a value in its stored form. The result shares nothing with `stored`. */
-export async function checkedStored(schema: StandardSchemaV1 | undefined, stored: unknown): Promise<Checked> {
+/** Like `validateValue`, for a value in its stored form. The result shares nothing with `stored`. */
+export async function validateStoredValue(
+  schema: StandardSchemaV1 | undefined,
+  stored: unknown,
+): Promise<ValidationResult> {
   try {
-    return await checkedValue(schema, revivedValue(stored));
+    return await validateValue(schema, fromStoredValue(stored));
   } catch (error) {
     return { problem: `it cannot be read: ${toError(error).message}` };
   }
 }
 
 /** Returns the parsed value or a validation problem. Without a schema, every value is valid. */
-export async function checkedValue(schema: StandardSchemaV1 | undefined, value: unknown): Promise<Checked> {
+export async function validateValue(schema: StandardSchemaV1 | undefined, value: unknown): Promise<ValidationResult> {
   if (schema === undefined) return { value };
   try {
     const result = await schema['~standard'].validate(value);

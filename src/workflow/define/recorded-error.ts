@@ -1,9 +1,9 @@
 // Stores errors from user code with their own fields and causes, and rebuilds them for the workflow method.
 import { isError } from '../../core/base/errors.js';
-import { cutText } from '../../core/outcome/failure-report.js';
+import { truncateText } from '../../core/outcome/failure-report.js';
 import { redactText, type Redact } from '../../core/outcome/redaction.js';
 import { journalError, type JournalError } from '../../core/records/workflow-journal.js';
-import { plainValue, revivedValue } from './plain-value.js';
+import { toStoredValue, fromStoredValue } from './plain-value.js';
 import { WorkflowError } from './workflow-errors.js';
 
 const MAX_FIELDS_BYTES = 8 * 1024;
@@ -11,26 +11,26 @@ const MAX_CAUSES = 3;
 const STANDARD_FIELDS: readonly string[] = ['name', 'message', 'stack'];
 
 /** Redacts and truncates every string. Omits fields that cannot be stored or do not fit. */
-export function recordedError(error: Error, redact?: Redact, causes = MAX_CAUSES): JournalError {
+export function toJournalError(error: Error, redact?: Redact, causes = MAX_CAUSES): JournalError {
   const recorded = journalError(error, redact);
   const fields = error instanceof WorkflowError ? [] : fieldsOf(error, redact);
   const own = fields.filter(([name]) => !Object.hasOwn(recorded, name));
-  const cause = orUndefined(() => error.cause);
+  const cause = tryRead(() => error.cause);
   return {
     ...recorded,
     ...(own.length > 0 && { fields: Object.fromEntries(own) }),
-    ...(causes > 0 && isError(cause) && { cause: recordedError(cause, redact, causes - 1) }),
+    ...(causes > 0 && isError(cause) && { cause: toJournalError(cause, redact, causes - 1) }),
   };
 }
 
 /** Rebuilds a recorded error, so that the first run and every replay see the same error. */
-export function recordedCause({ name, message, code, stack, fields, cause }: JournalError): Error {
-  const error = new Error(message, cause ? { cause: recordedCause(cause) } : {});
+export function fromJournalError({ name, message, code, stack, fields, cause }: JournalError): Error {
+  const error = new Error(message, cause ? { cause: fromJournalError(cause) } : {});
   const define = (field: string, value: unknown, enumerable: boolean): void => {
     if (value !== undefined)
       Object.defineProperty(error, field, { value, enumerable, configurable: true, writable: true });
   };
-  for (const [field, value] of Object.entries(fields ?? {})) define(field, revivedValue(value), true);
+  for (const [field, value] of Object.entries(fields ?? {})) define(field, fromStoredValue(value), true);
   for (const [field, value] of Object.entries({ name, stack: stack ?? `${name}: ${message}`, code }))
     define(field, value, false);
   return error;
@@ -38,21 +38,21 @@ export function recordedCause({ name, message, code, stack, fields, cause }: Jou
 
 export function stepFailed(step: string, error: JournalError): WorkflowError {
   const message = `step ${JSON.stringify(step)} failed permanently: ${error.message}`;
-  return new WorkflowError('WORKFLOW_STEP_FAILED', message, { step, cause: recordedCause(error) });
+  return new WorkflowError('WORKFLOW_STEP_FAILED', message, { step, cause: fromJournalError(error) });
 }
 
 export function childFailed(child: string, error: JournalError): WorkflowError {
   const message = `child ${JSON.stringify(child)} did not complete: ${error.message}`;
-  return new WorkflowError('WORKFLOW_FAILED', message, { step: child, cause: recordedCause(error) });
+  return new WorkflowError('WORKFLOW_FAILED', message, { step: child, cause: fromJournalError(error) });
 }
 
 function fieldsOf(error: Error, redact: Redact | undefined): (readonly [string, unknown])[] {
   const shown = (_name: string, part: unknown): unknown =>
-    typeof part === 'string' ? cutText(redactText(part, redact)) : part;
+    typeof part === 'string' ? truncateText(redactText(part, redact)) : part;
   let bytesLeft = MAX_FIELDS_BYTES;
-  return (orUndefined(() => Object.keys(error)) ?? []).flatMap((name) => {
+  return (tryRead(() => Object.keys(error)) ?? []).flatMap((name) => {
     if (STANDARD_FIELDS.includes(name)) return [];
-    const json = orUndefined(() => JSON.stringify(plainValue(Reflect.get(error, name), name), shown));
+    const json = tryRead(() => JSON.stringify(toStoredValue(Reflect.get(error, name), name), shown));
     if (json === undefined) return [];
     // A pattern may need the name of a field to match, as /"pin":\d+/ does.
     const labelled = `${JSON.stringify(name)}:${json}`;
@@ -65,7 +65,7 @@ function fieldsOf(error: Error, redact: Redact | undefined): (readonly [string, 
 }
 
 /** Getters and proxies can throw. */
-function orUndefined<T>(read: () => T): T | undefined {
+function tryRead<T>(read: () => T): T | undefined {
   try {
     return read();
   } catch {

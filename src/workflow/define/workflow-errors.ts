@@ -53,7 +53,7 @@ export function isCancellation(error: unknown): boolean {
 }
 
 /** The code does not match the journal or cannot be replayed. The workflow is blocked until the code is fixed. */
-export function diverged(difference: string): WorkflowError {
+export function divergedError(difference: string): WorkflowError {
   return new WorkflowError('WORKFLOW_DIVERGED', difference);
 }
 
@@ -62,12 +62,12 @@ export function isProgrammingError(error: unknown): error is Error {
   return [TypeError, ReferenceError, SyntaxError].some((errorClass) => hasErrorClass(error, errorClass));
 }
 
-export function methodProblem(error: Error): WorkflowError {
+export function workflowMethodError(error: Error): WorkflowError {
   const message = `the workflow code threw ${error.name}: ${error.message}`;
   return new WorkflowError('WORKFLOW_DIVERGED', message, { cause: error });
 }
 
-export function invalid(workflow: WorkflowKey, rule: string): WorkflowError {
+export function invalidValueError(workflow: WorkflowKey, rule: string): WorkflowError {
   return new WorkflowError('WORKFLOW_VALUE_INVALID', `workflow ${describeKey(workflow)}: ${rule}`, { workflow });
 }
 
@@ -81,7 +81,7 @@ export function notRegistered(name: string, registered: readonly string[]): Work
 }
 
 /** @param state continues the sentence "workflow NAME ID" */
-export function wrongState(workflow: WorkflowKey, state: string): WorkflowError {
+export function wrongStateError(workflow: WorkflowKey, state: string): WorkflowError {
   return new WorkflowError('ILLEGAL_STATE', `workflow ${describeKey(workflow)} ${state}`, { workflow });
 }
 

@@ -9,7 +9,7 @@ import {
   optionsOf,
   isDefinition,
   isWorkflowName,
-  recordOf,
+  classMetadataOf,
   type DecoratedMethod,
   type WorkflowClass,
   type WorkflowContext,
@@ -21,10 +21,10 @@ import type { DeclaredWorkflow, PlannedWorkflow } from './planned-workflow.js';
 import { checkMethods, registerMethods } from './decorated-methods.js';
 import { checkLimits } from './limit-options.js';
 import { checkTriggers } from './triggers.js';
-import type { ResolverShare } from '../../runtime/extension.js';
+import type { SharedResolver } from '../../runtime/extension.js';
 
 /** A definition whose class is not instantiated yet. */
-export interface UnboundWorkflow {
+export interface UninstantiatedWorkflow {
   readonly name: string;
   readonly options: WorkflowOptions;
   readonly run: WorkflowMethod<never, unknown> | undefined;
@@ -32,13 +32,13 @@ export interface UnboundWorkflow {
   readonly methods?: readonly DecoratedMethod[] | undefined;
 }
 
-export type GivenDefinition = WorkflowDefinition | WorkflowClass;
+export type DefinitionOrClass = WorkflowDefinition | WorkflowClass;
 
-const STANDARD_SCHEMA = 'a Standard Schema (zod, valibot, arktype, ...)';
+const STANDARD_SCHEMA_DESCRIPTION = 'a Standard Schema (zod, valibot, arktype, ...)';
 
 const WORKFLOW_OPTIONS = {
   version: option.positiveInteger({ required: 'a positive integer' }),
-  input: option.satisfying(STANDARD_SCHEMA, isSchema, { required: STANDARD_SCHEMA }),
+  input: option.satisfying(STANDARD_SCHEMA_DESCRIPTION, isSchema, { required: STANDARD_SCHEMA_DESCRIPTION }),
   triggers: option.checkedSeparately(),
   publishes: option.satisfying(
     'an array of topics created with topic()',
@@ -47,7 +47,7 @@ const WORKFLOW_OPTIONS = {
   limits: option.custom((check, _, value) => checkLimits(value, check)),
   timeoutMs: option.custom((check, name, value) => check.durationMs(name, value, { minMs: 1 })),
   idReuse: option.oneOf(['never', 'after-failure', 'after-end']),
-  result: option.satisfying(STANDARD_SCHEMA, isSchema),
+  result: option.satisfying(STANDARD_SCHEMA_DESCRIPTION, isSchema),
   signals: option.custom((check, name, value) => checkSchemas(name, value, check)),
   queries: option.custom((check, _, value) => checkQueries(value, check)),
   updates: option.custom((check, _, value) => checkUpdates(value, check)),
@@ -58,7 +58,7 @@ export function readDefinitions(
   given: unknown,
   hasResolver: boolean,
   check: OptionChecker,
-): readonly UnboundWorkflow[] {
+): readonly UninstantiatedWorkflow[] {
   if (!Array.isArray(given) || given.length === 0) {
     check.problem(`"definitions" must be a non-empty array of workflows, got ${describeValue(given)}`);
     return [];
@@ -75,15 +75,15 @@ function readDefinition(
   at: number,
   hasResolver: boolean,
   check: OptionChecker,
-): UnboundWorkflow | undefined {
-  if (isDefinition(given)) return checked({ ...given, workflowClass: undefined }, check);
+): UninstantiatedWorkflow | undefined {
+  if (isDefinition(given)) return validateWorkflow({ ...given, workflowClass: undefined }, check);
   if (typeof given !== 'function') {
     check.problem(
       `"definitions" takes classes with @Workflow and results of defineWorkflow(), item ${at} is ${describeValue(given)}`,
     );
     return undefined;
   }
-  const record = recordOf(given);
+  const record = classMetadataOf(given);
   if (record === undefined) {
     check.problem(`class ${given.name}: add @Workflow(name, { version, input }); the decorator is not inherited`);
     return undefined;
@@ -94,7 +94,7 @@ function readDefinition(
     );
   const prototype = given.prototype as { readonly run?: unknown } | undefined;
   if (typeof prototype?.run !== 'function') check.problem(`class ${given.name}: it needs a method run(flow, input)`);
-  return checked({ ...record, run: undefined, workflowClass: given as unknown as WorkflowClass }, check);
+  return validateWorkflow({ ...record, run: undefined, workflowClass: given as unknown as WorkflowClass }, check);
 }
 
 /** Like `readDefinitions`, for a client. It ignores the code of definitions and classes. */
@@ -104,20 +104,20 @@ export function readContracts(given: unknown, check: OptionChecker): readonly De
     return [];
   }
   return given.flatMap((each: unknown, at) => {
-    const declared = declaredBy(each);
-    if (declared !== undefined) check.problems.push(...checkDeclared(declared).problems);
+    const declared = declarationOf(each);
+    if (declared !== undefined) check.problems.push(...checkDeclaration(declared).problems);
     else check.problem(`"contracts" takes results of workflowContract(), item ${at} is ${describeValue(each)}`);
     return declared ?? [];
   });
 }
 
-function declaredBy(given: unknown): DeclaredWorkflow | undefined {
+function declarationOf(given: unknown): DeclaredWorkflow | undefined {
   if (isDefinition(given)) return given;
   if (isContract(given)) return { name: given.name, options: optionsOf(given) };
-  return typeof given === 'function' ? recordOf(given) : undefined;
+  return typeof given === 'function' ? classMetadataOf(given) : undefined;
 }
 
-function checkDeclared({ name, options }: DeclaredWorkflow): OptionChecker {
+function checkDeclaration({ name, options }: DeclaredWorkflow): OptionChecker {
   const own = new OptionChecker(`workflow ${JSON.stringify(name)}`);
   if (!isWorkflowName(name))
     own.problem(`its name may contain only letters, digits, ".", "_" and "-", got ${describeValue(name)}`);
@@ -128,9 +128,9 @@ function checkDeclared({ name, options }: DeclaredWorkflow): OptionChecker {
   return own;
 }
 
-function checked(workflow: UnboundWorkflow, check: OptionChecker): UnboundWorkflow {
+function validateWorkflow(workflow: UninstantiatedWorkflow, check: OptionChecker): UninstantiatedWorkflow {
   const { run, workflowClass, options, methods = [] } = workflow;
-  const own = checkDeclared(workflow);
+  const own = checkDeclaration(workflow);
   if (own.problems.length === 0) checkMethods(options, methods, own);
   if (workflowClass === undefined) {
     own.required({ run }, { run: 'a function (flow, input)' });
@@ -160,7 +160,10 @@ function checkQueries(queries: unknown, check: OptionChecker): void {
     if (typeof schemas === 'object' && schemas !== null) {
       check.unknownOptions(schemas, ['input', 'result'], `${place}.`);
       checkSchemas(place, schemas, check);
-    } else check.problem(`"${place}" must be ${STANDARD_SCHEMA} or { input, result }, got ${describeValue(schemas)}`);
+    } else
+      check.problem(
+        `"${place}" must be ${STANDARD_SCHEMA_DESCRIPTION} or { input, result }, got ${describeValue(schemas)}`,
+      );
   }
 }
 
@@ -171,20 +174,20 @@ function checkSchemas(name: string, schemas: unknown, check: OptionChecker): voi
 
 export function checkSchema(name: string, schema: unknown, check: OptionChecker): void {
   if (schema !== undefined && !isSchema(schema))
-    check.problem(`${JSON.stringify(name)} must be ${STANDARD_SCHEMA}, got ${describeValue(schema)}`);
+    check.problem(`${JSON.stringify(name)} must be ${STANDARD_SCHEMA_DESCRIPTION}, got ${describeValue(schema)}`);
 }
 
 /** Workflows bound to their resolver. */
-export interface BoundWorkflows {
+export interface InstantiatedWorkflows {
   readonly workflows: readonly PlannedWorkflow[];
   close(): Promise<void>;
 }
 
 /** @throws PulseworkError START_FAILED, or the resolver's ConfigurationError */
-export async function bindWorkflows(
-  unbound: readonly UnboundWorkflow[],
-  resolver: ResolverShare,
-): Promise<BoundWorkflows> {
+export async function instantiateWorkflows(
+  unbound: readonly UninstantiatedWorkflow[],
+  resolver: SharedResolver,
+): Promise<InstantiatedWorkflows> {
   const workflows: PlannedWorkflow[] = [];
   for (const { name, options, run, workflowClass, methods = [] } of unbound) {
     if (workflowClass === undefined) {
@@ -198,7 +201,7 @@ export async function bindWorkflows(
       throw new ConfigurationError([
         `workflow ${JSON.stringify(name)}: "resolve" returned the same instance twice, so all workflows would share its fields; create a new instance for each call`,
       ]);
-    workflows.push({ name, options, method: async () => methodOf(await resolve(), methods) });
+    workflows.push({ name, options, method: async () => resolveRunMethod(await resolve(), methods) });
   }
   return { workflows, close: () => resolver.close() };
 }
@@ -207,7 +210,10 @@ interface WorkflowInstance {
   readonly run: WorkflowMethod<never, unknown>;
 }
 
-function methodOf(instance: WorkflowInstance, methods: readonly DecoratedMethod[]): WorkflowMethod<never, unknown> {
+function resolveRunMethod(
+  instance: WorkflowInstance,
+  methods: readonly DecoratedMethod[],
+): WorkflowMethod<never, unknown> {
   return (flow, input) => {
     registerMethods(flow as WorkflowContext, instance, methods);
     return instance.run(flow, input);

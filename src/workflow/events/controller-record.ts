@@ -5,17 +5,20 @@ import type { WorkflowKey, WorkflowStore } from '../../ports/workflow-store.js';
 /** The format of the state and the commands. */
 export const CONTROLLER_VERSION = 1;
 
-export interface ControllerTurn<State> {
+export interface ControllerTurnResult<State> {
   readonly state: State;
   /** When the next turn is due without a command. `now` keeps the lease. */
-  readonly next: 'now' | number | undefined;
+  readonly nextTurnAt: 'now' | number | undefined;
 }
 
 /**
  * Computes the next state. A turn may be repeated, or run on a worker that has lost the lease. It must therefore store
  * a decision first, and carry it out idempotently in the next turn.
  */
-export type Controller<State, Command> = (state: State, commands: readonly Command[]) => Promise<ControllerTurn<State>>;
+export type Controller<State, Command> = (
+  state: State,
+  commands: readonly Command[],
+) => Promise<ControllerTurnResult<State>>;
 
 /** Has no effect if the record exists. */
 export async function createRecord(

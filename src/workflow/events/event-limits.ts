@@ -30,7 +30,8 @@ export function exceededLimit(event: EventMessage): string | undefined {
   const maxIdBytes = start !== undefined && start.parent === undefined ? MAX_ID_BYTES : MAX_DERIVED_ID_BYTES;
   const problem = exceededIdLimit(event.id, maxIdBytes) ?? exceededAttributesLimit(start?.attributes);
   if (problem !== undefined) return problem;
-  if (isDeeper(event, MAX_DEPTH)) return `the event is nested more than ${MAX_DEPTH} levels deep; flatten the value`;
+  if (exceedsDepth(event, MAX_DEPTH))
+    return `the event is nested more than ${MAX_DEPTH} levels deep; flatten the value`;
   const bytes = eventBytes(event);
   if (bytes <= MAX_BYTES) return undefined;
   return `the event has ${bytes} bytes, and the limit is ${MAX_BYTES}; store the value elsewhere and send a reference`;
@@ -40,7 +41,7 @@ export function eventBytes(event: EventMessage): number {
   return Buffer.byteLength(JSON.stringify(event));
 }
 
-function isDeeper(value: unknown, levels: number): boolean {
+function exceedsDepth(value: unknown, levels: number): boolean {
   if (typeof value !== 'object' || value === null) return false;
-  return levels === 0 || Object.values(value).some((part) => isDeeper(part, levels - 1));
+  return levels === 0 || Object.values(value).some((part) => exceedsDepth(part, levels - 1));
 }

@@ -17,7 +17,7 @@ import { isJournalError, isStepDone } from '../../core/records/step-address.js';
 export const EVENT_SUBSCRIPTION = 'pulsework-workflows';
 
 /** A child's result or error, sent to its parent. */
-export interface ChildEnd {
+export interface ChildResult {
   readonly run: number;
   readonly at: number;
   /** The event answers a start or a request for a result. Without it, the child reports its own end. */
@@ -80,7 +80,7 @@ export function decodedEventTopic(name: string, workflowCodec: WorkflowCodec | u
   return topic(eventTopicName(name), { payload: eventSchema, codec });
 }
 
-const KINDS: readonly unknown[] = [
+const EVENT_KINDS: readonly unknown[] = [
   'start',
   'signal',
   'cancel',
@@ -98,7 +98,7 @@ export const eventSchema: StandardSchemaV1<EventMessage, EventMessage> = {
     version: 1,
     vendor: 'pulsework',
     validate: (value) => {
-      const problems = isNewerFormat(value) ? [] : problemsOf(value);
+      const problems = isNewerFormat(value) ? [] : eventProblems(value);
       if (problems.length > 0) return { issues: problems.map((message) => ({ message })) };
       return { value: value as EventMessage };
     },
@@ -115,13 +115,13 @@ export function isNewerFormat(value: unknown): boolean {
 export function parsedEvent(payload: Uint8Array | null, codec: WorkflowCodec | undefined): EventMessage | undefined {
   try {
     const value = payload && readEventPayload(payload, codec);
-    return problemsOf(value).length === 0 ? (value as EventMessage) : undefined;
+    return eventProblems(value).length === 0 ? (value as EventMessage) : undefined;
   } catch {
     return undefined;
   }
 }
 
-function problemsOf(value: unknown): readonly string[] {
+function eventProblems(value: unknown): readonly string[] {
   if (typeof value !== 'object' || value === null) return [`an event must be an object, got ${describeValue(value)}`];
   const { v, id, kind, eventId, name, version, attributes, payload, parent, signal } = value as Readonly<
     Record<string, unknown>
@@ -129,7 +129,8 @@ function problemsOf(value: unknown): readonly string[] {
   const problems: string[] = [];
   if (v !== 1) problems.push(`"v" must be 1, got ${describeValue(v)}`);
   if (!isNonEmptyString(id)) problems.push(`"id" must be a non-empty string, got ${describeValue(id)}`);
-  if (!KINDS.includes(kind)) problems.push(`"kind" must be one of ${KINDS.join(', ')}, got ${describeValue(kind)}`);
+  if (!EVENT_KINDS.includes(kind))
+    problems.push(`"kind" must be one of ${EVENT_KINDS.join(', ')}, got ${describeValue(kind)}`);
   else if ((kind !== 'start' || eventId !== undefined) && !isNonEmptyString(eventId))
     problems.push('"eventId" must be a non-empty string');
   if (kind === 'signal' && !isNonEmptyString(name)) problems.push('"name" of a signal must be a non-empty string');
@@ -149,7 +150,7 @@ function originProblems({ version, attributes, parent, signal }: Readonly<Record
 }
 
 function payloadProblems(kind: unknown, payload: unknown): readonly string[] {
-  if (kind === 'child-ended' && !isChildEnd(payload))
+  if (kind === 'child-ended' && !isChildResult(payload))
     return ['"payload" of a child-ended event must be { run, at, value } or { run, at, error: { name, message } }'];
   if (kind !== 'step-done' || isStepDone(payload)) return [];
   return [
@@ -166,7 +167,7 @@ function isSignal(value: unknown): boolean {
   return isNonEmptyString(eventId) && isNonEmptyString(name);
 }
 
-function isChildEnd(value: unknown): value is ChildEnd {
+function isChildResult(value: unknown): value is ChildResult {
   const { run, at, error } = (value ?? {}) as Readonly<Record<string, unknown>>;
   return typeof run === 'number' && typeof at === 'number' && (error === undefined || isJournalError(error));
 }

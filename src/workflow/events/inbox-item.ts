@@ -3,14 +3,14 @@
 import type { StepDone } from '../../core/records/step-address.js';
 import type { UnreadSignal, UpdateRequest } from '../../core/records/workflow-journal.js';
 import type { WorkflowEvent } from '../../ports/workflow-store.js';
-import type { ChildEnd } from './event-message.js';
+import type { ChildResult } from './event-message.js';
 import { markerTime } from './marker-event.js';
 import { decodeStartRequest } from './start-requests.js';
-import { ANSWERS_SIGNAL, updateName, type CarriedAnswers } from './update-events.js';
+import { ANSWERS_SIGNAL, updateName, type CarriedUpdateAnswers } from './update-events.js';
 
 export const PERMIT_SIGNAL = 'pulsework/permit';
 
-export interface Grant {
+export interface PermitGrant {
   readonly limiter: string;
   /** The limiter has a rate, and needs a `begun` command. */
   readonly isTimed: boolean;
@@ -19,10 +19,10 @@ export interface Grant {
 export type InboxItem =
   | UnreadSignal
   | UpdateRequest
-  | ({ readonly kind: 'answers' } & CarriedAnswers)
-  | ({ readonly kind: 'permit' } & Grant)
+  | ({ readonly kind: 'answers' } & CarriedUpdateAnswers)
+  | ({ readonly kind: 'permit' } & PermitGrant)
   | { readonly kind: 'marker'; readonly sentMs: number }
-  | { readonly kind: 'child-ended'; readonly eventId: string; readonly end: ChildEnd }
+  | { readonly kind: 'child-ended'; readonly eventId: string; readonly end: ChildResult }
   | { readonly kind: 'step-done'; readonly reply: StepDone }
   | { readonly kind: 'start' | 'cancel' | 'terminate' | 'resume' };
 
@@ -32,14 +32,15 @@ export function decodeEvent(event: WorkflowEvent): InboxItem {
     case 'signal': {
       const update = updateName(event);
       if (update !== undefined) return { kind: 'update', id: eventId, name: update, value: payload };
-      if (name === PERMIT_SIGNAL) return { ...(payload as Grant), kind: 'permit' };
+      if (name === PERMIT_SIGNAL) return { ...(payload as PermitGrant), kind: 'permit' };
       // The ids of callers' signals contain a slash, so a caller cannot send answers.
-      if (name === ANSWERS_SIGNAL && !eventId.includes('/')) return { ...(payload as CarriedAnswers), kind: 'answers' };
+      if (name === ANSWERS_SIGNAL && !eventId.includes('/'))
+        return { ...(payload as CarriedUpdateAnswers), kind: 'answers' };
       return decodeStartRequest(event) ?? { kind, eventId, name, payload };
     }
     case 'child-ended': {
       const sentMs = markerTime(event);
-      return sentMs === undefined ? { kind, eventId, end: payload as ChildEnd } : { kind: 'marker', sentMs };
+      return sentMs === undefined ? { kind, eventId, end: payload as ChildResult } : { kind: 'marker', sentMs };
     }
     case 'step-done':
       return { kind, reply: payload as StepDone };

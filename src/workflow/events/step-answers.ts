@@ -18,11 +18,11 @@ import {
   type Success,
 } from '../../core/outcome/outcome.js';
 import type { JournalError } from '../../core/records/workflow-journal.js';
-import { recordedError } from '../define/recorded-error.js';
+import { toJournalError } from '../define/recorded-error.js';
 import type { WorkflowKey } from '../../ports/workflow-store.js';
 import { referencedName, type WorkflowReference } from '../define/definition.js';
 import { eventTopic } from './event-message.js';
-import { plainValue } from '../define/plain-value.js';
+import { toStoredValue } from '../define/plain-value.js';
 import { STEP_PROPERTY, stepAddress, type StepAddress, type StepDone } from '../../core/records/step-address.js';
 import { messageIdOf } from './workflow-ids.js';
 
@@ -53,7 +53,7 @@ export interface StepFailureOptions {
  * @throws PulseworkError WORKFLOW_VALUE_INVALID
  */
 export function remoteStep(delivery: StepRequest): RemoteStepCall | undefined {
-  const address = addressOf(delivery);
+  const address = replyAddressOf(delivery);
   if (address === undefined) return undefined;
   const { name, id, step, idempotencyKey, attempt } = address;
   return { workflow: { name, id }, step, idempotencyKey, attempt };
@@ -69,10 +69,10 @@ export function remoteStep(delivery: StepRequest): RemoteStepCall | undefined {
  * return stepResult(delivery, { trackingNumber });
  */
 export function stepResult(delivery: StepRequest, value?: unknown, ...messages: readonly OutgoingMessage[]): Success {
-  const address = addressOf(delivery);
+  const address = replyAddressOf(delivery);
   if (address === undefined) return success(...messages);
-  const plain = plainValue(value, `the result of step ${JSON.stringify(address.step)}`);
-  return success(answer(address, plain === undefined ? {} : { value: plain }), ...messages);
+  const plain = toStoredValue(value, `the result of step ${JSON.stringify(address.step)}`);
+  return success(buildStepReply(address, plain === undefined ? {} : { value: plain }), ...messages);
 }
 
 /**
@@ -92,13 +92,13 @@ export function stepFailure(
 ): Success | Retry | RetryAfter | Poison {
   checkFailure(reason, options);
   const { retry: again = true } = options;
-  const address = addressOf(delivery);
+  const address = replyAddressOf(delivery);
   if (address === undefined) return outcomeOf(reason, again);
   const redact = RunDelivery.redactOf(delivery);
   const error: JournalError = isError(reason)
-    ? recordedError(reason, redact)
+    ? toJournalError(reason, redact)
     : { name: 'Error', message: redactText(reason, redact) };
-  return { ...success(answer(address, { error, retry: again })), askedAgain: again !== false };
+  return { ...success(buildStepReply(address, { error, retry: again })), askedAgain: again !== false };
 }
 
 function checkFailure(reason: unknown, options: StepFailureOptions): void {
@@ -129,13 +129,13 @@ function outcomeOf(reason: string | Error, again: boolean | number): Extract<Out
   return again ? retry(reason) : poison(reason);
 }
 
-function addressOf({ properties }: StepRequest): StepAddress | undefined {
+function replyAddressOf({ properties }: StepRequest): StepAddress | undefined {
   const text = properties[STEP_PROPERTY];
   return text === undefined ? undefined : stepAddress(text);
 }
 
 /** The event id is stable across redeliveries, so the workflow uses only the first reply. */
-function answer(
+function buildStepReply(
   { replyTo, name, id, run, at, attempt }: StepAddress,
   end: Pick<StepDone, 'value' | 'error' | 'retry'>,
 ): OutgoingMessage {

@@ -6,15 +6,15 @@ import type { WorkflowEvent } from '../../ports/workflow-store.js';
 const UPDATE_PREFIX = 'pulsework/update/';
 /** `continueAsNew` empties the journal. This signal takes recent answers to the next run, for callers that still wait. */
 export const ANSWERS_SIGNAL = 'pulsework/answers';
-const CARRY_MS = minutes(10);
-const MAX_CARRIED = 1_000;
+const ANSWER_CARRY_OVER_MS = minutes(10);
+const MAX_CARRIED_ANSWERS = 1_000;
 
 interface NamedEvent {
   readonly kind: string;
   readonly name?: string | undefined;
 }
 
-export interface CarriedAnswers {
+export interface CarriedUpdateAnswers {
   readonly run: number;
   readonly answers: readonly UpdateAnswer[];
 }
@@ -34,13 +34,17 @@ export function operationOf(event: NamedEvent): string {
 }
 
 /** Returns undefined if there is nothing to carry. */
-export function answersEvent(all: readonly UpdateAnswer[], run: number, nowMs: number): WorkflowEvent | undefined {
-  const answers = all.filter(({ atMs }) => atMs > nowMs - CARRY_MS).slice(-MAX_CARRIED);
+export function carriedAnswersEvent(
+  all: readonly UpdateAnswer[],
+  run: number,
+  nowMs: number,
+): WorkflowEvent | undefined {
+  const answers = all.filter(({ atMs }) => atMs > nowMs - ANSWER_CARRY_OVER_MS).slice(-MAX_CARRIED_ANSWERS);
   if (answers.length === 0) return undefined;
   return { kind: 'signal', name: ANSWERS_SIGNAL, eventId: `answers-${run}`, payload: { run, answers } };
 }
 
-export function answersIn(entry: JournalEntry): readonly UpdateAnswer[] {
+export function updateAnswersIn(entry: JournalEntry): readonly UpdateAnswer[] {
   const note = noteOf(entry);
   return note?.kind === 'answers' ? note.answers : [];
 }

@@ -1,38 +1,38 @@
 // Unique ids for a workflow's messages and steps. They are stable across retries and replays.
 import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
 
-interface Run {
+interface RunIdentity {
   readonly record: Pick<WorkflowRecord, 'name' | 'id' | 'run'>;
   /** Distinguishes workflows that reuse an id after retention. */
   readonly idSeed?: string | undefined;
 }
 
 /** A workflow's key in in-memory maps. */
-export function keyText({ name, id }: WorkflowKey): string {
+export function workflowKeyString({ name, id }: WorkflowKey): string {
   return JSON.stringify([name, id]);
 }
 
 /** @param at the command index, with a suffix if the command sends several messages */
-export function messageIdOf({ record, idSeed }: Run, at: number | string): string {
-  return `${messageIdPrefix(record)}${record.run}/${at}${suffixOf(idSeed)}`;
+export function messageIdOf({ record, idSeed }: RunIdentity, at: number | string): string {
+  return `${messageIdPrefix(record)}${record.run}/${at}${seedSuffix(idSeed)}`;
 }
 
 /** The start of all message ids of one workflow. */
 export function messageIdPrefix({ name, id }: WorkflowKey): string {
-  return `workflow/${name}/${withoutSlashes(id)}/`;
+  return `workflow/${name}/${escapeSlashes(id)}/`;
 }
 
 /** Escapes slashes, so that different workflow ids cannot produce the same message id. */
-function withoutSlashes(id: string): string {
+function escapeSlashes(id: string): string {
   return id.replaceAll('%', '%25').replaceAll('/', '%2F');
 }
 
 /** @param at the command index of the step or compensation */
-export function idempotencyKeyOf({ record: { name, id, run }, idSeed }: Run, at: number): string {
-  return `${name}/${id}/${run}/${at}${suffixOf(idSeed)}`;
+export function idempotencyKeyOf({ record: { name, id, run }, idSeed }: RunIdentity, at: number): string {
+  return `${name}/${id}/${run}/${at}${seedSuffix(idSeed)}`;
 }
 
-function suffixOf(idSeed: string | undefined): string {
+function seedSuffix(idSeed: string | undefined): string {
   return idSeed === undefined ? '' : `@${idSeed}`;
 }
 

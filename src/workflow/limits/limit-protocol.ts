@@ -4,24 +4,24 @@
 import { describeValue, toError } from '../../core/base/errors.js';
 import type { WorkflowEvent, WorkflowKey, WorkflowRecord, WorkflowStore } from '../../ports/workflow-store.js';
 import { isLimited } from '../define/limit-options.js';
-import { checkedStored, type PlannedWorkflow } from '../define/planned-workflow.js';
-import { diverged } from '../define/workflow-errors.js';
+import { validateStoredValue, type PlannedWorkflow } from '../define/planned-workflow.js';
+import { divergedError } from '../define/workflow-errors.js';
 import { createRecord, sendCommand } from '../events/controller-record.js';
-import { PERMIT_SIGNAL, type Grant } from '../events/inbox-item.js';
+import { PERMIT_SIGNAL, type PermitGrant } from '../events/inbox-item.js';
 import { SeededValues } from '../replay/seeded-values.js';
-import { newLimiterState, type LimiterCommand, type Waiter } from './limiter-state.js';
+import { newLimiterState, type LimiterCommand, type PermitWaiter } from './limiter-state.js';
 
 /** Followed by the workflow name. */
 export const LIMITER_PREFIX = 'pulsework/limiter/';
 /** Followed by the workflow name. A workflow sends its first request through this controller. */
 export const ARRIVALS_PREFIX = 'pulsework/arrivals/';
 /** The id of the limiter for a whole workflow type. */
-export const TYPE_LIMITER = 'type';
+export const TYPE_LIMITER_ID = 'type';
 /** Keys share this many limiters, which bounds the number of records. Part of the stored format. */
-const KEY_LIMITERS = 256;
+const KEY_LIMITER_SHARDS = 256;
 const MAX_KEY_LENGTH = 256;
 
-export interface PermitRequest extends Waiter {
+export interface PermitRequest extends PermitWaiter {
   readonly limiter: string;
   /** Empty for the limiter of the type. */
   readonly key: string;
@@ -34,7 +34,7 @@ export interface ArrivalsState {
   readonly queuedBeforeMs: number;
 }
 
-export function byStart(one: PermitRequest, other: PermitRequest): number {
+export function compareByStart(one: PermitRequest, other: PermitRequest): number {
   return one.startedMs - other.startedMs || one.startRank - other.startRank;
 }
 
@@ -43,24 +43,24 @@ export function limiterKey(workflow: string, limiter: string): WorkflowKey {
 }
 
 /** Returns the request for the next missing permit, why the workflow is blocked, or undefined if it may run. */
-export async function nextRequest(
+export async function nextPermitRequest(
   workflow: PlannedWorkflow,
   record: WorkflowRecord,
-  grants: readonly Grant[],
+  grants: readonly PermitGrant[],
 ): Promise<PermitRequest | Error | undefined> {
   const { limits = {} } = workflow.options;
   const { id, runStartedMs: startedMs, startRank = 0 } = record;
-  const waiter = { id, ticket: ticketOf(record), startedMs, startRank };
+  const waiter = { id, ticket: permitTicketOf(record), startedMs, startRank };
   // Never ask for a key while holding the permit of the type: the key's holder may be waiting for that permit.
   if (limits.perKey !== undefined && grants.length === 0) {
-    const key = await limitKey(workflow, record.input);
-    return typeof key === 'string' ? { ...waiter, limiter: keyLimiter(key), key } : key;
+    const key = await computeLimitKey(workflow, record.input);
+    return typeof key === 'string' ? { ...waiter, limiter: limiterIdForKey(key), key } : key;
   }
-  const needsPermit = isLimited(limits) && !grants.some(({ limiter }) => limiter === TYPE_LIMITER);
-  return needsPermit ? { ...waiter, limiter: TYPE_LIMITER, key: '' } : undefined;
+  const needsPermit = isLimited(limits) && !grants.some(({ limiter }) => limiter === TYPE_LIMITER_ID);
+  return needsPermit ? { ...waiter, limiter: TYPE_LIMITER_ID, key: '' } : undefined;
 }
 
-export async function sendRequest(
+export async function sendPermitRequest(
   store: WorkflowStore,
   workflow: string,
   request: PermitRequest,
@@ -75,30 +75,31 @@ export function sendToLimiter(store: WorkflowStore, limiter: WorkflowKey, comman
   return sendCommand(store, limiter, `${command.kind}/${command.ticket}/${command.id}`, command, command.atMs);
 }
 
-async function limitKey({ options }: PlannedWorkflow, stored: unknown): Promise<string | Error> {
-  const input = await checkedStored(options.input, stored);
-  if ('problem' in input) return diverged(`the recorded workflow input does not match the schema: ${input.problem}`);
+async function computeLimitKey({ options }: PlannedWorkflow, stored: unknown): Promise<string | Error> {
+  const input = await validateStoredValue(options.input, stored);
+  if ('problem' in input)
+    return divergedError(`the recorded workflow input does not match the schema: ${input.problem}`);
   try {
     const key: unknown = options.limits?.perKey?.key(input.value);
     if (typeof key === 'string' && key.length <= MAX_KEY_LENGTH) return key;
-    return diverged(
+    return divergedError(
       `"limits.perKey.key" must return a string of at most ${MAX_KEY_LENGTH} characters, got ${describeValue(key)}`,
     );
   } catch (error) {
-    return diverged(`"limits.perKey.key" threw: ${toError(error).message}`);
+    return divergedError(`"limits.perKey.key" threw: ${toError(error).message}`);
   }
 }
 
 /** Distinguishes a run from a retry, and from a later workflow with the same id. */
-export function ticketOf({ seed, run, runStartedMs }: WorkflowRecord): string {
+export function permitTicketOf({ seed, run, runStartedMs }: WorkflowRecord): string {
   return `${seed}/${run}/${runStartedMs}`;
 }
 
-function keyLimiter(key: string): string {
-  return `keys-${new SeededValues(key).next(0) % KEY_LIMITERS}`;
+function limiterIdForKey(key: string): string {
+  return `keys-${new SeededValues(key).next(0) % KEY_LIMITER_SHARDS}`;
 }
 
-export function grantEvent(grant: Grant, ticket: string): WorkflowEvent {
+export function grantEvent(grant: PermitGrant, ticket: string): WorkflowEvent {
   return {
     kind: 'signal',
     name: PERMIT_SIGNAL,

@@ -4,7 +4,7 @@ import type { WorkflowLimit } from '../define/limit-options.js';
 /** A higher rate is counted in this many intervals per period, so that the state does not grow with the limit. */
 const MAX_RATE_ENTRIES = 100;
 
-export interface Waiter {
+export interface PermitWaiter {
   /** The workflow id. */
   readonly id: string;
   readonly ticket: string;
@@ -13,19 +13,19 @@ export interface Waiter {
 }
 
 /** `ending` precedes the write that ends the workflow, so that a crash cannot leak the permit. */
-export type LimiterCommand = Waiter & { readonly atMs: number } & (
+export type LimiterCommand = PermitWaiter & { readonly atMs: number } & (
     | { readonly kind: 'request'; readonly key: string }
     | { readonly kind: 'begun' | 'ending' }
   );
 
 /** Workflows of one key that began in the same interval. All of them count as having begun with the latest. */
-interface StartCount {
+interface RateBucket {
   readonly key: string;
   begunMs: number;
   count: number;
 }
 
-export interface Permit extends Waiter {
+export interface Permit extends PermitWaiter {
   readonly key: string;
   /** A `granted` permit is not in the workflow's inbox yet. A `returned` one still counts towards the rate. */
   status: 'granted' | 'held' | 'returned';
@@ -36,17 +36,17 @@ export interface Permit extends Waiter {
 /** The workflows that wait for one key, oldest first. `pages` holds the ids of page records. */
 export interface WaiterQueue {
   readonly key: string;
-  head: Waiter[];
+  head: PermitWaiter[];
   readonly pages: string[];
-  readonly tail: Waiter[];
+  readonly tail: PermitWaiter[];
 }
 
 export interface LimiterState {
   permits: Permit[];
-  starts?: StartCount[] | undefined;
+  starts?: RateBucket[] | undefined;
   queues: WaiterQueue[];
   /** Workflows that announced their end, until the store confirms it. */
-  ending: (Waiter & { readonly atMs: number })[];
+  ending: (PermitWaiter & { readonly atMs: number })[];
   usedPages: string[];
   auditedMs: number;
   /** The passing of time alone frees no permit. */
@@ -84,7 +84,7 @@ function rateExpiryMs({ status, begunMs }: Permit, { rate }: WorkflowLimit): num
 }
 
 /** Drops what no longer counts. With a high rate, permits that only count towards it are merged into `starts`. */
-export function compact(state: LimiterState, limit: WorkflowLimit, nowMs: number): void {
+export function compactState(state: LimiterState, limit: WorkflowLimit, nowMs: number): void {
   const { limit: maxStarts = 0, perMs = -Infinity } = limit.rate ?? {};
   const intervalOf = (ms: number): number => Math.floor((ms * MAX_RATE_ENTRIES) / perMs);
   const starts = (state.starts ?? []).filter(({ begunMs }) => begunMs + perMs > nowMs);

@@ -11,11 +11,11 @@ export class Cancellation {
   /** The code has not seen the cancellation, so new operations reject and the method cannot complete. */
   isPending = false;
   /** The cancellation prevented `continueAsNew`, so the run has no result of its own. */
-  hasStoppedContinue = false;
+  hasPreventedContinueAsNew = false;
   readonly #controller = new AbortController();
   readonly #format: Pick<JournalFormat, 'has'>;
-  #intercepted: Command[] = [];
-  #commandsAtRequest: number | undefined;
+  #commandsToReject: Command[] = [];
+  #commandCountAtRequest: number | undefined;
 
   constructor(format: Pick<JournalFormat, 'has'>) {
     this.#format = format;
@@ -27,18 +27,18 @@ export class Cancellation {
 
   /** @param commands the number of commands issued so far */
   request(commands: number): void {
-    this.#commandsAtRequest = commands;
+    this.#commandCountAtRequest = commands;
     this.#controller.abort(workflowCancelled());
     this.isPending = true;
   }
 
   /** Call for each open command that the request could not reject. */
-  postpone(command: Command): void {
+  deferUntilSettled(command: Command): void {
     command.owesCancellation = this.#format.has('cancelsEveryBranch');
   }
 
   /** Call in the turn that delivers the command's result. */
-  settling(command: Command, error?: Error): void {
+  onCommandSettling(command: Command, error?: Error): void {
     if (command.owesCancellation) this.isPending = !isCancellation(error);
     else if (command.isCancelled && isCancellation(error) && this.#format.has('cancellationPersists'))
       this.isPending = false;
@@ -50,22 +50,22 @@ export class Cancellation {
   }
 
   /** Rejects an operation that was issued while the cancellation is pending. */
-  intercept(command: Command): void {
-    if (this.#format.has('cancelsEveryBranch')) return void this.#intercepted.push(command);
+  queueRejection(command: Command): void {
+    if (this.#format.has('cancelsEveryBranch')) return void this.#commandsToReject.push(command);
     this.isPending = false;
     command.reject(workflowCancelled());
   }
 
   /** Returns the operations to reject in a turn of their own, so that cleanup code is not intercepted too. */
-  endTurn(): readonly Command[] {
+  takeCommandsToReject(): readonly Command[] {
     if (!this.#format.has('cancelsEveryBranch')) return [];
     this.isPending = false;
-    return this.#intercepted.splice(0);
+    return this.#commandsToReject.splice(0);
   }
 
   /** In older formats, the method is assumed to wait for a running step if the rejections caused no new command. */
-  afterRejections(commands: number, open: readonly Command[]): void {
+  onCommandsRejected(commands: number, open: readonly Command[]): void {
     if (this.#format.has('cancelsEveryBranch') || !this.#format.has('cancellationPersists')) return;
-    if (commands === this.#commandsAtRequest && open.some(({ kind }) => kind === 'step')) this.isPending = true;
+    if (commands === this.#commandCountAtRequest && open.some(({ kind }) => kind === 'step')) this.isPending = true;
   }
 }

@@ -3,11 +3,11 @@ import { describeValue } from '../../core/base/errors.js';
 import { OptionChecker } from '../../core/base/options.js';
 import type { WorkflowRecord } from '../../ports/workflow-store.js';
 import { isWorkflowName, referencedName } from '../define/definition.js';
-import { plainValue } from '../define/plain-value.js';
+import { toStoredValue } from '../define/plain-value.js';
 import { isStringMap } from '../events/event-message.js';
 import type { Command, CommandWork, EventWork } from './command.js';
 import type { ReusedResults } from './reused-results.js';
-import { checkCompensation, plannedCompensation, type CompensationArgument } from './step-command.js';
+import { checkCompensation, resolveCompensation, type CompensationArgument } from './step-command.js';
 
 interface Caller {
   readonly record: WorkflowRecord;
@@ -21,7 +21,7 @@ export interface ChildArguments {
   readonly compensate?: CompensationArgument | undefined;
 }
 
-const NAME_RULE = 'a workflow name may contain only letters, digits, ".", "_" and "-"';
+const NAME_REQUIREMENT_TEXT = 'a workflow name may contain only letters, digits, ".", "_" and "-"';
 
 /** @param awaits `start` for a detached child */
 export function childWork(
@@ -34,7 +34,7 @@ export function childWork(
   const name = requireName('child', workflow);
   const { name: ownName, id, run } = caller.record;
   const check = new OptionChecker(`child ${JSON.stringify(name)}`);
-  if (!isWorkflowName(name)) check.problem(NAME_RULE);
+  if (!isWorkflowName(name)) check.problem(NAME_REQUIREMENT_TEXT);
   check.options(options, awaits === undefined ? ['id', 'attributes', 'compensate'] : ['id', 'attributes']);
   check.nonEmptyString('id', options.id);
   if (name === ownName && options.id === id)
@@ -48,11 +48,11 @@ export function childWork(
   const child = {
     name,
     id: own,
-    input: plainValue(input, `the input of child ${JSON.stringify(name)}`),
+    input: toStoredValue(input, `the input of child ${JSON.stringify(name)}`),
     attributes: { ...options.attributes },
     resumes: own === earlierId,
     awaits,
-    compensate: options.compensate && plannedCompensation(options.compensate),
+    compensate: options.compensate && resolveCompensation(options.compensate),
   };
   return { command: 'child', child };
 }
@@ -60,7 +60,7 @@ export function childWork(
 export function checkTarget(workflow: unknown, id: unknown): void {
   const name = requireName('handle', workflow);
   const check = new OptionChecker(`handle ${JSON.stringify(name)}`);
-  if (!isWorkflowName(name)) check.problem(NAME_RULE);
+  if (!isWorkflowName(name)) check.problem(NAME_REQUIREMENT_TEXT);
   check.required({ id }, { id: 'the id of the workflow' });
   check.nonEmptyString('id', id);
   check.throwIfAny();
@@ -74,7 +74,7 @@ export function resultWork({ record }: Caller, name: string, id: string): Comman
 export function signalEvent(name: unknown, payload: unknown): EventWork['event'] {
   if (typeof name !== 'string' || name === '')
     throw new TypeError(`the name of a signal must be a non-empty string, got ${describeValue(name)}`);
-  return { kind: 'signal', name, payload: plainValue(payload, `signal ${JSON.stringify(name)}`) };
+  return { kind: 'signal', name, payload: toStoredValue(payload, `signal ${JSON.stringify(name)}`) };
 }
 
 function requireName(method: string, workflow: unknown): string {

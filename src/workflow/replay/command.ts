@@ -18,21 +18,21 @@ export interface RemoteWork {
   readonly result: StandardSchemaV1 | undefined;
 }
 
-export interface PlannedPolicy {
+export interface ResolvedStepPolicy {
   readonly policy: RedeliveryPolicy;
   readonly heartbeatTimeoutMs?: number | undefined;
   readonly timeoutMs: number | undefined;
 }
 
 /** Has either `run` for a local step or `remote` for a step that a handler runs. */
-export interface StepWork extends PlannedPolicy {
+export interface StepWork extends ResolvedStepPolicy {
   readonly run?: ((context: RunningStep) => unknown) | undefined;
   readonly remote?: RemoteWork | undefined;
   readonly rerunsOnCancel?: boolean | undefined;
-  readonly compensate: PlannedCompensation | undefined;
+  readonly compensate: ResolvedCompensation | undefined;
 }
 
-export type PlannedCompensation = PlannedPolicy &
+export type ResolvedCompensation = ResolvedStepPolicy &
   (Pick<Compensation<never>, 'run'> | { readonly remote: (done: never) => RemoteWork });
 
 export interface ChildWork {
@@ -44,7 +44,7 @@ export interface ChildWork {
   readonly resumes: boolean;
   /** Unset for a child that is started and then awaited. `result` starts nothing. */
   readonly awaits?: 'start' | 'result' | undefined;
-  readonly compensate?: PlannedCompensation | undefined;
+  readonly compensate?: ResolvedCompensation | undefined;
 }
 
 export interface PublishWork {
@@ -168,7 +168,7 @@ export class Command {
     return this.work.command === 'child' ? this.work.child : undefined;
   }
 
-  get compensate(): PlannedCompensation | undefined {
+  get compensate(): ResolvedCompensation | undefined {
     return (this.step ?? this.child)?.compensate;
   }
 
@@ -226,6 +226,6 @@ const KIND_LABELS: Readonly<Partial<Record<CommandKind, string>>> = {
 };
 
 /** Formats a command for messages, for example `step "charge"`. */
-export function commandText({ kind, name }: { readonly kind: CommandKind; readonly name: string }): string {
+export function describeCommand({ kind, name }: { readonly kind: CommandKind; readonly name: string }): string {
   return `${KIND_LABELS[kind] ?? kind} ${JSON.stringify(name)}`;
 }

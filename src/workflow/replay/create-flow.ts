@@ -4,7 +4,7 @@ import { describeValue, toError } from '../../core/base/errors.js';
 import { OptionChecker } from '../../core/base/options.js';
 import { isTopic, topic as topicNamed } from '../../core/message/topic.js';
 import { checkTarget, childWork, resultWork, signalEvent, type ChildArguments } from './child-commands.js';
-import { Command, commandText, type CommandWork, type EventWork } from './command.js';
+import { Command, describeCommand, type CommandWork, type EventWork } from './command.js';
 import type { CancellationScope } from './cancellation-scope.js';
 import { branchContext, type Scopes } from './scopes.js';
 import type { SignalHandlers } from './signal-handlers.js';
@@ -15,7 +15,7 @@ import {
   type ScopeOptions,
   type StepOptions,
 } from '../define/definition.js';
-import { plainValue, snapshot } from '../define/plain-value.js';
+import { toStoredValue, snapshot } from '../define/plain-value.js';
 import { uuidOf, type SeededValues } from './seeded-values.js';
 import { createStepWork, type StepArgument } from './step-command.js';
 import { WorkflowError } from '../define/workflow-errors.js';
@@ -73,7 +73,7 @@ export function createFlow(execution: FlowHost): Flow {
     step: (name: string, work: StepArgument, options: StepOptions<never> = {}) =>
       issueCommand(execution, name, () => ({ command: 'step', step: createStepWork(name, work, options) })),
     sleep: (name: string, until: number | Date) =>
-      issueCommand(execution, name, () => ({ command: 'sleep', until: checkedUntil(name, notNegative(until)) })),
+      issueCommand(execution, name, () => ({ command: 'sleep', until: validateDeadline(name, clampToZero(until)) })),
     signal: (name: string, options: { payload?: StandardSchemaV1; timeoutMs?: number | undefined } = {}) =>
       issueCommand(execution, name, () => signalWork(execution, name, options)),
     child: (workflow: unknown, input: unknown, options: ChildArguments = {}) =>
@@ -105,9 +105,9 @@ export function createFlow(execution: FlowHost): Flow {
     uuid: () => uuidOf(next),
     query: (name: string, answer: () => unknown) => registerQuery(execution, name, answer),
     onUpdate: (name: string, handle: UpdateHandler['handle'], options: Partial<UpdateHandler> = {}) =>
-      checkedCall(execution, 'onUpdate', () => registerUpdate(execution, name, handle, options)),
+      runOrBlockWorkflow(execution, 'onUpdate', () => registerUpdate(execution, name, handle, options)),
     onSignal: (name: string, handler: (payload: unknown) => unknown) =>
-      checkedCall(execution, 'onSignal', () => registerSignal(execution, name, handler)),
+      runOrBlockWorkflow(execution, 'onSignal', () => registerSignal(execution, name, handler)),
     handlersFinished: () => waitForHandlers(execution),
     condition: (name: string, condition: () => boolean, options = {}) =>
       waitForCondition(execution, name, condition, options),
@@ -135,7 +135,7 @@ function blockWorkflow(execution: FlowHost, reason: string): Promise<never> {
 
 function continueAsNew(execution: FlowHost, input: unknown): Promise<never> {
   try {
-    return execution.continueAsNew(plainValue(input, 'the input of continueAsNew()'));
+    return execution.continueAsNew(toStoredValue(input, 'the input of continueAsNew()'));
   } catch (error) {
     return blockWorkflow(execution, toError(error).message);
   }
@@ -149,7 +149,7 @@ function registerQuery(execution: FlowHost, name: string, answer: () => unknown)
     );
 }
 
-function checkedCall(execution: FlowHost, method: string, call: () => void): void {
+function runOrBlockWorkflow(execution: FlowHost, method: string, call: () => void): void {
   try {
     if (execution.isTurn) call();
     else execution.block(`flow.${method}() was called inside a step or a query; call it in the workflow method`);
@@ -199,7 +199,7 @@ function waitForHandlers(execution: FlowHost): Promise<unknown> {
 }
 
 function setAttributes(execution: FlowHost, changes: Readonly<Record<string, string | undefined>>): void {
-  checkedCall(execution, 'setAttributes', () => execution.setAttributes(checkedAttributes(changes)));
+  runOrBlockWorkflow(execution, 'setAttributes', () => execution.setAttributes(checkedAttributes(changes)));
 }
 
 function checkedAttributes<T>(changes: T): T {
@@ -220,7 +220,7 @@ function waitForCondition(
     check.options(options, ['timeoutMs']);
     check.required({ condition }, { condition: 'a function' });
     check.function('condition', condition);
-    const timeoutMs = notNegative(options.timeoutMs);
+    const timeoutMs = clampToZero(options.timeoutMs);
     check.durationMs('timeoutMs', timeoutMs);
     check.throwIfAny();
     return { command: 'signal', schema: undefined, timeoutMs, condition };
@@ -244,11 +244,11 @@ function issueCommand(execution: FlowHost, name: string, createWork: () => Comma
 }
 
 /** `deadline - flow.now()` is negative once the deadline has passed. Such a wait is due at once. */
-function notNegative<T>(duration: T): T | 0 {
+function clampToZero<T>(duration: T): T | 0 {
   return typeof duration === 'number' && duration < 0 ? 0 : duration;
 }
 
-function checkedUntil(name: string, until: number | Date): number | Date {
+function validateDeadline(name: string, until: number | Date): number | Date {
   const check = new OptionChecker(`sleep ${JSON.stringify(name)}`);
   const isDate = until instanceof Date;
   if (isDate && Number.isNaN(until.getTime())) check.problem('"until" is an invalid Date');
@@ -266,7 +266,7 @@ function signalWork(
   const check = new OptionChecker(`signal ${JSON.stringify(name)}`);
   check.options(options, ['payload', 'timeoutMs']);
   checkSchema('payload', options.payload, check);
-  const timeoutMs = notNegative(options.timeoutMs);
+  const timeoutMs = clampToZero(options.timeoutMs);
   check.durationMs('timeoutMs', timeoutMs);
   checkDeclaredSignal(execution, name, check);
   check.throwIfAny();
@@ -283,18 +283,19 @@ function checkDeclaredSignal(execution: FlowHost, name: string, check: OptionChe
 
 function createScope(execution: FlowHost, name: string, run: () => unknown, options: ScopeOptions): Promise<unknown> {
   let scope: CancellationScope | undefined;
-  checkedCall(execution, 'scope', () => {
+  runOrBlockWorkflow(execution, 'scope', () => {
     const check = new OptionChecker(`scope ${JSON.stringify(name)}`);
     check.required({ name, run }, { name: 'a non-empty string', run: 'a function' });
     check.nonEmptyString('name', name);
     check.function('run', run);
     check.options(options, ['timeoutMs']);
-    const timeoutMs = notNegative(options.timeoutMs);
+    const timeoutMs = clampToZero(options.timeoutMs);
     check.durationMs('timeoutMs', timeoutMs);
     check.throwIfAny();
     scope = execution.scopes.start(name, run, timeoutMs);
   });
-  const cancel = (): void => checkedCall(execution, 'scope().cancel', () => scope && execution.scopes.cancel(scope));
+  const cancel = (): void =>
+    runOrBlockWorkflow(execution, 'scope().cancel', () => scope && execution.scopes.cancel(scope));
   const promise = Object.assign(scope?.result.promise ?? new Promise(() => undefined), { cancel });
   if (scope !== undefined) OPERATIONS.set(promise, [scope]);
   return promise;
@@ -313,7 +314,7 @@ function startChild(execution: FlowHost, workflow: unknown, input: unknown, opti
 
 function createHandle(execution: FlowHost, workflow: unknown, id: string): ExternalWorkflow {
   const name = referencedName(workflow) ?? '';
-  checkedCall(execution, 'handle', () => checkTarget(workflow, id));
+  runOrBlockWorkflow(execution, 'handle', () => checkTarget(workflow, id));
   const send = (label: string, event: () => EventWork['event']): Promise<void> =>
     issueCommand(execution, label, () => ({
       command: 'publish',
@@ -347,7 +348,7 @@ function blockIfWithdrawn(execution: FlowHost, call: 'all' | 'race', promises: r
     )
     .find(({ state }) => state === 'withdrawn');
   if (withdrawn === undefined) return;
-  const what = commandText(withdrawn);
+  const what = describeCommand(withdrawn);
   execution.block(
     `flow.${call}() received ${what}, which lost an earlier race and was cancelled; call flow.sleep() or flow.signal() again`,
   );

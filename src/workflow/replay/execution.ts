@@ -2,7 +2,7 @@
 // and new entries take the same path, so both behave alike. The activation performs the requested commands.
 import {
   JOURNAL_FORMAT,
-  markedFormat,
+  formatOfMarker,
   noteOf,
   originOf,
   type CommandEntry,
@@ -14,21 +14,21 @@ import { toError } from '../../core/base/errors.js';
 import type { Redact } from '../../core/outcome/redaction.js';
 import type { PromiseScope } from '../../ports/global-guard.js';
 import type { WorkflowRecord, WorkflowStoreCapabilities } from '../../ports/workflow-store.js';
-import { Command, commandText, type CommandWork } from './command.js';
+import { Command, describeCommand, type CommandWork } from './command.js';
 import { Compensations, compensationWork } from './compensations.js';
 import { createFlow } from './create-flow.js';
-import { checkedStored, type PlannedWorkflow } from '../define/planned-workflow.js';
+import { validateStoredValue, type PlannedWorkflow } from '../define/planned-workflow.js';
 import { ReusedResults } from './reused-results.js';
 import { Cancellation } from './cancellation.js';
 import { FailureCauses } from './failure-causes.js';
-import { flowRun } from './run-origin.js';
+import { flowRunNumber } from './run-origin.js';
 import {
   acceptsCancellation,
   acceptsCommands,
   closingAction,
   isFailure,
   stoppingAction,
-  type Ending,
+  type RunEnding,
   type RunState,
 } from './run-state.js';
 import type { CancellationScope } from './cancellation-scope.js';
@@ -41,22 +41,22 @@ import { crashBackoffMs, attemptEndEntry, type AttemptEnd, type StepEnvironment 
 import { JournalFormat, type ReplayRule } from './journal-format.js';
 import { rememberUnstorable, unstorableProblem } from './unstorable-results.js';
 import type { WorkflowMethod } from '../define/definition.js';
-import { revivedValue, snapshot } from '../define/plain-value.js';
-import { childFailed, recordedCause, stepFailed } from '../define/recorded-error.js';
+import { fromStoredValue, snapshot } from '../define/plain-value.js';
+import { childFailed, fromJournalError, stepFailed } from '../define/recorded-error.js';
 import {
   WorkflowError,
-  diverged,
+  divergedError,
   isProgrammingError,
   isCancellation,
-  methodProblem,
+  workflowMethodError,
   timedOut,
   workflowCancelled,
 } from '../define/workflow-errors.js';
 
 /** Average memory per entry, including the command and its promise but not the result. */
-const ENTRY_BYTES = 500;
+const ESTIMATED_ENTRY_BYTES = 500;
 
-const IN_HANDLER: BranchContext = { isHandler: true };
+const HANDLER_BRANCH_CONTEXT: BranchContext = { isHandler: true };
 
 /** The services that an execution needs. */
 export interface ExecutionHost {
@@ -93,18 +93,18 @@ export class Execution {
   /** The first answer of `patched` for each name. */
   readonly #patches = new Map<string, boolean>();
   /** Commands that may be open. Settled commands are pruned on each read. */
-  #open: Command[] = [];
+  #openCommands: Command[] = [];
   readonly #compensations = new Compensations();
   readonly #cancellation = new Cancellation(this);
-  readonly #causes = new FailureCauses();
+  readonly #failureCauses = new FailureCauses();
   /** The journal's commands, which are compared with those that the method issues. */
-  #recorded: readonly CommandEntry[] = [];
+  #recordedCommands: readonly CommandEntry[] = [];
   /** Number of journal entries still to replay. */
-  #replayRemaining = 0;
-  #entries = 0;
-  #characters = 0;
+  #entriesLeftToReplay = 0;
+  #entryCount = 0;
+  #resultCharacterCount = 0;
   #timeMs: number;
-  #isTurn = false;
+  #isInTurn = false;
   #state: RunState = { phase: 'running' };
   /** Set if the workflow's timeout caused its cancellation. */
   #timeoutError: Error | undefined;
@@ -128,8 +128,8 @@ export class Execution {
       issue: (name, work) => this.issue(name, work),
       stop: (command, reason) => this.#stop(command, reason),
       nextCompensation: (scope) => this.#nextCompensation(scope),
-      onBug: (error) => (this.problem ??= methodProblem(error)),
-      onDeadline: (error, { at }) => this.#causes.add(error, at),
+      onBug: (error) => (this.problem ??= workflowMethodError(error)),
+      onDeadline: (error, { at }) => this.#failureCauses.add(error, at),
       onFailed: (scope, error) => this.#cancellation.scopeFailing(scope, error),
     });
   }
@@ -145,11 +145,11 @@ export class Execution {
   }
 
   get run(): number {
-    return flowRun(this.record, this.#format);
+    return flowRunNumber(this.record, this.#format);
   }
 
   /** How the run ended, once its pending work and compensations have finished. */
-  get ending(): Ending | undefined {
+  get ending(): RunEnding | undefined {
     return this.#state.phase === 'ended' ? this.#state.ending : undefined;
   }
 
@@ -178,23 +178,23 @@ export class Execution {
 
   /** True while the method runs; false inside a step or after awaiting a non-flow promise. */
   get isTurn(): boolean {
-    return this.#isTurn;
+    return this.#isInTurn;
   }
 
   /** Number of entries applied. */
   get entries(): number {
-    return this.#entries;
+    return this.#entryCount;
   }
 
   /** Estimated memory use: a fixed cost per entry plus the serialized results. */
   get bytes(): number {
-    return this.#entries * ENTRY_BYTES + this.#characters;
+    return this.#entryCount * ESTIMATED_ENTRY_BYTES + this.#resultCharacterCount;
   }
 
   /** Commands that are issued but not settled. */
   get open(): readonly Command[] {
-    this.#open = this.#open.filter(({ state }) => state === 'open');
-    return this.#open;
+    this.#openCommands = this.#openCommands.filter(({ state }) => state === 'open');
+    return this.#openCommands;
   }
 
   /** The open commands that may start or expire now. */
@@ -212,19 +212,21 @@ export class Execution {
 
   /** Starts the method and runs it to the end of the journal, or until `problem` is set. */
   async replay(journal: readonly JournalEntry[]): Promise<void> {
-    if (journal.some((entry) => (markedFormat(entry) ?? 1) > JOURNAL_FORMAT)) {
+    if (journal.some((entry) => (formatOfMarker(entry) ?? 1) > JOURNAL_FORMAT)) {
       this.block(
         `a newer version of Pulsework wrote this history; upgrade this worker, which reads format ${JOURNAL_FORMAT}`,
       );
       return;
     }
     this.#format = new JournalFormat(journal);
-    this.#inherit(journal);
-    this.#recorded = journal.filter((entry) => entry.kind === 'command').filter(({ format }) => format === undefined);
-    this.#replayRemaining = journal.length;
-    const input = await checkedStored(this.workflow.options.input, this.record.input);
+    this.#inheritFromEarlierRun(journal);
+    this.#recordedCommands = journal
+      .filter((entry) => entry.kind === 'command')
+      .filter(({ format }) => format === undefined);
+    this.#entriesLeftToReplay = journal.length;
+    const input = await validateStoredValue(this.workflow.options.input, this.record.input);
     if ('problem' in input) {
-      this.problem = diverged(`the recorded workflow input does not match the schema: ${input.problem}`);
+      this.problem = divergedError(`the recorded workflow input does not match the schema: ${input.problem}`);
       return;
     }
     const method = await this.workflow.method().catch((error: unknown) => void (this.problem = toError(error)));
@@ -234,16 +236,17 @@ export class Execution {
     const isCancelled = this.reused === undefined && this.has('inheritsCancellation') && second?.kind === 'cancelled';
     if (isCancelled) this.#cancel(second.timeoutMs);
     const start = isCancelled ? 2 : Number(this.reused !== undefined);
-    this.#replayRemaining -= start;
+    this.#entriesLeftToReplay -= start;
     await this.#runTurn(() => void this.#runMethod(method, input.value));
     for (const entry of journal.slice(start)) {
       if (this.problem !== undefined) return;
       this.abandoned.length = 0;
-      this.#replayRemaining -= 1;
+      this.#entriesLeftToReplay -= 1;
       await this.apply(entry);
     }
     const unstorable = unstorableProblem(this.workflow, this.record);
-    if (unstorable !== undefined && this.commands[unstorable.at]?.inDoubt === true) this.block(unstorable.problem);
+    if (unstorable !== undefined && this.commands[unstorable.commandIndex]?.inDoubt === true)
+      this.block(unstorable.problem);
   }
 
   /** Returns the format markers to write before a new entry. Call it before applying the entry. */
@@ -260,7 +263,7 @@ export class Execution {
       return { kind: 'failed', at, atMs, error, ...(late && { late }) };
     } catch (error) {
       const problem = `${toError(error).message}; correct the step, and it runs again with the same idempotency key`;
-      rememberUnstorable(this.workflow, this.record, { at: command.at, problem });
+      rememberUnstorable(this.workflow, this.record, { commandIndex: command.at, problem });
       this.block(problem);
       return undefined;
     }
@@ -282,39 +285,40 @@ export class Execution {
   /** Applies a replayed or new entry and advances the method. */
   async apply(entry: JournalEntry): Promise<void> {
     this.reused?.applied(entry);
-    const format = markedFormat(entry);
+    const format = formatOfMarker(entry);
     if (format !== undefined) {
       this.#format.applyMarker(format);
       return this.#applyNote(noteOf(entry), entry.atMs);
     }
-    this.#entries += 1;
-    if (entry.kind === 'completed' && entry.value !== undefined) this.#characters += JSON.stringify(entry.value).length;
+    this.#entryCount += 1;
+    if (entry.kind === 'completed' && entry.value !== undefined)
+      this.#resultCharacterCount += JSON.stringify(entry.value).length;
     if (entry.kind !== 'command')
       this.#timeMs = Math.max(this.#timeMs, ('keptMs' in entry ? entry.keptMs : undefined) ?? entry.atMs);
-    if (entry.kind === 'cancelled') return this.#cancellationTurn(() => this.#cancel(entry.timeoutMs));
+    if (entry.kind === 'cancelled') return this.#runCancellationTurn(() => this.#cancel(entry.timeoutMs));
     if (entry.kind === 'resumed') this.#resume();
-    else if (entry.kind !== 'ended') await this.#applyTo(this.commands[entry.at], entry);
+    else if (entry.kind !== 'ended') await this.#applyEntryToCommand(this.commands[entry.at], entry);
   }
 
   /** Registers a command and compares it with the journal, if it is recorded there. */
   issue(name: string, work: CommandWork): Command {
-    if (!this.#isTurn) return this.#outOfTurn(name, work);
+    if (!this.#isInTurn) return this.#rejectOutOfTurnCommand(name, work);
     const scope = this.scopes.current;
     if (work.command !== 'compensate' && work.command !== 'patched') {
       // The command never settles. A rejection would make a retry loop in the branch spin.
       if (!acceptsCommands(this.#state, this) || scope?.acceptsCommands === false) return this.#newCommand(name, work);
       if (this.#cancellation.isPending) {
         const intercepted = this.#newCommand(name, work);
-        this.#cancellation.intercept(intercepted);
+        this.#cancellation.queueRejection(intercepted);
         return intercepted;
       }
     }
     if (work.command !== 'patched') this.#skipRemovedPatches();
     const command = this.#newCommand(name, work);
     command.scope = scope;
-    this.#compare(command);
+    this.#checkAgainstJournal(command);
     this.commands.push(command);
-    this.#open.push(command);
+    this.#openCommands.push(command);
     this.reused?.issued(command);
     return command;
   }
@@ -324,9 +328,9 @@ export class Execution {
     const known = this.#patches.get(change);
     if (known !== undefined && this.has('recordsPatchOnce')) return known;
     // Format 1 records every call that returned true, and those calls must replay as recorded.
-    const next = this.#recorded[this.commands.length];
+    const next = this.#recordedCommands[this.commands.length];
     const isRecorded = next?.command === 'patched' && next.name === change;
-    const isNew = known !== false && next === undefined && this.#replayRemaining === 0;
+    const isNew = known !== false && next === undefined && this.#entriesLeftToReplay === 0;
     const answer = this.reused?.isActive === true ? this.reused.origin.patches.includes(change) : isRecorded || isNew;
     this.#patches.set(change, known ?? answer);
     if (!answer) return false;
@@ -339,7 +343,7 @@ export class Execution {
     // The next run would not know about the cancellation.
     if (this.cancelled.aborted && this.has('cancellationPersists')) {
       if (!this.has('cancelsEveryBranch')) this.#cancellation.isPending = false;
-      this.#cancellation.hasStoppedContinue = true;
+      this.#cancellation.hasPreventedContinueAsNew = true;
       return Promise.reject(workflowCancelled());
     }
     void this.#close({ kind: 'continued', input });
@@ -348,7 +352,7 @@ export class Execution {
 
   /** Blocks the workflow because its code broke a rule. */
   block(sentence: string): void {
-    this.problem ??= diverged(sentence);
+    this.problem ??= divergedError(sentence);
   }
 
   setAttributes(changes: Readonly<Record<string, string | undefined>>): void {
@@ -364,7 +368,7 @@ export class Execution {
     return child !== undefined && this.#host.names?.includes(child.name) === false;
   }
 
-  #inherit(journal: readonly JournalEntry[]): void {
+  #inheritFromEarlierRun(journal: readonly JournalEntry[]): void {
     const origin = originOf(journal);
     if (origin === undefined) return;
     this.reused = new ReusedResults(origin);
@@ -374,13 +378,13 @@ export class Execution {
 
   async #applyNote(note: JournalNote | undefined, atMs: number): Promise<void> {
     if (note === undefined) return;
-    this.#entries += 1;
-    this.#characters += JSON.stringify(note).length;
+    this.#entryCount += 1;
+    this.#resultCharacterCount += JSON.stringify(note).length;
     if (note.kind === 'answers') this.updates.recorded(note.answers);
     if (note.kind === 'scope') this.scopes.noteRecorded();
     if (note.kind === 'signal') return this.#handleSignal(note, atMs);
     if (note.kind !== 'update') return;
-    const input = await checkedStored(this.workflow.options.updates?.[note.name]?.input, note.value);
+    const input = await validateStoredValue(this.workflow.options.updates?.[note.name]?.input, note.value);
     if ('problem' in input) {
       this.block(`recorded update ${JSON.stringify(note.name)} no longer matches its schema: ${input.problem}`);
       return;
@@ -391,7 +395,7 @@ export class Execution {
 
   async #handleSignal({ name, value, keptMs }: HandledSignal, atMs: number): Promise<void> {
     const payload = this.signalHandlers.handlers.has(name)
-      ? await checkedStored(this.workflow.options.signals?.[name], value)
+      ? await validateStoredValue(this.workflow.options.signals?.[name], value)
       : { problem: 'the code registered no handler for it' };
     if ('problem' in payload) {
       this.block(`recorded signal ${JSON.stringify(name)} no longer matches the code: ${payload.problem}`);
@@ -400,16 +404,18 @@ export class Execution {
     this.#timeMs = Math.max(this.#timeMs, keptMs ?? atMs);
     // The main line receives a cancellation itself, and may handle it.
     const onError = (error: unknown): void =>
-      this.cancelled.aborted && isCancellation(error) ? undefined : this.#threw(error);
+      this.cancelled.aborted && isCancellation(error) ? undefined : this.#onFunctionThrew(error);
     await this.#runHandler(() => this.signalHandlers.run(name, payload.value, onError));
   }
 
   #runHandler(run: () => Promise<void>): Promise<void> {
-    return this.#runTurn(() => void this.promises.withContext(IN_HANDLER, () => this.#watched(run)));
+    return this.#runTurn(
+      () => void this.promises.withContext(HANDLER_BRANCH_CONTEXT, () => this.#runWithDeterminismGuard(run)),
+    );
   }
 
   /** Runs workflow code under the determinism guard. */
-  #watched(run: () => Promise<unknown>): Promise<unknown> {
+  #runWithDeterminismGuard(run: () => Promise<unknown>): Promise<unknown> {
     const { watch } = this.workflow;
     return watch === undefined ? run() : watch((sentence) => this.block(sentence), run);
   }
@@ -419,19 +425,19 @@ export class Execution {
     return this.promises.leaf(create, ({ promise }) => promise);
   }
 
-  #compare(command: Command): void {
-    const recorded = this.#recorded[this.commands.length];
+  #checkAgainstJournal(command: Command): void {
+    const recorded = this.#recordedCommands[this.commands.length];
     if (recorded === undefined || (recorded.command === command.kind && recorded.name === command.name)) return;
-    const was = commandText({ kind: recorded.command, name: recorded.name });
-    this.problem ??= diverged(
-      `the history has ${was}, but the code requested ${commandText(command)} (command ${recorded.at})`,
+    const was = describeCommand({ kind: recorded.command, name: recorded.name });
+    this.problem ??= divergedError(
+      `the history has ${was}, but the code requested ${describeCommand(command)} (command ${recorded.at})`,
     );
   }
 
   /** Skips recorded patches whose `patched` call has since been removed from the code. */
   #skipRemovedPatches(): void {
     for (;;) {
-      const recorded = this.#recorded[this.commands.length];
+      const recorded = this.#recordedCommands[this.commands.length];
       if (recorded?.command !== 'patched') return;
       const passed = this.#newCommand(recorded.name, { command: 'patched' });
       passed.resolve(undefined);
@@ -439,10 +445,10 @@ export class Execution {
     }
   }
 
-  #outOfTurn(name: string, work: CommandWork): Command {
+  #rejectOutOfTurnCommand(name: string, work: CommandWork): Command {
     const command = this.#newCommand(name, work);
-    const rule = diverged(
-      `${commandText(command)} was requested inside a step or a query, or after the method awaited a non-flow promise; call flow only from the workflow method, and await only promises returned by flow`,
+    const rule = divergedError(
+      `${describeCommand(command)} was requested inside a step or a query, or after the method awaited a non-flow promise; call flow only from the workflow method, and await only promises returned by flow`,
     );
     this.problem ??= rule;
     // Reject, so that a step or query that awaits the command does not hang.
@@ -450,7 +456,7 @@ export class Execution {
     return command;
   }
 
-  async #applyTo(
+  async #applyEntryToCommand(
     command: Command | undefined,
     entry: Exclude<JournalEntry, { kind: 'cancelled' | 'resumed' | 'ended' }>,
   ): Promise<void> {
@@ -470,7 +476,7 @@ export class Execution {
         else applyAttempt(command, entry, this.record.seed);
         return;
       case 'attempt-failed':
-        return this.#attemptFailed(command, entry);
+        return this.#onAttemptFailed(command, entry);
       case 'stuck':
         Object.assign(command, { inDoubt: false, stuck: true, stuckError: entry.error, dueMs: undefined });
         return;
@@ -479,32 +485,32 @@ export class Execution {
       case 'failed': {
         command.inDoubt = false;
         const error = command.stopReason ?? failureOf(command, entry);
-        if (command.stopReason === undefined) this.#causes.add(error, command.at);
-        return this.#cancellationTurn(() => this.#fail(command, error));
+        if (command.stopReason === undefined) this.#failureCauses.add(error, command.at);
+        return this.#runCancellationTurn(() => this.#fail(command, error));
       }
     }
   }
 
-  async #attemptFailed(command: Command, entry: Extract<JournalEntry, { kind: 'attempt-failed' }>): Promise<void> {
+  async #onAttemptFailed(command: Command, entry: Extract<JournalEntry, { kind: 'attempt-failed' }>): Promise<void> {
     Object.assign(command, { inDoubt: false, nextMs: entry.nextMs, dueMs: undefined });
     if (entry.spent) Object.assign(command, { failures: command.failures + 1, uncountedFailures: 0 });
     else command.uncountedFailures += 1;
     const { stopReason } = command;
     if (stopReason !== undefined && command.step?.rerunsOnCancel !== true)
-      await this.#cancellationTurn(() => this.#fail(command, stopReason));
+      await this.#runCancellationTurn(() => this.#fail(command, stopReason));
     else if (command.isCancelled && this.has('cancellationPersists'))
-      await this.#cancellationTurn(() => this.#fail(command, workflowCancelled()));
+      await this.#runCancellationTurn(() => this.#fail(command, workflowCancelled()));
     // The end of the turn withdraws the step.
     else if (!acceptsCommands(this.#state, this)) await this.#runTurn();
   }
 
   /** Compensates a late success first, because the method may catch the error and assume that nothing happened. */
   #fail(command: Command, error: Error): void {
-    this.#cancellation.settling(command, error);
+    this.#cancellation.onCommandSettling(command, error);
     const compensate = command.step?.compensate;
     if (command.late === undefined || compensate === undefined) return command.reject(error);
     command.state = 'settled';
-    const step = compensationWork(compensate, revivedValue(command.late.value));
+    const step = compensationWork(compensate, fromStoredValue(command.late.value));
     const compensation = this.issue(command.name, { command: 'compensate', step, undoes: command.at });
     compensation.scope = command.scope;
     compensation.owesCancellation = command.owesCancellation && !isCancellation(error);
@@ -514,28 +520,28 @@ export class Execution {
   async #complete(command: Command, entry: Extract<JournalEntry, { kind: 'completed' }>): Promise<void> {
     command.inDoubt = false;
     const schema = entry.timedOut === true ? undefined : command.resultSchema;
-    const checked = await checkedStored(schema, entry.value);
+    const checked = await validateStoredValue(schema, entry.value);
     if ('problem' in checked) {
-      this.block(`recorded ${commandText(command)} no longer matches its schema: ${checked.problem}`);
+      this.block(`recorded ${describeCommand(command)} no longer matches its schema: ${checked.problem}`);
       return;
     }
     const { value } = checked;
     if (entry.shared !== true) this.#compensations.add(command, value);
-    this.#cancellation.settling(command);
+    this.#cancellation.onCommandSettling(command);
     return this.#runTurn(() => command.resolve(value));
   }
 
   /** Runs the method as far as it can go. It must then have ended or be waiting for an open command. */
   async #runTurn(act: () => void = () => undefined): Promise<void> {
-    this.#isTurn = true;
+    this.#isInTurn = true;
     this.promises.run(act);
     await this.#host.turn();
-    this.#isTurn = false;
-    const intercepted = this.#cancellation.endTurn();
+    this.#isInTurn = false;
+    const intercepted = this.#cancellation.takeCommandsToReject();
     if (intercepted.length > 0) return this.#runTurn(() => intercepted.forEach(rejectAsCancelled));
-    if (this.has('bugBlocksAtOnce') && this.#blockOnBug(true)) return;
+    if (this.has('bugBlocksAtOnce') && this.#blockOnProgrammingError(true)) return;
     const onSettled = this.#onSettled;
-    if (onSettled !== undefined) this.#withdrawPending();
+    if (onSettled !== undefined) this.#withdrawOpenCommands();
     const scopeAction = this.#nextScopeAction();
     if (scopeAction !== undefined) return this.#runTurn(scopeAction);
     if (onSettled !== undefined && this.open.length === 0) {
@@ -543,8 +549,8 @@ export class Execution {
       return this.#runTurn(onSettled);
     }
     if (this.isOver || this.open.length > 0) return;
-    this.problem = diverged(
-      `the workflow method is awaiting a non-flow promise, or one that can never settle${this.#afterLastCommand()}; wrap other asynchronous work in flow.step()`,
+    this.problem = divergedError(
+      `the workflow method is awaiting a non-flow promise, or one that can never settle${this.#describeLastCommand()}; wrap other asynchronous work in flow.step()`,
     );
   }
 
@@ -555,41 +561,41 @@ export class Execution {
   }
 
   /** Looks for a programming error that no code has awaited. @returns whether there is one */
-  #blockOnBug(includesRaceLosers: boolean): boolean {
+  #blockOnProgrammingError(includesRaceLosers: boolean): boolean {
     const bug = this.promises.unhandled(includesRaceLosers).find(isProgrammingError);
-    if (bug !== undefined) this.problem ??= methodProblem(bug);
+    if (bug !== undefined) this.problem ??= workflowMethodError(bug);
     return bug !== undefined;
   }
 
   async #runMethod(method: WorkflowMethod<never, unknown>, input: unknown): Promise<void> {
     try {
-      const value = await this.#watched(() => method(createFlow(this), input as never));
-      const { isPending, hasStoppedContinue } = this.#cancellation;
-      if (hasStoppedContinue || (isPending && this.has('cancellationPersists'))) throw workflowCancelled();
+      const value = await this.#runWithDeterminismGuard(() => method(createFlow(this), input as never));
+      const { isPending, hasPreventedContinueAsNew } = this.#cancellation;
+      if (hasPreventedContinueAsNew || (isPending && this.has('cancellationPersists'))) throw workflowCancelled();
       // Pending branches may still change the returned object.
       void this.#close({ kind: 'completed', value: this.has('copiesResultOnReturn') ? snapshot(value) : value });
     } catch (error) {
-      this.#threw(error);
+      this.#onFunctionThrew(error);
     }
   }
 
   /** The method or a signal handler threw. */
-  #threw(error: unknown): void {
-    if (isProgrammingError(error)) this.problem ??= methodProblem(error);
+  #onFunctionThrew(error: unknown): void {
+    if (isProgrammingError(error)) this.problem ??= workflowMethodError(error);
     if (this.problem !== undefined) return;
-    const causes = this.#causes.of(error);
+    const causes = this.#failureCauses.commandIndexesOf(error);
     if (isCancellation(error)) void this.#close({ kind: 'cancelled', error: this.#timeoutError ?? error, causes });
     else void this.#close({ kind: 'failed', error, causes });
   }
 
   /** The only way out of the `running` phase. The first ending wins. */
-  async #close(ending: Ending): Promise<void> {
+  async #close(ending: RunEnding): Promise<void> {
     if (this.#state.phase !== 'running') return;
     this.#state = { phase: 'closing', ending };
     if (ending.kind !== 'completed' && this.has('exitFailsUpdates')) this.updates.close();
     if (!isFailure(ending)) this.signalHandlers.close();
-    await this.#pendingWork(ending);
-    if (ending.kind === 'completed' && this.has('bugBlocksOnReturn') && this.#blockOnBug(false)) return;
+    await this.#awaitOpenCommands(ending);
+    if (ending.kind === 'completed' && this.has('bugBlocksOnReturn') && this.#blockOnProgrammingError(false)) return;
     if (isFailure(ending)) {
       this.#state = { phase: 'compensating', ending };
       for (let next; (next = this.#compensations.takeLast());)
@@ -600,16 +606,16 @@ export class Execution {
   }
 
   /** Resolves once no command is open, so that no step result is lost. */
-  async #pendingWork({ kind }: Ending): Promise<void> {
+  async #awaitOpenCommands({ kind }: RunEnding): Promise<void> {
     // After `continueAsNew`, the rest of the turn may still use its waits.
-    if (kind !== 'continued') this.#withdrawPending();
+    if (kind !== 'continued') this.#withdrawOpenCommands();
     if (kind === 'continued' || this.has('closesAtEndOfTurn') || this.scopes.wasUsed)
       await new Promise<void>((resolve) => (this.#onSettled = resolve));
     while (this.open.some(({ isAbandoned }) => !isAbandoned))
       await Promise.allSettled(this.open.map(({ promise }) => promise));
   }
 
-  #withdrawPending(): void {
+  #withdrawOpenCommands(): void {
     const { ending } = this.#state;
     if (ending === undefined) return;
     const keepsDeadlines = this.scopes.wasUsed && !isFailure(ending);
@@ -619,7 +625,7 @@ export class Execution {
       this.#cancelChild(command);
       if (action === 'cancel') continue;
       command.state = 'withdrawn';
-      if (command.late !== undefined) this.#compensations.add(command, revivedValue(command.late.value));
+      if (command.late !== undefined) this.#compensations.add(command, fromStoredValue(command.late.value));
     }
     if (keepsDeadlines) this.scopes.withdrawIdleDeadlines();
   }
@@ -652,9 +658,9 @@ export class Execution {
   }
 
   /** Runs a turn that may deliver the cancellation. */
-  async #cancellationTurn(act: () => void): Promise<void> {
+  async #runCancellationTurn(act: () => void): Promise<void> {
     await this.#runTurn(act);
-    this.#cancellation.afterRejections(this.commands.length, this.open);
+    this.#cancellation.onCommandsRejected(this.commands.length, this.open);
   }
 
   /** Rejects pending waits once. A running step is aborted, and its result is recorded first. */
@@ -672,7 +678,7 @@ export class Execution {
         command.inDoubt ||
         command.mayNeedChildCompensation
       ) {
-        this.#cancellation.postpone(command);
+        this.#cancellation.deferUntilSettled(command);
         continue;
       }
       this.#cancellation.isPending = false;
@@ -687,15 +693,15 @@ export class Execution {
   }
 
   #missingCommandError(entry: CommandEntry): Error {
-    const was = commandText({ kind: entry.command, name: entry.name });
+    const was = describeCommand({ kind: entry.command, name: entry.name });
     const now =
       this.ending === undefined ? 'the workflow code waits for something else' : 'the workflow code has ended';
-    return diverged(`the history has ${was}, but ${now} (command ${entry.at})`);
+    return divergedError(`the history has ${was}, but ${now} (command ${entry.at})`);
   }
 
-  #afterLastCommand(): string {
+  #describeLastCommand(): string {
     const last = this.commands.at(-1);
-    return last === undefined ? '' : ` after ${commandText(last)}`;
+    return last === undefined ? '' : ` after ${describeCommand(last)}`;
   }
 }
 
@@ -724,5 +730,5 @@ function failureOf(command: Command, { error }: Extract<JournalEntry, { kind: 'f
   if (error.code === 'WORKFLOW_CANCELLED') return workflowCancelled();
   if (command.kind === 'child') return childFailed(command.name, error);
   if (command.kind !== 'publish') return stepFailed(command.name, error);
-  return new WorkflowError('PUBLISH_REFUSED', error.message, { step: command.name, cause: recordedCause(error) });
+  return new WorkflowError('PUBLISH_REFUSED', error.message, { step: command.name, cause: fromJournalError(error) });
 }

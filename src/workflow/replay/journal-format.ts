@@ -1,5 +1,10 @@
 // Tracks which replay rules apply to a journal. A journal has format 1 up to its first format marker.
-import { JOURNAL_FORMAT, formatMarker, markedFormat, type JournalEntry } from '../../core/records/workflow-journal.js';
+import {
+  JOURNAL_FORMAT,
+  formatMarker,
+  formatOfMarker,
+  type JournalEntry,
+} from '../../core/records/workflow-journal.js';
 import { hasTaggedValue } from '../define/plain-value.js';
 
 /** Rules that hold for a whole run, with the first format in which a run must have started. */
@@ -41,23 +46,23 @@ export type ReplayRule = keyof typeof RUN_RULES | keyof typeof ENTRY_RULES;
 
 export class JournalFormat {
   /** The format in which the run started. */
-  readonly #initial: number;
+  readonly #initialFormat: number;
   /** The format at the entry that is being applied. */
-  #current: number;
+  #currentFormat: number;
   #isEmpty: boolean;
 
   constructor([first]: readonly JournalEntry[]) {
     this.#isEmpty = first === undefined;
-    this.#initial = first === undefined ? JOURNAL_FORMAT : (markedFormat(first) ?? 1);
-    this.#current = this.#initial;
+    this.#initialFormat = first === undefined ? JOURNAL_FORMAT : (formatOfMarker(first) ?? 1);
+    this.#currentFormat = this.#initialFormat;
   }
 
   has(rule: ReplayRule): boolean {
-    return isRunRule(rule) ? this.#initial >= RUN_RULES[rule] : this.#current >= ENTRY_RULES[rule];
+    return isRunRule(rule) ? this.#initialFormat >= RUN_RULES[rule] : this.#currentFormat >= ENTRY_RULES[rule];
   }
 
   applyMarker(format: number): void {
-    this.#current = Math.max(this.#current, format);
+    this.#currentFormat = Math.max(this.#currentFormat, format);
   }
 
   /**
@@ -65,11 +70,11 @@ export class JournalFormat {
    * rule, so that older workers can run it for as long as possible.
    */
   markersBefore(entry: JournalEntry, isCancelled: boolean): readonly JournalEntry[] {
-    const upgrades = this.#current < UPGRADED_FORMAT && (isCancelled || needsUpgrade(entry));
+    const upgrades = this.#currentFormat < UPGRADED_FORMAT && (isCancelled || needsUpgrade(entry));
     if (!this.#isEmpty && !upgrades) return [];
     this.#isEmpty = false;
     this.applyMarker(UPGRADED_FORMAT);
-    return [formatMarker(this.#current, entry.atMs)];
+    return [formatMarker(this.#currentFormat, entry.atMs)];
   }
 }
 

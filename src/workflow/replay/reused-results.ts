@@ -9,31 +9,31 @@ import {
   type RunOrigin,
   type UpdateRequest,
 } from '../../core/records/workflow-journal.js';
-import { commandText, type Command } from './command.js';
+import { describeCommand, type Command } from './command.js';
 
 export class ReusedResults {
   readonly origin: RunOrigin;
   /** By place. */
   readonly #commands: Map<number, Command> = new Map();
   /** The places of the commands that the latest result is expected to cause. The next one is last. */
-  #expected: number[];
+  #expectedPositions: number[];
   /** Undelivered results. The next one is last. */
-  #pending: RunOrigin['results'][number][];
-  #isOnPath = true;
+  #undeliveredResults: RunOrigin['results'][number][];
+  #matchesEarlierRun = true;
 
   constructor(origin: RunOrigin) {
     this.origin = origin;
-    this.#expected = origin.issues.toReversed();
-    this.#pending = origin.results.toReversed();
+    this.#expectedPositions = origin.issues.toReversed();
+    this.#undeliveredResults = origin.results.toReversed();
   }
 
   get isActive(): boolean {
-    return this.#pending.length > 0;
+    return this.#undeliveredResults.length > 0;
   }
 
   /** The command whose result is delivered next. */
   get current(): Command | undefined {
-    const next = this.#pending.at(-1);
+    const next = this.#undeliveredResults.at(-1);
     return next !== undefined && 'place' in next ? this.#commandFor(next) : undefined;
   }
 
@@ -41,14 +41,14 @@ export class ReusedResults {
     command.isStartDeferred = this.isActive;
     const { work } = command;
     const hasPlace = work.command === 'compensate' ? work.isScoped === true : work.command !== 'patched';
-    if (hasPlace) command.place = this.#expected.pop();
+    if (hasPlace) command.place = this.#expectedPositions.pop();
     if (command.place !== undefined) this.#commands.set(command.place, command);
   }
 
   /** Whether the earlier run was still waiting for the command. A stopped scope then waits too, or a race could flip. */
   wasRunning(command: Command): boolean {
     const isCommand = (earlier: EarlierCommand): boolean => this.#commandFor(earlier) === command;
-    if (this.#pending.some((next) => 'place' in next && isCommand(next))) return true;
+    if (this.#undeliveredResults.some((next) => 'place' in next && isCommand(next))) return true;
     return this.isActive && this.origin.running?.some(isCommand) === true;
   }
 
@@ -58,7 +58,9 @@ export class ReusedResults {
 
   /** Returns the id of the earlier child that the next command repeats, if any. */
   earlierChild(name: string): string | undefined {
-    return this.origin.children.find((reused) => reused.place === this.#expected.at(-1) && reused.name === name)?.id;
+    return this.origin.children.find(
+      (reused) => reused.place === this.#expectedPositions.at(-1) && reused.name === name,
+    )?.id;
   }
 
   /** Returns the next entry to record, or undefined while a step runs again. */
@@ -67,15 +69,16 @@ export class ReusedResults {
     block: (problem: string) => void,
     hasHandler: (message: UpdateRequest | HandledSignal) => boolean,
   ): JournalEntry | undefined {
-    const next = this.#pending.at(-1);
+    const next = this.#undeliveredResults.at(-1);
     if (next === undefined) return undefined;
-    const isCertain = this.#isOnPath && this.origin.results.length - this.#pending.length < this.origin.certain;
+    const isCertain =
+      this.#matchesEarlierRun && this.origin.results.length - this.#undeliveredResults.length < this.origin.certain;
     // Only the path that followed the failure may have registered the handler of a later update or signal.
     if (!('place' in next)) return noteEntry(isCertain || hasHandler(next) ? next : { kind: 'new-path' }, atMs);
     const command = this.current;
     if (command?.state === 'open') return next.entry && { ...next.entry, at: command.at, atMs };
     if (!isCertain) return noteEntry({ kind: 'new-path' }, atMs);
-    const was = commandText({ kind: next.command, name: next.name });
+    const was = describeCommand({ kind: next.command, name: next.name });
     block(
       `the earlier run has a result for ${was}, but the code did not request it; guard the change with flow.patched()`,
     );
@@ -87,18 +90,18 @@ export class ReusedResults {
     const noted = noteOf(entry)?.kind;
     const isCurrent = (entry.kind === 'completed' || entry.kind === 'failed') && entry.at === this.current?.at;
     if (isCurrent || noted === 'update' || noted === 'signal')
-      this.#expected = this.#pending.pop()?.issues.toReversed() ?? [];
-    if (isCurrent && entry.kind === 'failed' && entry.keptMs === undefined) this.#leavePath();
-    else if (entry.kind === 'cancelled') this.#leavePath(() => true);
-    else if (noted === 'new-path') this.#leavePath(() => this.current?.state !== 'open');
+      this.#expectedPositions = this.#undeliveredResults.pop()?.issues.toReversed() ?? [];
+    if (isCurrent && entry.kind === 'failed' && entry.keptMs === undefined) this.#markDiverged();
+    else if (entry.kind === 'cancelled') this.#markDiverged(() => true);
+    else if (noted === 'new-path') this.#markDiverged(() => this.current?.state !== 'open');
   }
 
   /** Branches that did not change still receive their results. */
-  #leavePath(skipsNext: () => boolean = () => false): void {
-    this.#isOnPath = false;
-    this.#expected = [];
-    this.#pending = this.#pending.filter((reused) => 'place' in reused);
-    while (this.isActive && skipsNext()) this.#pending.pop();
+  #markDiverged(skipsNext: () => boolean = () => false): void {
+    this.#matchesEarlierRun = false;
+    this.#expectedPositions = [];
+    this.#undeliveredResults = this.#undeliveredResults.filter((reused) => 'place' in reused);
+    while (this.isActive && skipsNext()) this.#undeliveredResults.pop();
   }
 
   #commandFor({ place, command: kind, name }: EarlierCommand): Command | undefined {

@@ -20,11 +20,11 @@ import { stepFailed } from '../define/recorded-error.js';
 import { WorkflowError, describeKey } from '../define/workflow-errors.js';
 import { decodeEvent, itemsOfKind } from '../events/inbox-item.js';
 import { signalWithStart } from '../events/start-requests.js';
-import { answersIn } from '../events/update-events.js';
+import { updateAnswersIn } from '../events/update-events.js';
 import { JournalFormat } from './journal-format.js';
 
-type Source = Pick<WorkflowSnapshot, 'record' | 'journal' | 'inbox'>;
-type Settlement = NonNullable<ReusedResult['entry']>;
+type SourceRun = Pick<WorkflowSnapshot, 'record' | 'journal' | 'inbox'>;
+type SettlementEntry = NonNullable<ReusedResult['entry']>;
 
 /** Where the new run stops following the journal. */
 interface ResumePoint {
@@ -38,7 +38,7 @@ interface ResumePoint {
   readonly updates: ReadonlySet<string>;
 }
 
-export interface NextRun {
+export interface NextRunOptions {
   readonly seed: string;
   readonly nowMs: number;
   /** The name or number of the first command to run again. @default the cause of the failure */
@@ -48,11 +48,11 @@ export interface NextRun {
 }
 
 /** The value of `flow.run`. */
-export function flowRun({ run, retries = 0, runOffset = 0 }: WorkflowRecord, format: JournalFormat): number {
+export function flowRunNumber({ run, retries = 0, runOffset = 0 }: WorkflowRecord, format: JournalFormat): number {
   return run - (format.has('runCountsRetries') ? runOffset : retries);
 }
 
-export function retriedWorkflow(source: Source, next: NextRun): RestoredWorkflow {
+export function retriedWorkflow(source: SourceRun, next: NextRunOptions): RestoredWorkflow {
   const { run, retries = 0, runOffset, createdMs, parent, parentSeed, context, seed, startId } = source.record;
   const own = {
     run: run + 1,
@@ -64,7 +64,7 @@ export function retriedWorkflow(source: Source, next: NextRun): RestoredWorkflow
     parentSeed,
     context,
   };
-  const journal = [noteEntry(plannedOrigin(source, next.from), next.nowMs)];
+  const journal = [noteEntry(planRunOrigin(source, next.from), next.nowMs)];
   const unread = next.from === undefined ? unreadSignals(source) : [];
   const inbox = unread.map((signal) => (signal.start === undefined ? signal : signalWithStart(signal)));
   const record = { ...newRecord(source, next), ...own, ...(startId !== undefined && { startId }), ...next.changes };
@@ -72,13 +72,13 @@ export function retriedWorkflow(source: Source, next: NextRun): RestoredWorkflow
 }
 
 /** The inbox of an ended workflow holds the events that arrived during its last write. */
-export function unreadSignals({ journal, inbox }: Source): readonly UnreadSignal[] {
+export function unreadSignals({ journal, inbox }: SourceRun): readonly UnreadSignal[] {
   const noted = journal.map(noteOf).findLast((note) => note?.kind === 'unread')?.signals ?? [];
   return [...noted, ...itemsOfKind(inbox.map(decodeEvent), 'signal')];
 }
 
-export function forkedWorkflow(source: Source, next: NextRun): RestoredWorkflow {
-  const origin = plannedOrigin(source, next.from);
+export function forkedWorkflow(source: SourceRun, next: NextRunOptions): RestoredWorkflow {
+  const origin = planRunOrigin(source, next.from);
   const results = origin.results.map((result) => markedAsShared(result, source.record));
   const journal = [noteEntry({ ...origin, results, children: [] }, next.nowMs)];
   return { record: { ...newRecord(source, next), ...next.changes }, journal };
@@ -94,26 +94,29 @@ function markedAsShared(result: RunOrigin['results'][number], { id, status }: Wo
   return { ...result, entry: { ...result.entry, shared: true, ...(mayCompensate && { compensableBy: id }) } };
 }
 
-function newRecord({ record, journal }: Source, { seed, nowMs }: NextRun): RestoredWorkflow['record'] {
+function newRecord({ record, journal }: SourceRun, { seed, nowMs }: NextRunOptions): RestoredWorkflow['record'] {
   const { name, id, version, input, attributes } = record;
-  const run = flowRun(record, new JournalFormat(journal));
+  const run = flowRunNumber(record, new JournalFormat(journal));
   const times = { createdMs: nowMs, runStartedMs: nowMs };
   return { name, id, version, input, attributes, seed, run, status: 'running', waits: [], ...times };
 }
 
-function plannedOrigin(source: Source, from: NextRun['from']): RunOrigin {
+function planRunOrigin(source: SourceRun, from: NextRunOptions['from']): RunOrigin {
   const { record, journal } = source;
-  const plan = new ReusePlan(journal, from === undefined ? pointOfFailure(source) : pointOfCommand(source, from));
-  const { results, published, children, patches, certain, lastReusedAt, issues, running } = plan;
+  const plan = new ReusePlan(
+    journal,
+    from === undefined ? resumePointAtFailure(source) : resumePointAtCommand(source, from),
+  );
+  const { results, published, children, patches, certain, lastReusedCommand, issues, running } = plan;
   const earlier = originOf(journal);
   const nextPlace = (earlier?.nextPlace ?? 0) + journal.length;
   const about = { kind: 'origin', id: record.id, run: record.run, nextPlace } as const;
   if (earlier !== undefined && from === undefined && wasInterrupted(earlier, plan, journal))
     return { ...mergedOrigin(earlier, plan), ...about };
   const seeds = [...(earlier?.seeds ?? []), { upTo: Infinity, seed: record.seed }]
-    .map(({ upTo, seed }) => ({ upTo: Math.min(upTo, lastReusedAt), seed }))
+    .map(({ upTo, seed }) => ({ upTo: Math.min(upTo, lastReusedCommand), seed }))
     .filter(({ upTo }, index, all) => upTo > (all[index - 1]?.upTo ?? -1));
-  const startedMs = lastReusedAt < 0 ? undefined : (earlier?.startedMs ?? record.runStartedMs);
+  const startedMs = lastReusedCommand < 0 ? undefined : (earlier?.startedMs ?? record.runStartedMs);
   return {
     ...about,
     startedMs,
@@ -129,13 +132,13 @@ function plannedOrigin(source: Source, from: NextRun['from']): RunOrigin {
 }
 
 /** Whether the run ended before it had received all results of its own origin. They remain valid. */
-function wasInterrupted(earlier: RunOrigin, { results }: ReusePlan, journal: Source['journal']): boolean {
+function wasInterrupted(earlier: RunOrigin, { results }: ReusePlan, journal: SourceRun['journal']): boolean {
   const turn = journal.find(
     (entry) => noteOf(entry)?.kind === 'new-path' || (entry.kind === 'failed' && entry.keptMs === undefined),
   );
   if (noteOf(turn) !== undefined) return false;
-  const current = new Map(settled(results).map((reused) => [reused.place, reused]));
-  const changed = settled(earlier.results).find(
+  const current = new Map(settledResults(results).map((reused) => [reused.place, reused]));
+  const changed = settledResults(earlier.results).find(
     ({ place, entry }) => !current.has(place) || (entry === undefined && current.get(place)?.entry?.kind === 'failed'),
   );
   // If the method handled the new failure, it has taken another path.
@@ -144,7 +147,7 @@ function wasInterrupted(earlier: RunOrigin, { results }: ReusePlan, journal: Sou
 
 /** The earlier results in their order, then the results that other branches added. */
 function mergedOrigin(earlier: RunOrigin, plan: ReusePlan): RunOrigin {
-  const added = new Map(settled(plan.results).map((reused) => [reused.place, reused]));
+  const added = new Map(settledResults(plan.results).map((reused) => [reused.place, reused]));
   const results = earlier.results.map((reused) => {
     const current = 'place' in reused ? added.get(reused.place) : undefined;
     if (current === undefined) return reused;
@@ -161,7 +164,7 @@ function mergedOrigin(earlier: RunOrigin, plan: ReusePlan): RunOrigin {
   };
 }
 
-function settled(results: RunOrigin['results']): readonly Extract<RunOrigin['results'][number], ReusedResult>[] {
+function settledResults(results: RunOrigin['results']): readonly Extract<RunOrigin['results'][number], ReusedResult>[] {
   return results.filter((reused) => 'place' in reused);
 }
 
@@ -174,23 +177,23 @@ class ReusePlan {
   readonly patches: string[] = [];
   readonly issues: number[] = [];
   certain = 0;
-  lastReusedAt = -1;
+  lastReusedCommand = -1;
   /** The commands without a result so far. */
-  readonly #commands: Map<number, EarlierCommand & { readonly id: string | undefined }> = new Map();
-  readonly #compensated: ReadonlySet<number>;
+  readonly #openCommands: Map<number, EarlierCommand & { readonly id: string | undefined }> = new Map();
+  readonly #compensatedSteps: ReadonlySet<number>;
   /** Where `results` has each compensated step, and the result that the step had. */
-  readonly #undone: Map<number, { readonly index: number; readonly entry: Settlement }> = new Map();
-  readonly #all: readonly CommandEntry[];
-  readonly #firstPlace: number;
+  readonly #undone: Map<number, { readonly index: number; readonly entry: SettlementEntry }> = new Map();
+  readonly #commandEntries: readonly CommandEntry[];
+  readonly #firstPosition: number;
   /** The `issues` of the latest result. */
-  #issues: number[] = this.issues;
+  #commandsIssuedByLastResult: number[] = this.issues;
   #isCauseReused = true;
   #isCertain = true;
 
-  constructor(journal: Source['journal'], point: ResumePoint) {
-    this.#firstPlace = originOf(journal)?.nextPlace ?? 0;
-    this.#all = journal.filter(isCommand);
-    this.#compensated = compensatedSteps(journal);
+  constructor(journal: SourceRun['journal'], point: ResumePoint) {
+    this.#firstPosition = originOf(journal)?.nextPlace ?? 0;
+    this.#commandEntries = journal.filter(isCommand);
+    this.#compensatedSteps = compensatedSteps(journal);
     for (const [index, entry] of journal.entries()) {
       if (index === point.index) this.#noteRunning(journal.slice(0, index));
       this.#addEntry(entry, index < point.index, point);
@@ -201,54 +204,54 @@ class ReusePlan {
 
   #addEntry(entry: JournalEntry, isBeforePoint: boolean, point: ResumePoint): void {
     const note = noteOf(entry);
-    if (isCommand(entry) && entry.at < point.fromAt) this.#command(entry);
-    else if (isSettlement(entry)) this.#settlement(entry, isBeforePoint && !point.failures.has(entry));
+    if (isCommand(entry) && entry.at < point.fromAt) this.#addCommand(entry);
+    else if (isSettlement(entry)) this.#addSettlement(entry, isBeforePoint && !point.failures.has(entry));
     else if (entry.kind === 'cancelled') this.#isCauseReused = false;
     else if (isHandled(note)) this.#handled(note, entry.atMs, isBeforePoint || outlastsPoint(note, point));
     this.#isCertain &&= this.#isCauseReused && isBeforePoint;
     if (this.#isCertain) this.certain = this.results.length;
   }
 
-  #noteRunning(entries: Source['journal']): void {
+  #noteRunning(entries: SourceRun['journal']): void {
     const latest = new Map(entries.flatMap((entry) => ('at' in entry ? [[entry.at, entry.kind] as const] : [])));
-    for (const [at, { id, ...command }] of this.#commands)
+    for (const [at, { id, ...command }] of this.#openCommands)
       if (id !== undefined || latest.get(at) === 'attempt') this.running.push(command);
   }
 
   /** These children were cancelled, or outlived the run. */
   #addOpenChildren(): void {
-    for (const { id, ...command } of this.#commands.values())
+    for (const { id, ...command } of this.#openCommands.values())
       if (id !== undefined) this.children.push({ ...command, id });
   }
 
-  #add(result: ReusedResult | UpdateRequest | HandledSignal): void {
-    this.#issues = [];
-    this.results.push({ ...result, issues: this.#issues });
+  #addResult(result: ReusedResult | UpdateRequest | HandledSignal): void {
+    this.#commandsIssuedByLastResult = [];
+    this.results.push({ ...result, issues: this.#commandsIssuedByLastResult });
   }
 
   #handled(message: UpdateRequest | HandledSignal, atMs: number, isReused: boolean): void {
     this.#isCauseReused = isReused;
-    if (isReused) this.#add({ keptMs: atMs, ...message });
+    if (isReused) this.#addResult({ keptMs: atMs, ...message });
   }
 
-  #command({ at, command, name, child, isScoped, place = this.#firstPlace + at }: CommandEntry): void {
+  #addCommand({ at, command, name, child, isScoped, place = this.#firstPosition + at }: CommandEntry): void {
     if (!this.#isCauseReused || (command === 'compensate' && isScoped !== true)) return;
     if (command === 'patched') this.patches.push(name);
     else {
-      this.#commands.set(at, { place, command, name, id: child });
-      this.#issues.push(place);
+      this.#openCommands.set(at, { place, command, name, id: child });
+      this.#commandsIssuedByLastResult.push(place);
     }
   }
 
-  #settlement(entry: Settlement, reusesFailure: boolean): void {
+  #addSettlement(entry: SettlementEntry, reusesFailure: boolean): void {
     // A late result is compensated before its failure reaches the method, so the failure remains the cause.
-    const issued = this.#all[entry.at];
+    const issued = this.#commandEntries[entry.at];
     if (issued?.command === 'compensate' && issued.isScoped !== true) return;
-    const known = this.#commands.get(entry.at);
+    const known = this.#openCommands.get(entry.at);
     this.#isCauseReused = known !== undefined && (reusesFailure || !isFailure(entry, known));
     if (this.#isCauseReused && issued?.undoes !== undefined) this.#keepUndone(issued.undoes);
     if (known === undefined) return;
-    this.#commands.delete(entry.at);
+    this.#openCommands.delete(entry.at);
     const { id, ...command } = known;
     if (this.#isCauseReused) this.#reuse(command, entry);
     else if (id !== undefined) this.children.push({ ...command, id });
@@ -263,17 +266,17 @@ class ReusePlan {
     this.results[index] = { ...result, entry: { ...entry, keptMs: entry.keptMs ?? entry.atMs }, isUndone: true };
   }
 
-  #reuse(command: EarlierCommand, entry: Settlement): void {
-    if (entry.kind === 'completed' && this.#compensated.has(entry.at)) {
+  #reuse(command: EarlierCommand, entry: SettlementEntry): void {
+    if (entry.kind === 'completed' && this.#compensatedSteps.has(entry.at)) {
       this.#undone.set(entry.at, { index: this.results.length, entry });
-      this.#add(command);
+      this.#addResult(command);
       this.#isCertain = false;
       return;
     }
-    this.lastReusedAt = Math.max(this.lastReusedAt, entry.at);
+    this.lastReusedCommand = Math.max(this.lastReusedCommand, entry.at);
     const { at, atMs, keptMs = atMs } = entry;
-    const result: Settlement = entry.kind === 'failed' ? { kind: 'failed', at, atMs, error: entry.error } : entry;
-    if (command.command !== 'publish') this.#add({ ...command, entry: { ...result, keptMs } });
+    const result: SettlementEntry = entry.kind === 'failed' ? { kind: 'failed', at, atMs, error: entry.error } : entry;
+    if (command.command !== 'publish') this.#addResult({ ...command, entry: { ...result, keptMs } });
     else if (entry.kind === 'completed') this.published.push(command);
   }
 }
@@ -288,12 +291,12 @@ function outlastsPoint(message: UpdateRequest | HandledSignal, { updates, fromAt
 }
 
 /** A sleep counts, because it is a timeout when it wins a race. A compensation follows from the failure of its scope. */
-function isFailure(entry: Settlement, { command }: EarlierCommand): boolean {
+function isFailure(entry: SettlementEntry, { command }: EarlierCommand): boolean {
   return entry.kind === 'failed' || entry.timedOut === true || command === 'sleep' || command === 'compensate';
 }
 
 /** Returns the numbers of the steps whose compensation has begun. */
-function compensatedSteps(journal: Source['journal']): ReadonlySet<number> {
+function compensatedSteps(journal: SourceRun['journal']): ReadonlySet<number> {
   const commands = journal.filter(isCommand);
   const completed = journal.flatMap((entry) => (entry.kind === 'completed' ? (commands[entry.at] ?? []) : []));
   const found = new Set<number>();
@@ -307,7 +310,7 @@ function compensatedSteps(journal: Source['journal']): ReadonlySet<number> {
   return found;
 }
 
-function pointOfCommand({ record, journal }: Source, from: string | number): ResumePoint {
+function resumePointAtCommand({ record, journal }: SourceRun, from: string | number): ResumePoint {
   const commands = journal.filter(isCommand).filter(({ command }) => command !== 'compensate');
   const first = commands.find(({ name, at }) => from === name || from === at);
   if (first === undefined) {
@@ -324,8 +327,8 @@ function pointOfCommand({ record, journal }: Source, from: string | number): Res
 }
 
 /** Cuts at the failure behind the workflow's error, or else at the last result that the method received. */
-function pointOfFailure({ record, journal }: Source): ResumePoint {
-  const updates = new Set(journal.flatMap(answersIn).flatMap(({ id, error }) => (error === undefined ? id : [])));
+function resumePointAtFailure({ record, journal }: SourceRun): ResumePoint {
+  const updates = new Set(journal.flatMap(updateAnswersIn).flatMap(({ id, error }) => (error === undefined ? id : [])));
   const point = { index: cancelIndex(journal), fromAt: Infinity, failures: new Set<JournalEntry>(), updates };
   const commands = journal.filter(isCommand);
   const settlements = journal
@@ -344,25 +347,27 @@ function pointOfFailure({ record, journal }: Source): ResumePoint {
   return { ...point, index: Math.min(point.index, index) };
 }
 
-function wasStopped(entry: Settlement): boolean {
+function wasStopped(entry: SettlementEntry): boolean {
   return entry.kind === 'failed' && entry.error.code === 'WORKFLOW_SCOPE_CANCELLED';
 }
 
 /** For older histories, and for code that copied a step's message into a new error. A step's name outranks its text. */
-function causesByMessage(thrown: JournalError | undefined, journal: Source['journal']): readonly number[] {
+function causesByMessage(thrown: JournalError | undefined, journal: SourceRun['journal']): readonly number[] {
   const commands = journal.filter(isCommand);
   const quoted = journal
     .filter((entry) => entry.kind === 'failed')
-    .filter(({ error }) => mentions(thrown, error.message));
-  const named = quoted.filter(({ at, error }) => mentions(thrown, stepFailed(commands[at]?.name ?? '', error).message));
+    .filter(({ error }) => containsErrorMessage(thrown, error.message));
+  const named = quoted.filter(({ at, error }) =>
+    containsErrorMessage(thrown, stepFailed(commands[at]?.name ?? '', error).message),
+  );
   return (named.length > 0 ? named : quoted).map(({ at }) => at);
 }
 
-function mentions(error: JournalError | undefined, message: string): boolean {
-  return error !== undefined && (error.message.includes(message) || mentions(error.cause, message));
+function containsErrorMessage(error: JournalError | undefined, message: string): boolean {
+  return error !== undefined && (error.message.includes(message) || containsErrorMessage(error.cause, message));
 }
 
-function cancelIndex(journal: Source['journal']): number {
+function cancelIndex(journal: SourceRun['journal']): number {
   const index = journal.findIndex(({ kind }) => kind === 'cancelled');
   return index < 0 ? Infinity : index;
 }
@@ -371,6 +376,6 @@ function isCommand(entry: JournalEntry): entry is CommandEntry {
   return entry.kind === 'command' && entry.format === undefined;
 }
 
-function isSettlement(entry: JournalEntry): entry is Settlement {
+function isSettlement(entry: JournalEntry): entry is SettlementEntry {
   return entry.kind === 'completed' || entry.kind === 'failed';
 }

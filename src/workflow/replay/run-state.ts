@@ -7,7 +7,7 @@
 import type { Command } from './command.js';
 import type { JournalFormat } from './journal-format.js';
 
-export type Ending =
+export type RunEnding =
   | { readonly kind: 'completed'; readonly value: unknown }
   /** `causes` holds the numbers of the commands whose errors the method threw, directly or as a cause. */
   | { readonly kind: 'failed' | 'cancelled'; readonly error: unknown; readonly causes: readonly number[] }
@@ -15,16 +15,20 @@ export type Ending =
 
 export type RunState =
   | { readonly phase: 'running'; readonly ending?: undefined }
-  | { readonly phase: 'closing' | 'compensating' | 'ended'; readonly ending: Ending };
+  | { readonly phase: 'closing' | 'compensating' | 'ended'; readonly ending: RunEnding };
 
-type Rules = Pick<JournalFormat, 'has'>;
+type ReplayRules = Pick<JournalFormat, 'has'>;
 
-export function isFailure(ending: Ending | undefined): boolean {
+export function isFailure(ending: RunEnding | undefined): boolean {
   return ending?.kind === 'failed' || ending?.kind === 'cancelled';
 }
 
 /** Decides what a closing run does with an open command. `withdraw` also cancels a child, and `cancel` then awaits it. */
-export function closingAction(command: Command, ending: Ending, rules: Rules): 'await' | 'withdraw' | 'cancel' {
+export function closingAction(
+  command: Command,
+  ending: RunEnding,
+  rules: ReplayRules,
+): 'await' | 'withdraw' | 'cancel' {
   // The cleanup code of a scope that has just lost a race must still run.
   if (command.scope?.hasUndeliveredCancellation === true && !isFailure(ending)) return 'await';
   if (command.isWait) return 'withdraw';
@@ -47,12 +51,12 @@ export function stoppingAction(command: Command, isReused: boolean): 'await' | '
 }
 
 /** Whether the workflow code may still issue commands. */
-export function acceptsCommands({ ending }: RunState, rules: Rules): boolean {
+export function acceptsCommands({ ending }: RunState, rules: ReplayRules): boolean {
   return !isFailure(ending) || !rules.has('failureStopsWork');
 }
 
 /** Whether a cancellation has anything left to stop. Compensations always run to their end. */
-export function acceptsCancellation(state: RunState, rules: Rules): boolean {
+export function acceptsCancellation(state: RunState, rules: ReplayRules): boolean {
   if (state.phase !== 'closing') return state.phase === 'running';
   return state.ending.kind === 'completed' || rules.has('cancelsEveryBranch');
 }

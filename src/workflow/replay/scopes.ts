@@ -37,7 +37,7 @@ export class Scopes {
   wasUsed = false;
   readonly #host: ScopeHost;
   /** Running and failing scopes, oldest first. */
-  readonly #open: Set<CancellationScope> = new Set();
+  readonly #openScopes: Set<CancellationScope> = new Set();
   readonly #notes: JournalNote[] = [];
   #recordedNotes = 0;
 
@@ -55,7 +55,7 @@ export class Scopes {
     const scope = new CancellationScope(name, this.current);
     this.wasUsed = true;
     // Nothing starts in a failing scope, so that scope must not wait for this one.
-    if (scope.acceptsCommands) this.#open.add(scope);
+    if (scope.acceptsCommands) this.#openScopes.add(scope);
     const context: BranchContext = { ...branchContext(promises), scope };
     const body = promises.withContext(context, async () => {
       if (timeoutMs !== undefined) this.#setDeadline(scope, timeoutMs);
@@ -64,7 +64,7 @@ export class Scopes {
     void promises.race([body], () => {
       scope.result = deferred();
       body.then(
-        (value) => this.#returned(scope, value),
+        (value) => this.#onScopeReturned(scope, value),
         (error: unknown) => (isProgrammingError(error) ? this.#host.onBug(error) : this.#fail(scope, error)),
       );
       return scope.result.promise;
@@ -82,13 +82,14 @@ export class Scopes {
   }
 
   workflowCancelled(): void {
-    for (const scope of this.#open) scope.owesCancellation = true;
+    for (const scope of this.#openScopes) scope.owesCancellation = true;
   }
 
   /** Call at the end of a turn. Returns what must happen next, in a turn of its own. */
   nextAction(): (() => void) | undefined {
-    for (const scope of this.#open) if (scope.undelivered !== undefined) return () => this.#deliver(scope);
-    for (const scope of this.#open) {
+    for (const scope of this.#openScopes)
+      if (scope.undelivered !== undefined) return () => this.#deliverCancellation(scope);
+    for (const scope of this.#openScopes) {
       if ((scope.phase === 'running' && scope.reason === undefined) || this.#isBusy(scope)) continue;
       // A function that is still running waits for something outside the scope, and the cancellation cannot reject that.
       scope.phase = 'failing';
@@ -99,7 +100,7 @@ export class Scopes {
 
   /** After the method has returned, a deadline stays only while it limits work that the run waits for. */
   withdrawIdleDeadlines(): void {
-    for (const scope of this.#open) if (!this.#hasPendingWork(scope)) withdrawDeadline(scope);
+    for (const scope of this.#openScopes) if (!this.#hasPendingWork(scope)) withdrawDeadline(scope);
   }
 
   noteRecorded(): void {
@@ -112,7 +113,7 @@ export class Scopes {
   }
 
   #isBusy(scope: CancellationScope): boolean {
-    for (const other of this.#open) if (scope.contains(other.parent)) return true;
+    for (const other of this.#openScopes) if (scope.contains(other.parent)) return true;
     return this.#hasPendingWork(scope);
   }
 
@@ -129,11 +130,11 @@ export class Scopes {
     scope.deadline = this.#host.issue(`deadline of ${scope.name}`, { command: 'sleep', until: timeoutMs, expire });
   }
 
-  #returned(scope: CancellationScope, value: unknown): void {
+  #onScopeReturned(scope: CancellationScope, value: unknown): void {
     if (scope.reason !== undefined) return this.#fail(scope, scope.reason);
     scope.phase = 'completed';
     withdrawDeadline(scope);
-    this.#open.delete(scope);
+    this.#openScopes.delete(scope);
     scope.result.resolve(value);
   }
 
@@ -145,10 +146,10 @@ export class Scopes {
     withdrawDeadline(scope);
   }
 
-  #deliver(scope: CancellationScope): void {
+  #deliverCancellation(scope: CancellationScope): void {
     const reason = toError(scope.undelivered);
     scope.undelivered = undefined;
-    for (const nested of this.#open) {
+    for (const nested of this.#openScopes) {
       if (!scope.contains(nested.parent)) continue;
       nested.reason = reason;
       nested.undelivered = undefined;
@@ -161,7 +162,7 @@ export class Scopes {
   #reject(scope: CancellationScope): void {
     const error = scope.reason ?? scope.thrown;
     scope.phase = 'failed';
-    this.#open.delete(scope);
+    this.#openScopes.delete(scope);
     this.#host.onFailed(scope, error);
     scope.result.reject(error);
   }

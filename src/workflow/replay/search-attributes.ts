@@ -5,7 +5,7 @@ import { exceededAttributesLimit } from '../events/event-limits.js';
 
 export class SearchAttributes {
   readonly #stored: Map<string, string>;
-  readonly #requested: Map<string, string | undefined> = new Map();
+  readonly #pendingChanges: Map<string, string | undefined> = new Map();
   /** Everything that this run has set. Unlike the stored attributes, it is the same on every replay. */
   readonly #setByRun: Map<string, string> = new Map();
 
@@ -20,7 +20,7 @@ export class SearchAttributes {
 
   set(changes: Readonly<Record<string, string | undefined>>): void {
     for (const [name, value] of Object.entries(changes)) {
-      this.#requested.set(name, value);
+      this.#pendingChanges.set(name, value);
       if (value === undefined) this.#setByRun.delete(name);
       else this.#setByRun.set(name, value);
     }
@@ -33,9 +33,9 @@ export class SearchAttributes {
 
   /** Returns a note if the attributes have changed. The caller must record it. */
   takeNote(): JournalNote | undefined {
-    if (this.#requested.size === 0) return undefined;
-    const changes = [...this.#requested].filter(([name, value]) => this.#stored.get(name) !== value);
-    this.#requested.clear();
+    if (this.#pendingChanges.size === 0) return undefined;
+    const changes = [...this.#pendingChanges].filter(([name, value]) => this.#stored.get(name) !== value);
+    this.#pendingChanges.clear();
     for (const [name, value] of changes) {
       if (value === undefined) this.#stored.delete(name);
       else this.#stored.set(name, value);

@@ -5,7 +5,7 @@ import type { MessageOptions } from '../../core/message/message.js';
 import { OptionChecker } from '../../core/base/options.js';
 import { checkRedeliveryPolicy, resolveRedeliveryPolicy } from '../../core/outcome/redelivery-policy.js';
 import { isTopic, topic as topicNamed, type Topic } from '../../core/message/topic.js';
-import type { PlannedCompensation, PlannedPolicy, RemoteWork, StepWork } from './command.js';
+import type { ResolvedCompensation, ResolvedStepPolicy, RemoteWork, StepWork } from './command.js';
 import type { RunningStep, StepOptions, StepPolicy } from '../define/definition.js';
 import { snapshot } from '../define/plain-value.js';
 
@@ -30,7 +30,7 @@ export type CompensationArgument = NonNullable<StepOptions<never>['compensate']>
 /** @throws ConfigurationError listing every problem */
 export function createStepWork(name: string, work: StepArgument, options: StepOptions<never>): StepWork {
   const check = new OptionChecker(`step ${JSON.stringify(name)}`);
-  if (typeof work !== 'function') checkRemote(work, check);
+  if (typeof work !== 'function') checkRemoteStep(work, check);
   check.options(options, ['redelivery', 'timeoutMs', 'heartbeatTimeoutMs', 'compensate', 'onCancel']);
   if (typeof work !== 'function' && options.heartbeatTimeoutMs !== undefined)
     check.problem('a remote step cannot send heartbeats; use "timeoutMs" instead of "heartbeatTimeoutMs"');
@@ -44,12 +44,12 @@ export function createStepWork(name: string, work: StepArgument, options: StepOp
   return {
     ...done,
     rerunsOnCancel: options.onCancel === 'rerun',
-    ...plannedPolicy(options),
-    compensate: compensate === undefined ? undefined : plannedCompensation(compensate),
+    ...resolveStepPolicy(options),
+    compensate: compensate === undefined ? undefined : resolveCompensation(compensate),
   };
 }
 
-function checkRemote(work: unknown, check: OptionChecker): void {
+function checkRemoteStep(work: unknown, check: OptionChecker): void {
   if (typeof work !== 'object' || work === null)
     return check.problem(
       `the second argument must be a function, or { topic, input } for a remote step, got ${describeValue(work)}`,
@@ -89,15 +89,15 @@ function checkPolicy({ redelivery, timeoutMs, heartbeatTimeoutMs }: StepPolicy, 
   check.durationMs('heartbeatTimeoutMs', heartbeatTimeoutMs, { minMs: 1 });
 }
 
-function plannedPolicy({ redelivery, timeoutMs, heartbeatTimeoutMs }: StepPolicy): PlannedPolicy {
+function resolveStepPolicy({ redelivery, timeoutMs, heartbeatTimeoutMs }: StepPolicy): ResolvedStepPolicy {
   return { policy: resolveRedeliveryPolicy(redelivery), timeoutMs, heartbeatTimeoutMs };
 }
 
-export function plannedCompensation(compensate: CompensationArgument): PlannedCompensation {
-  if (typeof compensate === 'function') return { run: compensate, ...plannedPolicy({}) };
-  if (!('topic' in compensate)) return { run: compensate.run, ...plannedPolicy(compensate) };
+export function resolveCompensation(compensate: CompensationArgument): ResolvedCompensation {
+  if (typeof compensate === 'function') return { run: compensate, ...resolveStepPolicy({}) };
+  if (!('topic' in compensate)) return { run: compensate.run, ...resolveStepPolicy(compensate) };
   const remote = (done: never): RemoteWork => remoteWork(compensate, () => compensate.input(snapshot(done)));
-  return { remote, ...plannedPolicy(compensate) };
+  return { remote, ...resolveStepPolicy(compensate) };
 }
 
 function remoteWork(

@@ -4,10 +4,10 @@ import { minutes, seconds } from '../../core/base/options.js';
 import { dependencyDown, isOutcome, outcomeProblem, type Outcome } from '../../core/outcome/outcome.js';
 import { redeliveryDelayMs } from '../../core/outcome/redelivery-policy.js';
 import type { JournalEntry } from '../../core/records/workflow-journal.js';
-import { outageBehind } from '../../runtime/base/publish-failure.js';
-import { commandText, type Command } from './command.js';
-import { plainValue } from '../define/plain-value.js';
-import { recordedError } from '../define/recorded-error.js';
+import { findOutageCause } from '../../runtime/base/publish-failure.js';
+import { describeCommand, type Command } from './command.js';
+import { toStoredValue } from '../define/plain-value.js';
+import { toJournalError } from '../define/recorded-error.js';
 import { workflowCancelled } from '../define/workflow-errors.js';
 
 /** `interrupted` means that the attempt was aborted and returned no result, so its effects are unknown. */
@@ -18,7 +18,7 @@ export type AttemptEnd =
   | { readonly kind: 'interrupted' };
 
 /** Cap on the exponential backoff while a dependency is down. The same as for handlers. */
-const MAX_OUTAGE_WAIT_MS = seconds(60);
+const MAX_OUTAGE_BACKOFF_MS = seconds(60);
 
 /** Cap on the exponential backoff after interrupted attempts, which keeps a step from crashing all workers at once. */
 const MAX_CRASH_BACKOFF_MS = minutes(10);
@@ -41,20 +41,20 @@ export function attemptEndEntry(
   switch (end.kind) {
     case 'interrupted':
       return command.isCancelled
-        ? permanentFailure(command, command.stopReason ?? workflowCancelled(), atMs)
+        ? permanentFailureEntry(command, command.stopReason ?? workflowCancelled(), atMs)
         : undefined;
     case 'timed-out': {
       const { late } = end;
       const needsUndo = late !== undefined && !isOutcome(late.value) && command.step?.compensate !== undefined;
       return {
-        ...attemptFailed(command, end.error, environment, undefined),
+        ...attemptFailedEntry(command, end.error, environment, undefined),
         ...(needsUndo && { late: storedResult(command, late.value) }),
       };
     }
     case 'threw':
-      if (outageBehind(end.error) !== undefined)
+      if (findOutageCause(end.error) !== undefined)
         return outcomeEntry(command, dependencyDown('broker', { reason: toError(end.error) }), environment);
-      return attemptFailed(command, end.error, environment, undefined);
+      return attemptFailedEntry(command, end.error, environment, undefined);
     case 'returned':
       if (isOutcome(end.value)) return outcomeEntry(command, end.value, environment);
       return { kind: 'completed', at: command.at, atMs, ...storedResult(command, end.value) };
@@ -63,23 +63,23 @@ export function attemptEndEntry(
 
 function storedResult(command: Command, value: unknown): { readonly value?: unknown } {
   if (value === undefined || command.kind === 'compensate') return {};
-  return { value: plainValue(value, `the result of ${commandText(command)}`) };
+  return { value: toStoredValue(value, `the result of ${describeCommand(command)}`) };
 }
 
 function outcomeEntry(command: Command, outcome: Outcome, environment: StepEnvironment): JournalEntry {
   const problem = outcomeProblem(outcome);
   if (problem !== undefined)
-    return permanentFailure(command, new PulseworkError('WORKFLOW_VALUE_INVALID', problem), environment.nowMs);
+    return permanentFailureEntry(command, new PulseworkError('WORKFLOW_VALUE_INVALID', problem), environment.nowMs);
   switch (outcome.kind) {
     case 'retry':
-      return attemptFailed(command, failureOf(outcome), environment, undefined, outcome.backoff);
+      return attemptFailedEntry(command, failureOf(outcome), environment, undefined, outcome.backoff);
     case 'retry-after':
-      return attemptFailed(command, failureOf(outcome), environment, outcome.delayMs);
+      return attemptFailedEntry(command, failureOf(outcome), environment, outcome.delayMs);
     case 'poison':
-      return permanentFailure(command, failureOf(outcome), environment.nowMs);
+      return permanentFailureEntry(command, failureOf(outcome), environment.nowMs);
     case 'defer': {
       const { until } = outcome;
-      return uncountedRetry(
+      return uncountedRetryEntry(
         command,
         failureOf(outcome),
         environment,
@@ -88,14 +88,19 @@ function outcomeEntry(command: Command, outcome: Outcome, environment: StepEnvir
     }
     case 'dependency-down': {
       const waitMs = (outcome.retryAfterMs ?? seconds(1)) * 2 ** command.uncountedFailures;
-      const longest = Math.max(MAX_OUTAGE_WAIT_MS, outcome.retryAfterMs ?? 0);
-      return uncountedRetry(command, failureOf(outcome), environment, environment.nowMs + Math.min(waitMs, longest));
+      const longest = Math.max(MAX_OUTAGE_BACKOFF_MS, outcome.retryAfterMs ?? 0);
+      return uncountedRetryEntry(
+        command,
+        failureOf(outcome),
+        environment,
+        environment.nowMs + Math.min(waitMs, longest),
+      );
     }
     case 'success':
     case 'skip':
     case 'fatal': {
-      const rule = `${commandText(command)} returned ${outcome.kind}(), which only message handlers may return; return a value, or retry(), retryAfter(), defer(), poison() or dependencyDown()`;
-      return permanentFailure(command, new PulseworkError('WORKFLOW_VALUE_INVALID', rule), environment.nowMs);
+      const rule = `${describeCommand(command)} returned ${outcome.kind}(), which only message handlers may return; return a value, or retry(), retryAfter(), defer(), poison() or dependencyDown()`;
+      return permanentFailureEntry(command, new PulseworkError('WORKFLOW_VALUE_INVALID', rule), environment.nowMs);
     }
   }
 }
@@ -105,7 +110,7 @@ function failureOf({ failure }: Exclude<Outcome, { kind: 'success' }>): Error {
 }
 
 /** Counts a failed attempt, and fails the step permanently if it was the last one. */
-export function attemptFailed(
+export function attemptFailedEntry(
   command: Command,
   error: unknown,
   { nowMs, random }: StepEnvironment,
@@ -115,15 +120,15 @@ export function attemptFailed(
   const failures = command.failures + 1;
   const policy = command.step?.policy;
   if (policy === undefined || backoff === undefined || failures >= policy.maxDeliveries)
-    return permanentFailure(command, error, nowMs);
+    return permanentFailureEntry(command, error, nowMs);
   let waitMs = delayMs;
   try {
     waitMs ??= redeliveryDelayMs({ ...policy, backoff }, failures, random);
   } catch (policyError) {
-    return permanentFailure(command, policyError, nowMs);
+    return permanentFailureEntry(command, policyError, nowMs);
   }
   const { at, attempts: attempt } = command;
-  const next = { nextMs: nowMs + waitMs, error: recordedError(toError(error), command.redact) };
+  const next = { nextMs: nowMs + waitMs, error: toJournalError(toError(error), command.redact) };
   return { kind: 'attempt-failed', at, attempt, atMs: nowMs, spent: true, ...next };
 }
 
@@ -137,7 +142,7 @@ export function crashBackoffMs(interruptions: number, spread: number): number {
 }
 
 /** Schedules a retry that does not count as an attempt, because the step was not at fault. */
-function uncountedRetry(command: Command, error: Error, { nowMs }: StepEnvironment, nextMs: number): JournalEntry {
+function uncountedRetryEntry(command: Command, error: Error, { nowMs }: StepEnvironment, nextMs: number): JournalEntry {
   const { at, attempts: attempt } = command;
   return {
     kind: 'attempt-failed',
@@ -146,12 +151,12 @@ function uncountedRetry(command: Command, error: Error, { nowMs }: StepEnvironme
     atMs: nowMs,
     spent: false,
     nextMs,
-    error: recordedError(error, command.redact),
+    error: toJournalError(error, command.redact),
   };
 }
 
 /** Fails a step permanently. A compensation becomes stuck instead, because skipping it would leave partial work. */
-export function permanentFailure({ at, kind, redact }: Command, error: unknown, atMs: number): JournalEntry {
-  const shown = recordedError(isError(error) ? error : new Error(describeValue(error), { cause: error }), redact);
+export function permanentFailureEntry({ at, kind, redact }: Command, error: unknown, atMs: number): JournalEntry {
+  const shown = toJournalError(isError(error) ? error : new Error(describeValue(error), { cause: error }), redact);
   return { kind: kind === 'compensate' ? 'stuck' : 'failed', at, atMs, error: shown };
 }

@@ -4,23 +4,23 @@ import type { WorkflowRecord } from '../../ports/workflow-store.js';
 import type { PlannedWorkflow } from '../define/planned-workflow.js';
 
 /** Per definition. Beyond this limit a step is repeated, with the same idempotency key. */
-const MAX_RUNS = 10_000;
+const MAX_TRACKED_RUNS = 10_000;
 
 interface UnstorableResult {
   /** The step's command index. */
-  readonly at: number;
+  readonly commandIndex: number;
   readonly problem: string;
 }
 
-const problems = new WeakMap<PlannedWorkflow, Map<string, UnstorableResult>>();
+const unstorableResultsByWorkflow = new WeakMap<PlannedWorkflow, Map<string, UnstorableResult>>();
 
 export function rememberUnstorable(workflow: PlannedWorkflow, record: WorkflowRecord, problem: UnstorableResult): void {
-  const runs = problems.get(workflow) ?? new Map<string, UnstorableResult>();
-  if (runs.size < MAX_RUNS) problems.set(workflow, runs.set(runKey(record), problem));
+  const runs = unstorableResultsByWorkflow.get(workflow) ?? new Map<string, UnstorableResult>();
+  if (runs.size < MAX_TRACKED_RUNS) unstorableResultsByWorkflow.set(workflow, runs.set(runKey(record), problem));
 }
 
 export function unstorableProblem(workflow: PlannedWorkflow, record: WorkflowRecord): UnstorableResult | undefined {
-  return problems.get(workflow)?.get(runKey(record));
+  return unstorableResultsByWorkflow.get(workflow)?.get(runKey(record));
 }
 
 function runKey({ id, seed }: WorkflowRecord): string {

@@ -1,13 +1,13 @@
 // The stored state of a schedule, and the pure functions that advance it.
 import type { ScheduleOptions } from './schedule-options.js';
-import { lastTick, tickFunction, type NextTick, type Timing } from './ticks.js';
+import { lastTick, tickFunction, type NextTick, type ScheduleTiming } from './ticks.js';
 
 /** Followed by the workflow name. */
 export const SCHEDULE_PREFIX = 'pulsework/schedule/';
 /** The search attribute that holds the id of the schedule that started a workflow. */
 export const SCHEDULE_ATTRIBUTE = 'pulsework.schedule';
 /** Further ticks stay due until there is room, and are then subject to the catch-up policy. */
-export const MAX_QUEUED = 100;
+export const MAX_QUEUED_TICKS = 100;
 
 export interface ScheduleState {
   /** Absent once the schedule is deleted. The record stays, because an ended record could not be created again. */
@@ -16,7 +16,7 @@ export interface ScheduleState {
   /** The first tick that has not been handled. */
   readonly nextMs?: number | undefined;
   /** Replaced timings that still have unhandled ticks, oldest first. */
-  readonly earlier?: readonly (Timing & { readonly untilMs: number })[] | undefined;
+  readonly earlier?: readonly (ScheduleTiming & { readonly untilMs: number })[] | undefined;
   /** Ticks that wait for the overlap policy. */
   readonly queued: readonly number[];
   /** Workflows that the next turn starts. */
@@ -39,7 +39,7 @@ export type ScheduleAction =
 
 export type ScheduleCommand = ScheduleAction & { readonly atMs: number };
 
-export const NO_SCHEDULE: ScheduleState = { paused: false, queued: [], starting: [] };
+export const EMPTY_SCHEDULE_STATE: ScheduleState = { paused: false, queued: [], starting: [] };
 
 export function tickId(scheduleId: string, tickMs: number): string {
   return `${scheduleId}@${new Date(tickMs).toISOString()}`;
@@ -75,9 +75,9 @@ export function applyCommand(state: ScheduleState, command: ScheduleCommand): Sc
     case 'resume':
       return paused ? { ...state, paused: false, nextMs: tickFunction(options)(command.atMs) } : state;
     case 'trigger':
-      return withStarts(state, [command.workflowId]);
+      return withScheduledStarts(state, [command.workflowId]);
     case 'delete':
-      return { ...NO_SCHEDULE, starting: state.starting };
+      return { ...EMPTY_SCHEDULE_STATE, starting: state.starting };
   }
 }
 
@@ -100,7 +100,7 @@ function ticksAcrossChanges(state: ScheduleState, options: ScheduleOptions): Nex
   };
 }
 
-export function withStarts(state: ScheduleState, ids: readonly string[]): ScheduleState {
+export function withScheduledStarts(state: ScheduleState, ids: readonly string[]): ScheduleState {
   const { input, attributes } = state.options ?? {};
   const starting = [...state.starting, ...ids.map((id) => ({ id, input, attributes }))];
   return { ...state, starting, lastId: ids.at(-1) ?? state.lastId };
@@ -120,13 +120,13 @@ export function queueDueTicks(state: ScheduleState, nowMs: number): ScheduleStat
   if (state.options === undefined || nextMs === undefined || nextMs > nowMs) return state;
   const next = ticksAcrossChanges(state, state.options);
   const queued = [...state.queued];
-  for (; nextMs !== undefined && nextMs <= nowMs && queued.length < MAX_QUEUED; nextMs = next(nextMs))
+  for (; nextMs !== undefined && nextMs <= nowMs && queued.length < MAX_QUEUED_TICKS; nextMs = next(nextMs))
     queued.push(nextMs);
   return { ...state, queued, nextMs };
 }
 
 /** Applies the overlap policy. Ticks in neither list are skipped. */
-export function splitQueue(
+export function applyOverlapPolicy(
   { options, queued }: ScheduleState,
   isBusy: boolean,
 ): { readonly start: readonly number[]; readonly keep: readonly number[] } {

@@ -4,12 +4,12 @@ import { OptionChecker } from '../../core/base/options.js';
 import type { WorkflowKey, WorkflowRecord, WorkflowStore } from '../../ports/workflow-store.js';
 import { createRecord, sendCommand } from '../events/controller-record.js';
 import { referencedName, type WorkflowInput, type WorkflowReference } from '../define/definition.js';
-import { plainValue, revivedValue } from '../define/plain-value.js';
-import { checkedValue } from '../define/planned-workflow.js';
+import { toStoredValue, fromStoredValue } from '../define/plain-value.js';
+import { validateValue } from '../define/planned-workflow.js';
 import { WorkflowError } from '../define/workflow-errors.js';
 import { checkScheduleOptions, type ScheduleOptions } from './schedule-options.js';
 import {
-  NO_SCHEDULE,
+  EMPTY_SCHEDULE_STATE,
   SCHEDULE_PREFIX,
   applyCommand,
   tickId,
@@ -18,8 +18,8 @@ import {
   type ScheduleState,
 } from './schedule-state.js';
 
-const SCHEDULE_RECORDS = { 'pulsework.controller': 'schedule' };
-const PAGE = 100;
+const SCHEDULE_RECORD_ATTRIBUTES = { 'pulsework.controller': 'schedule' };
+const PAGE_SIZE = 100;
 /** The input is stored once for each start in a turn. */
 const MAX_OPTIONS_LENGTH = 64 * 1024;
 
@@ -69,28 +69,28 @@ export class Schedules {
     const key = scheduleKey(workflow, id);
     const nowMs = this.#host.now();
     checkScheduleOptions(id, options, nowMs);
-    const what = `the input of ${scheduleText(key)}`;
-    const checked = await checkedValue(this.#host.inputSchema(workflow, id), options.input);
+    const what = `the input of ${describeSchedule(key)}`;
+    const checked = await validateValue(this.#host.inputSchema(workflow, id), options.input);
     if ('problem' in checked)
       throw new WorkflowError('WORKFLOW_VALUE_INVALID', `${what} does not match the schema: ${checked.problem}`);
     const { overlap = 'allow', catchUp = 'latest' } = options;
-    const stored = { ...options, overlap, catchUp, input: plainValue(options.input, what) };
+    const stored = { ...options, overlap, catchUp, input: toStoredValue(options.input, what) };
     if (JSON.stringify(stored).length > MAX_OPTIONS_LENGTH)
       throw new WorkflowError('WORKFLOW_VALUE_INVALID', `${what} is larger than 64 KiB; pass a reference to the data`);
     await this.#host.store('creating a schedule', (store) =>
-      createRecord(store, key, NO_SCHEDULE, nowMs, SCHEDULE_RECORDS),
+      createRecord(store, key, EMPTY_SCHEDULE_STATE, nowMs, SCHEDULE_RECORD_ATTRIBUTES),
     );
-    await this.#send(key, { kind: 'set', options: stored });
+    await this.#sendCommand(key, { kind: 'set', options: stored });
   }
 
   /** Stops future ticks and drops queued ones. Running workflows continue. @throws WorkflowError WORKFLOW_NOT_FOUND */
   async pause(workflow: WorkflowReference, id: string): Promise<void> {
-    await this.#change(scheduleKey(workflow, id), { kind: 'pause' });
+    await this.#changeExisting(scheduleKey(workflow, id), { kind: 'pause' });
   }
 
   /** Continues with the next tick from now. @throws WorkflowError WORKFLOW_NOT_FOUND */
   async resume(workflow: WorkflowReference, id: string): Promise<void> {
-    await this.#change(scheduleKey(workflow, id), { kind: 'resume' });
+    await this.#changeExisting(scheduleKey(workflow, id), { kind: 'resume' });
   }
 
   /**
@@ -100,7 +100,7 @@ export class Schedules {
    */
   async trigger(workflow: WorkflowReference, id: string): Promise<string> {
     const workflowId = `${tickId(id, this.#host.now())}-manual-${this.#host.newId()}`;
-    await this.#change(scheduleKey(workflow, id), { kind: 'trigger', workflowId });
+    await this.#changeExisting(scheduleKey(workflow, id), { kind: 'trigger', workflowId });
     return workflowId;
   }
 
@@ -108,7 +108,7 @@ export class Schedules {
   async delete(workflow: WorkflowReference, id: string): Promise<boolean> {
     const key = scheduleKey(workflow, id);
     if ((await this.#read(key)) === undefined) return false;
-    await this.#send(key, { kind: 'delete' });
+    await this.#sendCommand(key, { kind: 'delete' });
     return true;
   }
 
@@ -123,10 +123,10 @@ export class Schedules {
     const found: (ScheduleDescription | undefined)[] = [];
     let after: WorkflowRecord | undefined;
     do {
-      const filter = { name, attributes: SCHEDULE_RECORDS, after, limit: PAGE };
+      const filter = { name, attributes: SCHEDULE_RECORD_ATTRIBUTES, after, limit: PAGE_SIZE };
       const page = await this.#host.store('listing schedules', (store) => store.list(filter));
       found.push(...(await Promise.all(page.map((record) => this.#read({ name: record.name, id: record.id })))));
-      after = page[PAGE - 1];
+      after = page[PAGE_SIZE - 1];
     } while (after !== undefined);
     return found.filter((schedule) => schedule !== undefined);
   }
@@ -140,16 +140,16 @@ export class Schedules {
     if (options === undefined) return undefined;
     const workflow = key.name.slice(SCHEDULE_PREFIX.length);
     const status = { paused, nextMs, queued: queued.length, lastWorkflowId: lastId, error };
-    return { workflow, id: key.id, ...options, input: revivedValue(options.input), ...status };
+    return { workflow, id: key.id, ...options, input: fromStoredValue(options.input), ...status };
   }
 
-  async #change(key: WorkflowKey, action: ScheduleAction): Promise<void> {
+  async #changeExisting(key: WorkflowKey, action: ScheduleAction): Promise<void> {
     if ((await this.#read(key)) === undefined)
-      throw new WorkflowError('WORKFLOW_NOT_FOUND', `${scheduleText(key)} was not found`);
-    await this.#send(key, action);
+      throw new WorkflowError('WORKFLOW_NOT_FOUND', `${describeSchedule(key)} was not found`);
+    await this.#sendCommand(key, action);
   }
 
-  async #send(key: WorkflowKey, action: ScheduleAction): Promise<void> {
+  async #sendCommand(key: WorkflowKey, action: ScheduleAction): Promise<void> {
     const command: ScheduleCommand = { ...action, atMs: this.#host.now() };
     const eventId = `${command.atMs}/${this.#host.newId()}`;
     await this.#host.store('changing a schedule', (store) => sendCommand(store, key, eventId, command, command.atMs));
@@ -167,6 +167,6 @@ function scheduleKey(workflow: WorkflowReference, id: string): WorkflowKey {
   return { name: `${SCHEDULE_PREFIX}${name}`, id };
 }
 
-function scheduleText({ name, id }: WorkflowKey): string {
+function describeSchedule({ name, id }: WorkflowKey): string {
   return `schedule ${JSON.stringify(id)} of workflow ${JSON.stringify(name.slice(SCHEDULE_PREFIX.length))}`;
 }

@@ -3,9 +3,9 @@ import { Cron, CronPattern } from 'croner';
 import { minutes } from '../../core/base/options.js';
 
 /** The amounts by which time zones turn their clocks back. */
-const CLOCK_CHANGES_MS = [30, 60, 120].map((count) => minutes(count));
+const DST_SHIFTS_MS = [30, 60, 120].map((count) => minutes(count));
 
-export interface Timing {
+export interface ScheduleTiming {
   readonly cron?: string | undefined;
   readonly timeZone?: string | undefined;
   readonly everyMs?: number | undefined;
@@ -15,15 +15,14 @@ export interface Timing {
 export type NextTick = (afterMs: number) => number | undefined;
 
 /** @throws if the cron expression is invalid */
-export function tickFunction({ cron = '', timeZone, everyMs }: Timing): NextTick {
+export function tickFunction({ cron = '', timeZone, everyMs }: ScheduleTiming): NextTick {
   if (everyMs !== undefined) return (afterMs) => (Math.floor(afterMs / everyMs) + 1) * everyMs;
   const pattern = new Cron(cron, timeZone === undefined ? { utcOffset: 0 } : { timezone: timeZone });
   const next: NextTick = (afterMs) => pattern.nextRun(new Date(afterMs))?.getTime();
   if (timeZone === undefined || new CronPattern(cron).hour.every(Boolean)) return next;
   // Croner repeats a repeated hour for any expression with several hours. Only one for every hour may do that.
   const local = new Intl.DateTimeFormat('en', { timeZone, timeStyle: 'medium' });
-  const isRepeat = (ms: number): boolean =>
-    CLOCK_CHANGES_MS.some((back) => local.format(ms - back) === local.format(ms));
+  const isRepeat = (ms: number): boolean => DST_SHIFTS_MS.some((back) => local.format(ms - back) === local.format(ms));
   return (afterMs) => {
     let tickMs = next(afterMs);
     while (tickMs !== undefined && isRepeat(tickMs)) tickMs = next(tickMs);

@@ -2,7 +2,7 @@
 import type { JournalEntry, UnreadSignal } from '../../core/records/workflow-journal.js';
 import type { LogFields, Logger } from '../../ports/logger.js';
 import type { WorkflowKey } from '../../ports/workflow-store.js';
-import { commandText, type Command } from '../replay/command.js';
+import { describeCommand, type Command } from '../replay/command.js';
 
 const MAX_LOGGED_SIGNALS = 20;
 
@@ -16,7 +16,7 @@ export class ActivationLog {
   }
 
   /** Logs a failed attempt or step. Ignores other journal entries. */
-  stepEnded(command: Command, entry: JournalEntry): void {
+  logStepFailure(command: Command, entry: JournalEntry): void {
     if (entry.kind !== 'failed' && entry.kind !== 'attempt-failed' && entry.kind !== 'stuck') return;
     if (entry.error.code === 'WORKFLOW_CANCELLED' && command.isCancelled) return;
     if (command.stopReason !== undefined && entry.error.message === command.stopReason.message) return;
@@ -26,13 +26,13 @@ export class ActivationLog {
         ? 'workflow is stuck: a compensation failed permanently; fix the cause, then call resume()'
         : 'workflow step failed';
     const { at, attempts: attempt } = command;
-    this.#write(level, what, { step: commandText(command), at, attempt, reason: entry.error.message });
+    this.#write(level, what, { step: describeCommand(command), at, attempt, reason: entry.error.message });
   }
 
   /** Warns if a result that a retry or fork reuses may depend on a compensated step. */
-  reused(command: Command, entry: JournalEntry, commands: readonly Command[]): void {
+  warnIfReusingCompensated(command: Command, entry: JournalEntry, commands: readonly Command[]): void {
     if (entry.kind !== 'completed' || command.isWait) return;
-    const step = commandText(command);
+    const step = describeCommand(command);
     if (entry.compensableBy !== undefined && command.compensate !== undefined) {
       const what =
         'workflow fork reuses a step that only its original compensates: the original can still undo the step, and the fork never will';
@@ -49,13 +49,13 @@ export class ActivationLog {
       this.#write('info', 'workflow publish skipped: the earlier run published the message', { step });
   }
 
-  backingOff(command: Command): void {
+  logCrashBackoff(command: Command): void {
     const { attempts, nextMs: untilMs } = command;
     const what = 'workflow is backing off: a step was interrupted repeatedly and may be crashing its workers';
-    this.#write('warn', what, { step: commandText(command), attempts, untilMs });
+    this.#write('warn', what, { step: describeCommand(command), attempts, untilMs });
   }
 
-  blocked(problem: Error): void {
+  logBlocked(problem: Error): void {
     this.#write(
       'error',
       'workflow is blocked: its code is invalid or does not match its history; deploy corrected code',
@@ -63,22 +63,22 @@ export class ActivationLog {
     );
   }
 
-  postponed(version: number): void {
+  logPostponed(version: number): void {
     this.#write('warn', 'workflow postponed: its version is not registered on this worker', { version });
   }
 
-  buffered(signal: string): void {
+  logSignalBuffered(signal: string): void {
     const what =
       'workflow signal stays buffered: another promise won the race against its flow.signal() call; await that call again to receive the signal';
     this.#write('warn', what, { signal });
   }
 
-  dropped({ name, eventId }: UnreadSignal, reason: string): void {
+  logSignalDropped({ name, eventId }: UnreadSignal, reason: string): void {
     const what = 'workflow signal dropped: it does not match the schema';
     this.#write('warn', what, { signal: name, eventId, reason });
   }
 
-  unread(signals: readonly UnreadSignal[], status: string): void {
+  logUnreadSignals(signals: readonly UnreadSignal[], status: string): void {
     if (signals.length === 0) return;
     const eventIds = signals.slice(0, MAX_LOGGED_SIGNALS).map(({ eventId }) => eventId);
     this.#write('warn', 'workflow ended with signals that it did not read', {
@@ -98,7 +98,7 @@ export class ActivationLog {
     this.#write('warn', 'workflow timed out and is cancelled', { timeoutMs });
   }
 
-  lateEventsUnknown(error: Error): void {
+  logLateEventReadFailure(error: Error): void {
     this.#write('warn', 'events arrived while the workflow ended, and reading them failed', { error });
   }
 

@@ -18,7 +18,7 @@ import type { ProgressFeed } from './progress-feed.js';
 import type { AroundStep } from './step-plugins.js';
 import type { WorkflowTelemetry } from './workflow-telemetry.js';
 
-export interface ActivationParts extends ExecutionHost {
+export interface ActivationDependencies extends ExecutionHost {
   /** Calls the store with a timeout. */
   store<T>(what: string, call: (store: WorkflowStore) => Promise<T>): Promise<T>;
   /** Like `store`, for calls that progress does not depend on: a failure is not reported as a stall. */

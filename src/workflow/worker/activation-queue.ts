@@ -2,84 +2,85 @@
 // so that slow steps of one type cannot stall the others.
 import type { WorkflowKey } from '../../ports/workflow-store.js';
 
-const RESERVE_RATIO = 0.1;
+const RESERVED_SLOT_RATIO = 0.1;
 /** Shorter activations are not worth the broker round trip that passes them to another worker. */
-const QUICK_MS = 1_000;
+const SHORT_ACTIVATION_MS = 1_000;
 /** The weight of the latest activation in `typicalMs`. */
-const SMOOTHING = 0.1;
+const DURATION_SMOOTHING = 0.1;
 /** Terminations run no user code and have their own queue. No workflow can have this name. */
-const TERMINATIONS = '';
+const TERMINATION_QUEUE_NAME = '';
 
-interface TypeQueue {
+interface WorkflowTypeQueue {
   /** By `keyText`, in arrival order. */
-  readonly waiting: Map<string, WorkflowKey>;
-  active: number;
+  readonly waitingKeys: Map<string, WorkflowKey>;
+  activeCount: number;
   /** A moving average of how long an activation takes. */
   typicalMs?: number;
 }
 
 export interface ActivationSlot {
-  readonly text: string;
+  readonly keyString: string;
   readonly key: WorkflowKey;
-  readonly terminates: boolean;
+  readonly isTermination: boolean;
   /** @param tookMs undefined if the workflow did not run */
   release(tookMs: number | undefined): void;
 }
 
 export class ActivationQueue {
   readonly #concurrency: number;
-  readonly #reserve: number;
-  readonly #queues: Map<string, TypeQueue> = new Map();
-  #active = 0;
+  readonly #reservedSlots: number;
+  readonly #queues: Map<string, WorkflowTypeQueue> = new Map();
+  #activeCount = 0;
 
   constructor(concurrency: number) {
     this.#concurrency = concurrency;
-    this.#reserve = Math.ceil(concurrency * RESERVE_RATIO);
+    this.#reservedSlots = Math.ceil(concurrency * RESERVED_SLOT_RATIO);
   }
 
   /** Whether to offer new work to other workers. A quick type first uses all free slots, a slow one only its reserve. */
   isBusy(name: string): boolean {
     const queue = this.#queueOf(name);
-    const isQuick = (queue.typicalMs ?? Infinity) < QUICK_MS;
-    return queue.waiting.size >= (isQuick ? this.#freeSlots(queue) : this.#reserve - queue.active);
+    const isQuick = (queue.typicalMs ?? Infinity) < SHORT_ACTIVATION_MS;
+    return queue.waitingKeys.size >= (isQuick ? this.#freeSlots(queue) : this.#reservedSlots - queue.activeCount);
   }
 
   add(text: string, key: WorkflowKey, terminates: boolean): void {
-    if (this.#queueOf(TERMINATIONS).waiting.has(text)) return;
-    if (terminates) this.#queueOf(key.name).waiting.delete(text);
-    const queue = this.#queueOf(terminates ? TERMINATIONS : key.name);
-    queue.waiting.set(text, key);
+    if (this.#queueOf(TERMINATION_QUEUE_NAME).waitingKeys.has(text)) return;
+    if (terminates) this.#queueOf(key.name).waitingKeys.delete(text);
+    const queue = this.#queueOf(terminates ? TERMINATION_QUEUE_NAME : key.name);
+    queue.waitingKeys.set(text, key);
   }
 
   /** Takes the oldest workflow of the type that has the fewest active ones. Returns undefined if none may run. */
   take(): ActivationSlot | undefined {
     const [next] = [...this.#queues]
-      .filter(([, queue]) => queue.waiting.size > 0 && this.#freeSlots(queue) > 0)
-      .toSorted(([, a], [, b]) => a.active - b.active);
+      .filter(([, queue]) => queue.waitingKeys.size > 0 && this.#freeSlots(queue) > 0)
+      .toSorted(([, a], [, b]) => a.activeCount - b.activeCount);
     if (next === undefined) return undefined;
     const [name, queue] = next;
-    const [text, key] = queue.waiting.entries().next().value as [string, WorkflowKey];
-    queue.waiting.delete(text);
-    queue.active += 1;
-    this.#active += 1;
+    const [text, key] = queue.waitingKeys.entries().next().value as [string, WorkflowKey];
+    queue.waitingKeys.delete(text);
+    queue.activeCount += 1;
+    this.#activeCount += 1;
     const release = (tookMs: number | undefined): void => {
-      if (tookMs !== undefined) queue.typicalMs = SMOOTHING * tookMs + (1 - SMOOTHING) * (queue.typicalMs ?? tookMs);
-      queue.active -= 1;
-      this.#active -= 1;
+      if (tookMs !== undefined)
+        queue.typicalMs = DURATION_SMOOTHING * tookMs + (1 - DURATION_SMOOTHING) * (queue.typicalMs ?? tookMs);
+      queue.activeCount -= 1;
+      this.#activeCount -= 1;
     };
-    return { text, key, terminates: name === TERMINATIONS, release };
+    return { keyString: text, key, isTermination: name === TERMINATION_QUEUE_NAME, release };
   }
 
   clear(): void {
-    for (const { waiting } of this.#queues.values()) waiting.clear();
+    for (const { waitingKeys } of this.#queues.values()) waitingKeys.clear();
   }
 
-  #freeSlots({ active }: TypeQueue): number {
-    return Math.max(this.#concurrency - this.#active, this.#reserve - active);
+  #freeSlots({ activeCount }: WorkflowTypeQueue): number {
+    return Math.max(this.#concurrency - this.#activeCount, this.#reservedSlots - activeCount);
   }
 
-  #queueOf(name: string): TypeQueue {
-    const queue: TypeQueue = this.#queues.get(name) ?? { waiting: new Map(), active: 0 };
+  #queueOf(name: string): WorkflowTypeQueue {
+    const queue: WorkflowTypeQueue = this.#queues.get(name) ?? { waitingKeys: new Map(), activeCount: 0 };
     this.#queues.set(name, queue);
     return queue;
   }

@@ -5,30 +5,30 @@ import type { MessageProperties } from '../../core/message/properties.js';
 import type { WorkflowProgress } from '../../ports/workflow-progress.js';
 import type { AcquiredWorkflow, WorkflowChange, WorkflowRecord } from '../../ports/workflow-store.js';
 import type { ActivationEnd, ActivationObserver, StepEnd, StepObserver } from '../../ports/workflow-telemetry.js';
-import type { ActivationParts } from './activation-parts.js';
+import type { ActivationDependencies } from './activation-parts.js';
 import type { Command } from '../replay/command.js';
 import type { RunningStep } from '../define/definition.js';
 import { progressOf } from './progress.js';
 
-type Parts = Pick<ActivationParts, 'clock' | 'feed' | 'telemetry'>;
+type Dependencies = Pick<ActivationDependencies, 'clock' | 'feed' | 'telemetry'>;
 
 export class ActivationReporter {
-  readonly #parts: Parts;
+  readonly #deps: Dependencies;
   #record: WorkflowRecord | undefined;
   #observer: ActivationObserver | undefined;
-  readonly #steps = new Map<Command, StepObserver>();
-  #end: ActivationEnd = { status: 'lost' };
+  readonly #stepObservers = new Map<Command, StepObserver>();
+  #activationEnd: ActivationEnd = { status: 'lost' };
 
-  constructor(parts: Parts) {
-    this.#parts = parts;
+  constructor(deps: Dependencies) {
+    this.#deps = deps;
   }
 
   begin({ record, inbox }: AcquiredWorkflow): void {
     this.#record = record;
     const { name: workflow, id, run, version, context = {} } = record;
     const causes = inbox.map((event) => event.context).filter((cause) => cause !== undefined);
-    this.#observer = this.#parts.telemetry.startActivation({ workflow, id, run, version, context, causes });
-    if (this.#parts.feed.hasListeners) this.#parts.feed.emit({ ...this.#identity(record), kind: 'activated' });
+    this.#observer = this.#deps.telemetry.startActivation({ workflow, id, run, version, context, causes });
+    if (this.#deps.feed.hasListeners) this.#deps.feed.emit({ ...this.#workflowIdentity(record), kind: 'activated' });
   }
 
   /** Adds the entries that no step span shows to the trace. */
@@ -45,25 +45,25 @@ export class ActivationReporter {
 
   /** @param command the entry's command, before the entry is applied */
   progressFor(entry: JournalEntry, command: Command | undefined): WorkflowProgress | undefined {
-    return this.#parts.feed.hasListeners && this.#record ? progressOf(this.#record, entry, command) : undefined;
+    return this.#deps.feed.hasListeners && this.#record ? progressOf(this.#record, entry, command) : undefined;
   }
 
   /** @param wakeMs the next wake time, if the write released the lease */
-  written(
+  onWritten(
     change: WorkflowChange,
     released: boolean,
     wakeMs: number | undefined,
     persisted: readonly WorkflowProgress[],
   ): void {
-    if (released) this.#end = { status: change.status, ...('error' in change && { error: change.error }) };
-    for (const progress of persisted) this.#parts.feed.emit(progress);
-    if (!released || !this.#parts.feed.hasListeners || this.#record === undefined) return;
-    const about = this.#identity(this.#record);
-    if (change.status === 'continued') this.#parts.feed.emit({ ...about, kind: 'continued' });
+    if (released) this.#activationEnd = { status: change.status, ...('error' in change && { error: change.error }) };
+    for (const progress of persisted) this.#deps.feed.emit(progress);
+    if (!released || !this.#deps.feed.hasListeners || this.#record === undefined) return;
+    const about = this.#workflowIdentity(this.#record);
+    if (change.status === 'continued') this.#deps.feed.emit({ ...about, kind: 'continued' });
     else if (change.status === 'blocked' && change.error !== undefined)
-      this.#parts.feed.emit({ ...about, kind: 'blocked', error: change.error });
+      this.#deps.feed.emit({ ...about, kind: 'blocked', error: change.error });
     else if ('waits' in change)
-      this.#parts.feed.emit({
+      this.#deps.feed.emit({
         ...about,
         kind: 'waiting',
         waits: change.waits,
@@ -77,38 +77,42 @@ export class ActivationReporter {
   }
 
   /** Wraps `work` so that it runs inside the attempt's observer. */
-  observed(command: Command, work: (context: RunningStep) => unknown): (context: RunningStep) => unknown {
+  wrapWithObserver(command: Command, work: (context: RunningStep) => unknown): (context: RunningStep) => unknown {
     if (this.#observer === undefined) return work;
     const { name, attempts: attempt } = command;
     const kind = command.kind === 'compensate' ? 'compensate' : 'step';
     const step = this.#observer.startStep({ command: kind, name, attempt });
     if (step === undefined) return work;
-    this.#steps.set(command, step);
+    this.#stepObservers.set(command, step);
     return (context) => step.within(() => work(context));
   }
 
   heartbeat(command: Command): void {
-    this.#steps.get(command)?.heartbeat?.();
+    this.#stepObservers.get(command)?.heartbeat?.();
   }
 
   /** @param entry the attempt's journal entry, or undefined if it was interrupted */
-  stepEnded(command: Command, entry: JournalEntry | undefined): void {
-    const step = this.#steps.get(command);
+  onStepEnded(command: Command, entry: JournalEntry | undefined): void {
+    const step = this.#stepObservers.get(command);
     if (step === undefined) return;
-    this.#steps.delete(command);
+    this.#stepObservers.delete(command);
     step.ended(stepEnd(entry));
   }
 
   /** Ends all open observers. */
   close(): void {
-    for (const step of this.#steps.values()) step.ended({ outcome: 'cut' });
-    this.#steps.clear();
-    this.#observer?.ended(this.#end);
+    for (const step of this.#stepObservers.values()) step.ended({ outcome: 'cut' });
+    this.#stepObservers.clear();
+    this.#observer?.ended(this.#activationEnd);
     this.#observer = undefined;
   }
 
-  #identity({ name: workflow, id, run }: WorkflowRecord): Pick<WorkflowProgress, 'workflow' | 'id' | 'run' | 'atMs'> {
-    return { workflow, id, run, atMs: this.#parts.clock.now() };
+  #workflowIdentity({
+    name: workflow,
+    id,
+    run,
+  }: WorkflowRecord): Pick<WorkflowProgress, 'workflow' | 'id' | 'run' | 'atMs'> {
+    return { workflow, id, run, atMs: this.#deps.clock.now() };
   }
 }
 

@@ -14,14 +14,14 @@ import type {
 import type { PlannedWorkflow } from '../define/planned-workflow.js';
 import { WorkflowError, describeKey, workflowCancelled } from '../define/workflow-errors.js';
 import { decodeEvent, itemsOfKind, type InboxItem } from '../events/inbox-item.js';
-import { answersEvent } from '../events/update-events.js';
+import { carriedAnswersEvent } from '../events/update-events.js';
 import { idempotencyKeyOf } from '../events/workflow-ids.js';
 import type { Command } from '../replay/command.js';
 import { Execution } from '../replay/execution.js';
-import type { Ending } from '../replay/run-state.js';
+import type { RunEnding } from '../replay/run-state.js';
 import type { AttemptEnd, StepEnvironment } from '../replay/step-end.js';
 import { ActivationLog } from './activation-log.js';
-import type { ActivationParts } from './activation-parts.js';
+import type { ActivationDependencies } from './activation-parts.js';
 import { ActivationReporter } from './activation-reporter.js';
 import { Admission } from './admission.js';
 import { passesSignalsOn, startsNextRun } from './id-reuse.js';
@@ -29,14 +29,14 @@ import { Inbox } from './inbox.js';
 import { InboxFreshness } from './inbox-freshness.js';
 import { Lease } from './lease.js';
 import {
-  childStart,
+  buildChildStart,
   childStartMs,
   describeWaits,
-  dueEntry,
+  expiredWaitEntry,
   handlersFinishedEntry,
   newEntries,
   nextWakeMs,
-  readyEntry,
+  immediateResultEntry,
   stepInCrashBackoff,
   timeoutDueMs,
 } from './new-commands.js';
@@ -47,20 +47,20 @@ import { StepHeartbeats } from './step-heartbeats.js';
 import { withPlugins } from './step-plugins.js';
 import { StepRun } from './step-run.js';
 import { TimeoutBarrier } from './timeout-barrier.js';
-import { forcedEnd, runEnd, type WorkflowEnd } from './workflow-end.js';
+import { forcedEnd, buildRunEnd, type WorkflowEnd } from './workflow-end.js';
 import { timeoutEntry, workflowDeadlineMs } from './workflow-timeout.js';
 
 /** Retry delay for an unregistered version, with a custom store that does not filter by version. */
-const POSTPONE_MS = minutes(1);
+const UNKNOWN_VERSION_RETRY_MS = minutes(1);
 /** Retry delay for blocked workflows. Workers also retry them at startup; this covers overlapping deploys. */
-const BLOCKED_MS = minutes(10);
+const BLOCKED_RETRY_MS = minutes(10);
 /** Forces a write even if the workflow method never waits. */
-const MAX_BATCH = 100;
+const MAX_ENTRIES_PER_WRITE = 100;
 /** How often new events may reject the last write. Signals that nothing reads must not keep a workflow alive. */
-const MAX_REJECTED_ENDS = 3;
+const MAX_FINAL_WRITE_RETRIES = 3;
 
 /** Each phase does one unit of work and returns the next phase. A terminate event preempts all of them. */
-type Phase =
+type ActivationPhase =
   /** Waits for the permits of the workflow's limits, and then replays the journal. */
   | {
       readonly kind: 'admitting';
@@ -75,22 +75,22 @@ type Phase =
   | { readonly kind: 'ending'; readonly end: WorkflowEnd; readonly rejections: number }
   | { readonly kind: 'released'; readonly wakeMs: number | undefined };
 
-const RECOVERING: Phase = { kind: 'recovering' };
-const RUNNING: Phase = { kind: 'running' };
+const RECOVERING: ActivationPhase = { kind: 'recovering' };
+const RUNNING: ActivationPhase = { kind: 'running' };
 
 export class Activation {
   readonly key: WorkflowKey;
-  readonly #parts: ActivationParts;
+  readonly #deps: ActivationDependencies;
   readonly #lease: Lease;
-  readonly #freshness: InboxFreshness;
+  readonly #inboxFreshness: InboxFreshness;
   readonly #reporter: ActivationReporter;
   readonly #log: ActivationLog;
-  readonly #rows: OutgoingRows;
-  readonly #barrier: TimeoutBarrier;
-  #batch = new PendingWrite();
+  readonly #outgoingRows: OutgoingRows;
+  readonly #timeoutBarrier: TimeoutBarrier;
+  #pendingWrite = new PendingWrite();
   /** Entries in the batch that the execution has not received yet. */
-  readonly #unapplied: JournalEntry[] = [];
-  readonly #running = new Map<Command, StepRun>();
+  readonly #unappliedEntries: JournalEntry[] = [];
+  readonly #runningSteps = new Map<Command, StepRun>();
   readonly #finishedAttempts: { readonly run: StepRun; readonly end: AttemptEnd }[] = [];
   readonly #heartbeats = new StepHeartbeats();
   #admission: Admission | undefined;
@@ -102,15 +102,15 @@ export class Activation {
   #isAwake = false;
   #wakeUp: (() => void) | undefined;
 
-  constructor(key: WorkflowKey, parts: ActivationParts) {
+  constructor(key: WorkflowKey, deps: ActivationDependencies) {
     this.key = key;
-    this.#parts = parts;
-    this.#lease = new Lease(key, parts, () => this.wake());
-    this.#freshness = new InboxFreshness(parts.clock);
-    this.#barrier = new TimeoutBarrier((nowMs) => parts.sendMarker(key, nowMs));
-    this.#reporter = new ActivationReporter(parts);
-    this.#log = new ActivationLog(key, parts.logger);
-    this.#rows = new OutgoingRows(parts.outgoing, (properties) => this.#reporter.withTraceContext(properties));
+    this.#deps = deps;
+    this.#lease = new Lease(key, deps, () => this.wake());
+    this.#inboxFreshness = new InboxFreshness(deps.clock);
+    this.#timeoutBarrier = new TimeoutBarrier((nowMs) => deps.sendMarker(key, nowMs));
+    this.#reporter = new ActivationReporter(deps);
+    this.#log = new ActivationLog(key, deps.logger);
+    this.#outgoingRows = new OutgoingRows(deps.outgoing, (properties) => this.#reporter.withTraceContext(properties));
   }
 
   /**
@@ -119,7 +119,7 @@ export class Activation {
    * @throws store errors, including WORKFLOW_LEASE_LOST; a later activation resumes the work
    */
   async run(terminates: boolean): Promise<number | undefined> {
-    const cached = this.#parts.executions.take(this.key);
+    const cached = this.#deps.executions.take(this.key);
     const acquired = await this.#lease.acquire(cached?.known, terminates);
     if (acquired === undefined) return undefined;
     this.#wasAcquired = true;
@@ -127,21 +127,21 @@ export class Activation {
     try {
       const { writeVersion, record } = acquired;
       const isCurrent = isCacheCurrent(cached?.known, { ...record, writeVersion });
-      let phase = this.#begin(acquired, isCurrent ? cached?.execution : undefined);
+      let phase = this.#initialPhase(acquired, isCurrent ? cached?.execution : undefined);
       while (phase.kind !== 'released')
         phase = await (this.#inbox.has('terminate') ? this.#terminate() : this.#runPhase(phase));
       return phase.wakeMs;
     } finally {
-      this.#lease.end();
+      this.#lease.stopRenewing();
       const message = `workflow ${describeKey(this.key)}: this worker no longer holds its lease`;
-      if (this.#running.size > 0) this.#abortSteps(new WorkflowError('WORKFLOW_LEASE_LOST', message));
+      if (this.#runningSteps.size > 0) this.#abortSteps(new WorkflowError('WORKFLOW_LEASE_LOST', message));
       this.#reporter.close();
     }
   }
 
   /** Makes the activation check for new events and results. */
   wake(): void {
-    this.#freshness.expectEvent();
+    this.#inboxFreshness.expectEvent();
     this.#resume();
   }
 
@@ -173,15 +173,15 @@ export class Activation {
 
   /** Stops without writing. Another worker takes over when the lease expires. */
   abandon(): void {
-    this.#lease.lose();
+    this.#lease.markLost();
   }
 
   /** @param cached an execution that is still current and needs no replay */
-  #begin({ record, journal, inbox }: AcquiredWorkflow, cached: Execution | undefined): Phase {
-    const workflow = this.#parts.workflowFor(record);
+  #initialPhase({ record, journal, inbox }: AcquiredWorkflow, cached: Execution | undefined): ActivationPhase {
+    const workflow = this.#deps.workflowFor(record);
     this.#inbox = new Inbox(inbox);
     this.#heartbeats.restore(record.waits);
-    this.#admission = Admission.of(record, this.#inbox.items, workflow, this.#lease, this.#parts);
+    this.#admission = Admission.createIfLimited(record, this.#inbox.items, workflow, this.#lease, this.#deps);
     if (cached !== undefined) {
       this.#execution = cached;
       return RECOVERING;
@@ -189,37 +189,42 @@ export class Activation {
     return { kind: 'admitting', workflow, journal };
   }
 
-  #runPhase(phase: Exclude<Phase, { kind: 'released' }>): Promise<Phase> {
+  #runPhase(phase: Exclude<ActivationPhase, { kind: 'released' }>): Promise<ActivationPhase> {
     switch (phase.kind) {
       case 'admitting':
-        return this.#admit(phase);
+        return this.#awaitPermits(phase);
       case 'recovering':
       case 'running':
-        this.#lease.check();
-        if (this.#batch.entries.length >= MAX_BATCH) return this.#flush().then(() => phase);
-        if (this.#unapplied.length > 0) return this.#apply(this.#unapplied.shift()).then(() => phase);
+        this.#lease.assertHeld();
+        if (this.#pendingWrite.entries.length >= MAX_ENTRIES_PER_WRITE) return this.#flush().then(() => phase);
+        if (this.#unappliedEntries.length > 0)
+          return this.#applyEntry(this.#unappliedEntries.shift()).then(() => phase);
         return phase.kind === 'running' ? this.#advance() : this.#recover();
       case 'parking':
-        return this.#release(phase.change, phase.wakeMs, phase);
+        return this.#releaseLease(phase.change, phase.wakeMs, phase);
       case 'ending':
         return this.#end(phase.end, phase.rejections);
     }
   }
 
-  async #admit(phase: Extract<Phase, { kind: 'admitting' }>): Promise<Phase> {
+  async #awaitPermits(phase: Extract<ActivationPhase, { kind: 'admitting' }>): Promise<ActivationPhase> {
     const { workflow, journal } = phase;
     const { record } = this.#lease;
     if (workflow === undefined) {
-      this.#log.postponed(record.version);
-      return { kind: 'parking', change: { status: 'running', waits: record.waits }, wakeMs: this.#nowMs + POSTPONE_MS };
+      this.#log.logPostponed(record.version);
+      return {
+        kind: 'parking',
+        change: { status: 'running', waits: record.waits },
+        wakeMs: this.#nowMs + UNKNOWN_VERSION_RETRY_MS,
+      };
     }
     // A cancelled workflow needs no permit to compensate.
     const needsPermits = this.#admission !== undefined && !journal.some(({ kind }) => kind === 'cancelled');
-    const wait = needsPermits ? await this.#admission?.request(workflow, this.#inbox.items) : undefined;
+    const wait = needsPermits ? await this.#admission?.requestPermit(workflow, this.#inbox.items) : undefined;
     const timeout = timeoutEntry({ workflow, record }, this.#nowMs);
     if (wait !== undefined && !this.#inbox.has('cancel') && timeout === undefined) {
       if (wait instanceof Error) return this.#block(wait);
-      return this.#release(
+      return this.#releaseLease(
         { status: 'running', waits: [wait, ...this.#heartbeats.waits] },
         workflowDeadlineMs({ workflow, record }),
         phase,
@@ -228,24 +233,28 @@ export class Activation {
     if (journal.length > 0) return this.#replay(workflow, journal);
     if (timeout !== undefined) this.#log.timedOut(timeout.timeoutMs);
     if (wait !== undefined)
-      return this.#end(forcedEnd('cancelled', record, this.#rows, this.#nowMs, timeout?.timeoutMs));
+      return this.#end(forcedEnd('cancelled', record, this.#outgoingRows, this.#nowMs, timeout?.timeoutMs));
     return this.#replay(workflow, journal, timeout);
   }
 
   /** @param timeout set if the workflow has timed out before the run begins */
-  async #replay(workflow: PlannedWorkflow, journal: readonly JournalEntry[], timeout?: JournalEntry): Promise<Phase> {
+  async #replay(
+    workflow: PlannedWorkflow,
+    journal: readonly JournalEntry[],
+    timeout?: JournalEntry,
+  ): Promise<ActivationPhase> {
     const { record } = this.#lease;
-    this.#execution = new Execution(workflow, record, this.#parts);
+    this.#execution = new Execution(workflow, record, this.#deps);
     // A cancellation that arrived as the previous run ended must take effect before this run does anything.
     if (journal.length === 0 && record.run > 1 && this.#inbox.has('cancel'))
-      this.#add({ kind: 'cancelled', atMs: this.#nowMs });
-    else if (timeout !== undefined) this.#add(timeout);
-    await this.#execution.replay(journal.length === 0 ? [...this.#batch.entries] : journal);
-    await this.#apply(undefined);
+      this.#addToPendingWrite({ kind: 'cancelled', atMs: this.#nowMs });
+    else if (timeout !== undefined) this.#addToPendingWrite(timeout);
+    await this.#execution.replay(journal.length === 0 ? [...this.#pendingWrite.entries] : journal);
+    await this.#applyEntry(undefined);
     return RECOVERING;
   }
 
-  async #recover(): Promise<Phase> {
+  async #recover(): Promise<ActivationPhase> {
     if (this.#execution.problem !== undefined) return RUNNING;
     if (this.#inbox.has('answers') && (await this.#consumeEvent('answers'))) return RECOVERING;
     const crashed = stepInCrashBackoff(this.#execution, this.#nowMs);
@@ -258,72 +267,78 @@ export class Activation {
     const { name, nextMs } = crashed;
     // Log once per backoff: a step that was already logged is first in `waits`.
     const [known] = this.#lease.record.waits;
-    if (known?.name !== name || known.untilMs !== nextMs) this.#log.backingOff(crashed);
+    if (known?.name !== name || known.untilMs !== nextMs) this.#log.logCrashBackoff(crashed);
     const open = [crashed, ...this.#execution.open.filter((each) => each !== crashed)];
     return {
       kind: 'parking',
-      change: { status: 'running', waits: this.#waits([], open) },
+      change: { status: 'running', waits: this.#describeWaits([], open) },
       wakeMs: Math.min(nextMs, timeoutDueMs(this.#execution)),
     };
   }
 
   /** Processes one finished attempt, event or timer. If there is none, starts steps and waits. */
-  async #advance(): Promise<Phase> {
+  async #advance(): Promise<ActivationPhase> {
     const execution = this.#execution;
     const finished = this.#finishedAttempts.shift();
-    if (finished !== undefined) return this.#apply(this.#addAttemptEnd(finished.run, finished.end)).then(() => RUNNING);
+    if (finished !== undefined)
+      return this.#applyEntry(this.#recordAttemptEnd(finished.run, finished.end)).then(() => RUNNING);
     const { problem, ending } = execution;
-    if (problem !== undefined && this.#running.size === 0) return this.#block(problem);
+    if (problem !== undefined && this.#runningSteps.size === 0) return this.#block(problem);
     if (ending !== undefined) return this.#finish(ending);
     if (problem === undefined && (await this.#processNext())) return RUNNING;
     await this.#startSteps(() => true);
-    if (this.#unapplied.length > 0) return RUNNING;
-    if (this.#running.size > 0) await this.#waitForWork();
+    if (this.#unappliedEntries.length > 0) return RUNNING;
+    if (this.#runningSteps.size > 0) await this.#waitForWork();
     // A remote step that could not be sent may have ended the workflow without running.
     else if (!execution.isOver) return this.#suspend();
-    await this.#fetch();
+    await this.#fetchInbox();
     return RUNNING;
   }
 
-  #addAttemptEnd({ command }: StepRun, end: AttemptEnd): JournalEntry | undefined {
-    this.#running.delete(command);
+  #recordAttemptEnd({ command }: StepRun, end: AttemptEnd): JournalEntry | undefined {
+    this.#runningSteps.delete(command);
     const entry = this.#execution.attemptEntry(command, end, this.#environment);
-    this.#reporter.stepEnded(command, entry);
-    if (entry !== undefined) this.#add(entry);
+    this.#reporter.onStepEnded(command, entry);
+    if (entry !== undefined) this.#addToPendingWrite(entry);
     // Undoing an earlier timer would now discard the result of a step.
-    this.#batch.timeout = undefined;
+    this.#pendingWrite.timerCheckpoint = undefined;
     return entry;
   }
 
   get #nowMs(): number {
-    return this.#parts.clock.now();
+    return this.#deps.clock.now();
   }
 
   get #environment(): StepEnvironment {
-    return { nowMs: this.#nowMs, random: this.#parts.random };
+    return { nowMs: this.#nowMs, random: this.#deps.random };
   }
 
   /** Records a ready result, consumes an event, starts a child or fires a timer. @returns false if none is possible */
   async #processNext(): Promise<boolean> {
     const execution = this.#execution;
     if (execution.workflow.options.timeoutMs !== undefined && (await this.#timeOut())) return true;
-    const ready = readyEntry(execution, this.#nowMs);
-    if (ready !== undefined) await this.#record(ready);
+    const ready = immediateResultEntry(execution, this.#nowMs);
+    if (ready !== undefined) await this.#recordEntry(ready);
     if (ready !== undefined || execution.isOver || (await this.#consumeEvent())) return true;
-    for (const signal of this.#inbox.newlyBufferedSignals(execution)) this.#log.buffered(signal);
+    for (const signal of this.#inbox.newlyBufferedSignals(execution)) this.#log.logSignalBuffered(signal);
     const environment = this.#environment;
     const child = execution.runnable.find((command) => childStartMs(command, execution) <= environment.nowMs);
     if (child !== undefined) return this.#startChild(child).then(() => true);
     const { handlers } = execution.signalHandlers;
     const finished = handlersFinishedEntry(execution, environment.nowMs);
-    if (finished === undefined && this.#barrier.delaysTimer(execution.runnable, handlers.size > 0, environment.nowMs))
+    if (
+      finished === undefined &&
+      this.#timeoutBarrier.delaysTimer(execution.runnable, handlers.size > 0, environment.nowMs)
+    )
       return false;
-    const due = finished ?? dueEntry(execution, environment);
+    const due = finished ?? expiredWaitEntry(execution, environment);
     if (due === undefined) return false;
     const awaited = new Set(execution.open.filter(({ kind }) => kind === 'signal').map(({ name }) => name));
     const receivable = [...awaited].filter((name) => execution.signalWait(name) !== undefined);
-    this.#batch.beforeTimer(execution.acceptsUpdates ? [...receivable, ...handlers.keys()] : receivable);
-    await this.#record(due);
+    this.#pendingWrite.checkpointBeforeTimer(
+      execution.acceptsUpdates ? [...receivable, ...handlers.keys()] : receivable,
+    );
+    await this.#recordEntry(due);
     return true;
   }
 
@@ -332,63 +347,65 @@ export class Activation {
     const entry = this.#execution.acceptsCancellation ? timeoutEntry(this.#execution, this.#nowMs) : undefined;
     if (entry === undefined) return false;
     this.#log.timedOut(entry.timeoutMs);
-    await this.#record(entry);
+    await this.#recordEntry(entry);
     this.#abortForCancellation();
     return true;
   }
 
   #abortForCancellation(): void {
-    for (const [command, run] of this.#running) if (command.kind === 'step') run.abort(workflowCancelled());
+    for (const [command, run] of this.#runningSteps) if (command.kind === 'step') run.abort(workflowCancelled());
   }
 
   /** @param kind @default any kind @returns false if no event can be applied */
   async #consumeEvent(kind?: InboxItem['kind']): Promise<boolean> {
-    const applied = await this.#inbox.next(this.#execution, this.#environment, kind);
+    const applied = await this.#inbox.takeNextApplicable(this.#execution, this.#environment, kind);
     if (applied === undefined) return false;
     const { item, seq, entry, dropped, resends = [], isRetained } = applied;
-    if (isRetained !== true) this.#batch.consumed.push(seq);
-    if (item.kind === 'marker') this.#barrier.markerReceived(item.sentMs);
-    if (item.kind === 'signal' && dropped !== undefined) this.#log.dropped(item, dropped);
+    if (isRetained !== true) this.#pendingWrite.consumedSeqs.push(seq);
+    if (item.kind === 'marker') this.#timeoutBarrier.onMarkerReceived(item.sentMs);
+    if (item.kind === 'signal' && dropped !== undefined) this.#log.logSignalDropped(item, dropped);
     for (const child of resends) await this.#startChild(child);
-    if (entry !== undefined) await this.#record(entry);
+    if (entry !== undefined) await this.#recordEntry(entry);
     if (entry?.kind === 'cancelled') this.#abortForCancellation();
     return true;
   }
 
   async #startChild(child: Command): Promise<void> {
-    const { entry, outgoing } = await childStart(this.#execution, child, this.#rows, this.#parts);
-    this.#batch.outgoing.push(...outgoing);
-    await this.#record(entry);
+    const { entry, outgoing } = await buildChildStart(this.#execution, child, this.#outgoingRows, this.#deps);
+    this.#pendingWrite.outgoing.push(...outgoing);
+    await this.#recordEntry(entry);
   }
 
-  #record(entry: JournalEntry): Promise<void> {
-    this.#add(entry);
-    return this.#apply(entry);
+  #recordEntry(entry: JournalEntry): Promise<void> {
+    this.#addToPendingWrite(entry);
+    return this.#applyEntry(entry);
   }
 
   /** Advances the method, and records the commands that it issues. A blocked execution receives nothing. */
-  async #apply(entry: JournalEntry | undefined): Promise<void> {
+  async #applyEntry(entry: JournalEntry | undefined): Promise<void> {
     const execution = this.#execution;
     if (entry !== undefined && execution.problem === undefined) await execution.apply(entry);
     if (execution.problem !== undefined) return;
-    for (const command of execution.stopped.splice(0)) this.#running.get(command)?.abort(toError(command.stopReason));
-    const { commands, outgoing, settled } = await newEntries(execution, this.#rows, this.#parts);
-    this.#batch.outgoing.push(...outgoing);
+    for (const command of execution.stopped.splice(0))
+      this.#runningSteps.get(command)?.abort(toError(command.stopReason));
+    const { commands, outgoing, settledEntries } = await newEntries(execution, this.#outgoingRows, this.#deps);
+    this.#pendingWrite.outgoing.push(...outgoing);
     for (const command of commands) {
-      this.#add(command);
+      this.#addToPendingWrite(command);
       await execution.apply(command);
     }
-    for (const result of settled) this.#add(result);
-    this.#unapplied.push(...settled);
+    for (const result of settledEntries) this.#addToPendingWrite(result);
+    this.#unappliedEntries.push(...settledEntries);
   }
 
-  #add(entry: JournalEntry): void {
+  #addToPendingWrite(entry: JournalEntry): void {
     const command = 'at' in entry ? this.#execution.commands[entry.at] : undefined;
-    if (command !== undefined && 'keptMs' in entry) this.#log.reused(command, entry, this.#execution.commands);
-    else if (command?.step !== undefined) this.#log.stepEnded(command, entry);
+    if (command !== undefined && 'keptMs' in entry)
+      this.#log.warnIfReusingCompensated(command, entry, this.#execution.commands);
+    else if (command?.step !== undefined) this.#log.logStepFailure(command, entry);
     this.#reporter.trace(entry, command);
-    this.#batch.entries.push(...this.#markersBefore(entry));
-    this.#batch.add(entry, this.#reporter.progressFor(entry, command));
+    this.#pendingWrite.entries.push(...this.#markersBefore(entry));
+    this.#pendingWrite.add(entry, this.#reporter.progressFor(entry, command));
   }
 
   #markersBefore(entry: JournalEntry): readonly JournalEntry[] {
@@ -401,39 +418,42 @@ export class Activation {
     if (this.#draining) return;
     const nowMs = this.#nowMs;
     const isDue = (command: Command): boolean =>
-      !command.stuck && nextAttemptMs(command, execution) <= nowMs && !this.#running.has(command) && which(command);
+      !command.stuck &&
+      nextAttemptMs(command, execution) <= nowMs &&
+      !this.#runningSteps.has(command) &&
+      which(command);
     const starting: Command[] = [];
     for (const command of execution.runnable) {
       const { at, attempts, step, state } = command;
       // A remote step that cannot be sent advances the method, which can change what may start.
-      if (execution.problem !== undefined || this.#unapplied.length > 0) break;
+      if (execution.problem !== undefined || this.#unappliedEntries.length > 0) break;
       if (step === undefined || state !== 'open' || !isDue(command)) continue;
       starting.push(command);
-      if (step.remote === undefined || this.#parts.stubFor(execution.record, command) !== undefined) {
-        await this.#record({ kind: 'attempt', at, attempt: attempts + 1, atMs: nowMs });
+      if (step.remote === undefined || this.#deps.stubFor(execution.record, command) !== undefined) {
+        await this.#recordEntry({ kind: 'attempt', at, attempt: attempts + 1, atMs: nowMs });
         continue;
       }
-      const { entry, outgoing } = await remoteAttempt(execution, command, step.remote, this.#rows, this.#nowMs);
-      this.#batch.outgoing.push(...outgoing);
-      await this.#record(entry);
+      const { entry, outgoing } = await remoteAttempt(execution, command, step.remote, this.#outgoingRows, this.#nowMs);
+      this.#pendingWrite.outgoing.push(...outgoing);
+      await this.#recordEntry(entry);
     }
     if (starting.length === 0) return;
     // Persist the attempt first, so that recovery knows that the step may have run.
     await this.#write(this.#currentStatus(starting));
-    for (const command of starting) if (command.inDoubt && !command.isSent) this.#start(command);
+    for (const command of starting) if (command.inDoubt && !command.isSent) this.#startStep(command);
   }
 
-  #start(command: Command): void {
+  #startStep(command: Command): void {
     const { record } = this.#execution;
-    const run = new StepRun(command, this.#parts.clock, (finished, end) => {
+    const run = new StepRun(command, this.#deps.clock, (finished, end) => {
       this.#finishedAttempts.push({ run: finished, end });
       this.#resume();
     });
-    this.#running.set(command, run);
-    const work = this.#parts.stubFor(record, command) ?? command.step?.run ?? (() => undefined);
+    this.#runningSteps.set(command, run);
+    const work = this.#deps.stubFor(record, command) ?? command.step?.run ?? (() => undefined);
     const key = idempotencyKeyOf(this.#execution, command.at);
     run.start(
-      this.#reporter.observed(command, withPlugins(this.#parts.aroundStep, this.#execution, command, work)),
+      this.#reporter.wrapWithObserver(command, withPlugins(this.#deps.aroundStep, this.#execution, command, work)),
       key,
       this.#heartbeats,
       () => {
@@ -446,181 +466,196 @@ export class Activation {
   /** Waits for a wake-up or the next due time. */
   async #waitForWork(): Promise<void> {
     const isNewlyBlocked = this.#execution.problem !== undefined && !this.#hasLoggedBlock;
-    if (!this.#batch.isEmpty || this.#heartbeats.needsWrite || isNewlyBlocked) await this.#write(this.#currentStatus());
+    if (!this.#pendingWrite.isEmpty || this.#heartbeats.needsWrite || isNewlyBlocked)
+      await this.#write(this.#currentStatus());
     // Work that cannot start now must not set the timer, or this loop would spin.
-    const mayStart = (command: Command): boolean => !this.#draining && !this.#running.has(command);
+    const mayStart = (command: Command): boolean => !this.#draining && !this.#runningSteps.has(command);
     const wakeMs = this.#execution.isOver
       ? undefined
-      : nextWakeMs(this.#execution, this.#barrier.delayedUntilMs, mayStart);
+      : nextWakeMs(this.#execution, this.#timeoutBarrier.delayedUntilMs, mayStart);
     const delayMs = (wakeMs ?? Infinity) - this.#nowMs;
-    const timer =
-      delayMs === Infinity ? undefined : this.#parts.clock.setTimer(Math.max(0, delayMs), () => this.wake());
+    const timer = delayMs === Infinity ? undefined : this.#deps.clock.setTimer(Math.max(0, delayMs), () => this.wake());
     if (!this.#isAwake) await new Promise<void>((resolve) => (this.#wakeUp = resolve));
     this.#isAwake = false;
     this.#wakeUp = undefined;
     timer?.cancel();
-    this.#lease.check();
+    this.#lease.assertHeld();
   }
 
   /** Releases a workflow that can only wait. */
-  async #suspend(): Promise<Phase> {
-    const wakeMs = nextWakeMs(this.#execution, this.#barrier.delayedUntilMs);
+  async #suspend(): Promise<ActivationPhase> {
+    const wakeMs = nextWakeMs(this.#execution, this.#timeoutBarrier.delayedUntilMs);
     // More work became due in the meantime. Keep the lease unless the worker is shutting down.
     if (this.#draining || wakeMs === undefined || wakeMs > this.#nowMs) {
       const stuck = this.#execution.open.find((command) => command.stuck);
-      const change = { status: stuck ? 'stuck' : 'running', waits: this.#waits(), error: stuck?.stuckError } as const;
-      const { released, writeVersion } = await this.#write(change, { release: { seen: this.#inbox.seen, wakeMs } });
-      if (released && !this.#draining) this.#parts.executions.put(this.key, this.#execution, writeVersion);
+      const change = {
+        status: stuck ? 'stuck' : 'running',
+        waits: this.#describeWaits(),
+        error: stuck?.stuckError,
+      } as const;
+      const { released, writeVersion } = await this.#write(change, {
+        release: { seen: this.#inbox.lastSeenSeq, wakeMs },
+      });
+      if (released && !this.#draining) this.#deps.executions.put(this.key, this.#execution, writeVersion);
       if (released) return { kind: 'released', wakeMs };
     }
-    await this.#fetch();
+    await this.#fetchInbox();
     return RUNNING;
   }
 
   /** @param otherwise the next phase if an event has arrived, so that the lease is still held */
-  async #release(change: WorkflowChange, wakeMs: number | undefined, otherwise: Phase): Promise<Phase> {
-    const { released } = await this.#write(change, { release: { seen: this.#inbox.seen, wakeMs } });
+  async #releaseLease(
+    change: WorkflowChange,
+    wakeMs: number | undefined,
+    otherwise: ActivationPhase,
+  ): Promise<ActivationPhase> {
+    const { released } = await this.#write(change, { release: { seen: this.#inbox.lastSeenSeq, wakeMs } });
     if (released) return { kind: 'released', wakeMs };
-    await this.#fetch();
+    await this.#fetchInbox();
     return otherwise;
   }
 
-  #block(problem: Error): Phase {
+  #block(problem: Error): ActivationPhase {
     const change = this.#blockedStatus(problem, this.#heartbeats.waits);
-    return { kind: 'parking', change, wakeMs: this.#nowMs + BLOCKED_MS };
+    return { kind: 'parking', change, wakeMs: this.#nowMs + BLOCKED_RETRY_MS };
   }
 
   #blockedStatus(problem: Error, waits: readonly WorkflowWait[]): WorkflowChange {
-    if (!this.#hasLoggedBlock) this.#log.blocked(problem);
+    if (!this.#hasLoggedBlock) this.#log.logBlocked(problem);
     this.#hasLoggedBlock = true;
-    return { status: 'blocked', waits, error: journalError(problem, this.#parts.redact) };
+    return { status: 'blocked', waits, error: journalError(problem, this.#deps.redact) };
   }
 
   /** @param starting steps that start as soon as the status is written */
   #currentStatus(starting: readonly Command[] = []): WorkflowChange {
     const { problem } = this.#execution;
-    const waits = this.#waits(starting);
+    const waits = this.#describeWaits(starting);
     return problem === undefined ? { status: 'running', waits } : this.#blockedStatus(problem, waits);
   }
 
   /** Ends the run with the outcome of its method. */
-  async #finish(ending: Ending): Promise<Phase> {
-    const end = await runEnd(this.#execution, ending, this.#rows, this.#parts);
+  async #finish(ending: RunEnding): Promise<ActivationPhase> {
+    const end = await buildRunEnd(this.#execution, ending, this.#outgoingRows, this.#deps);
     if ('problem' in end) return this.#block(end.problem);
     this.#log.unfinishedHandlers(this.#execution.signalHandlers.unfinished);
     const entries = end.entries.flatMap((entry) => [...this.#markersBefore(entry), entry]);
     return this.#end({ ...end, entries });
   }
 
-  #terminate(): Promise<Phase> {
+  #terminate(): Promise<ActivationPhase> {
     // The results of finished steps belong in the history, but the method must not advance.
-    for (const { run, end } of this.#finishedAttempts.splice(0)) this.#addAttemptEnd(run, end);
-    this.#batch.timeout = undefined;
-    return this.#end(forcedEnd('terminated', this.#lease.record, this.#rows, this.#nowMs));
+    for (const { run, end } of this.#finishedAttempts.splice(0)) this.#recordAttemptEnd(run, end);
+    this.#pendingWrite.timerCheckpoint = undefined;
+    return this.#end(forcedEnd('terminated', this.#lease.record, this.#outgoingRows, this.#nowMs));
   }
 
   /** The only way in which a run ends. @param rejections how often new events have rejected this write */
-  async #end(end: WorkflowEnd, rejections = 0): Promise<Phase> {
+  async #end(end: WorkflowEnd, rejections = 0): Promise<ActivationPhase> {
     const { change } = end;
     if (change.status === 'continued') {
-      await this.#carryAnswers();
+      await this.#carryOverUpdateAnswers();
       return this.#restart(change);
     }
-    await this.#admission?.ending();
-    const { seen, items, seqs } = this.#inbox;
+    await this.#admission?.beforeWorkflowEnd();
+    const { lastSeenSeq, items, seqs } = this.#inbox;
     const signals = itemsOfKind(items, 'signal');
-    const last = this.#batch.copy();
+    const last = this.#pendingWrite.copy();
     if (signals.length > 0) last.add(noteEntry({ kind: 'unread', signals }, this.#nowMs));
     for (const entry of end.entries) last.add(entry, this.#reporter.progressFor(entry, undefined));
     last.outgoing.push(...end.outgoing);
     const { record } = this.#lease;
-    const restarts = passesSignalsOn(this.#parts.newest(record.name)?.options.idReuse, change.status);
-    if (restarts) last.outgoing.push(this.#rows.restart(record));
-    last.consumed = last.consumed.concat(seqs);
-    const { timeout } = this.#batch;
-    const unlessNewEvent = timeout !== undefined && rejections < MAX_REJECTED_ENDS;
-    const answer = await this.#write(change, { release: { seen }, keepsInbox: true, unlessNewEvent }, last);
-    if (!answer.released && timeout !== undefined) {
-      this.#inbox.add(await this.#lease.inbox(seen));
-      if (!itemsOfKind(this.#inbox.items, 'signal').some(({ name }) => timeout.signals.has(name)))
+    const restarts = passesSignalsOn(this.#deps.newest(record.name)?.options.idReuse, change.status);
+    if (restarts) last.outgoing.push(this.#outgoingRows.restart(record));
+    last.consumedSeqs = last.consumedSeqs.concat(seqs);
+    const { timerCheckpoint } = this.#pendingWrite;
+    const unlessNewEvent = timerCheckpoint !== undefined && rejections < MAX_FINAL_WRITE_RETRIES;
+    const answer = await this.#write(
+      change,
+      { release: { seen: lastSeenSeq }, keepsInbox: true, unlessNewEvent },
+      last,
+    );
+    if (!answer.released && timerCheckpoint !== undefined) {
+      this.#inbox.add(await this.#lease.readInbox(lastSeenSeq));
+      if (!itemsOfKind(this.#inbox.items, 'signal').some(({ name }) => timerCheckpoint.signals.has(name)))
         return { kind: 'ending', end, rejections: rejections + 1 };
       // The signal was accepted before its timeout was stored, so the signal wins. A replay undoes the timeout.
-      this.#batch = timeout.before;
+      this.#pendingWrite = timerCheckpoint.before;
       return this.#restart({ status: 'running', waits: this.#lease.record.waits });
     }
-    const late = (answer.inboxSeq ?? 0) > seen ? await this.#lateItems(seen) : [];
+    const late = (answer.inboxSeq ?? 0) > lastSeenSeq ? await this.#readLateEvents(lastSeenSeq) : [];
     const unread = [...signals, ...itemsOfKind(late, 'signal')];
-    this.#log.unread(
+    this.#log.logUnreadSignals(
       unread.filter((signal) => !restarts || !startsNextRun(signal, record)),
       change.status,
     );
-    this.#parts.onEnded(this.key);
-    await this.#admission?.ended(late);
+    this.#deps.onEnded(this.key);
+    await this.#admission?.afterWorkflowEnd(late);
     return { kind: 'released', wakeMs: undefined };
   }
 
   /** Releases the workflow for a new activation, which starts immediately and receives all unconsumed events. */
-  async #restart(change: WorkflowChange): Promise<Phase> {
+  async #restart(change: WorkflowChange): Promise<ActivationPhase> {
     const wakeMs = this.#nowMs;
     await this.#write(change, { release: { seen: Number.MAX_SAFE_INTEGER, wakeMs } });
     return { kind: 'released', wakeMs };
   }
 
   /** Reads the events that arrived during the last write. They stay in the store for a retry. */
-  async #lateItems(seen: number): Promise<readonly InboxItem[]> {
+  async #readLateEvents(seen: number): Promise<readonly InboxItem[]> {
     try {
-      const events = await this.#parts.storeOnce('reading workflow events', (store) => store.inbox(this.key, seen));
+      const events = await this.#deps.storeOnce('reading workflow events', (store) => store.inbox(this.key, seen));
       return events.map(decodeEvent);
     } catch (error) {
-      this.#log.lateEventsUnknown(toError(error));
+      this.#log.logLateEventReadFailure(toError(error));
       return [];
     }
   }
 
-  async #carryAnswers(): Promise<void> {
+  async #carryOverUpdateAnswers(): Promise<void> {
     const { updates, record } = this.#execution;
     const nowMs = this.#nowMs;
-    const event = answersEvent([...updates.answers.values()], record.run, nowMs);
+    const event = carriedAnswersEvent([...updates.answers.values()], record.run, nowMs);
     if (event === undefined) return;
     // Callers can read the event, so its answers must be durable first.
     await this.#write({ status: 'running', waits: [] });
-    await this.#parts.store('storing a workflow event', (store) => store.append(this.key, event, { nowMs, keepMs: 0 }));
+    await this.#deps.store('storing a workflow event', (store) => store.append(this.key, event, { nowMs, keepMs: 0 }));
   }
 
   async #flush(): Promise<void> {
     await this.#write(this.#currentStatus());
-    await this.#fetch();
+    await this.#fetchInbox();
   }
 
-  async #fetch(): Promise<void> {
-    if (this.#freshness.beginRead(this.#inbox.seen)) this.#inbox.add(await this.#lease.inbox(this.#inbox.seen));
+  async #fetchInbox(): Promise<void> {
+    if (this.#inboxFreshness.beginRead(this.#inbox.lastSeenSeq))
+      this.#inbox.add(await this.#lease.readInbox(this.#inbox.lastSeenSeq));
   }
 
   async #write(
     change: WorkflowChange,
     options: Pick<WorkflowWrite, 'release' | 'keepsInbox' | 'unlessNewEvent'> = {},
-    batch: PendingWrite = this.#batch,
+    batch: PendingWrite = this.#pendingWrite,
   ): Promise<WriteAnswer> {
     try {
       const answer = await this.#lease.write({ change, reportsInbox: true, ...batch.contents, ...options });
       if (options.unlessNewEvent === true && !answer.released) return answer;
-      this.#batch = new PendingWrite();
-      if (!answer.released) this.#freshness.written(answer.inboxSeq);
-      this.#reporter.written(change, answer.released, options.release?.wakeMs, batch.progress);
+      this.#pendingWrite = new PendingWrite();
+      if (!answer.released) this.#inboxFreshness.onWritten(answer.inboxSeq);
+      this.#reporter.onWritten(change, answer.released, options.release?.wakeMs, batch.progress);
       return answer;
     } finally {
       // Wake the relay even after an error, because the write may have succeeded.
-      if (batch.outgoing.length > 0) this.#parts.onOutgoing();
+      if (batch.outgoing.length > 0) this.#deps.onOutgoing();
     }
   }
 
   /** @param starting steps that start as soon as this write completes */
-  #waits(starting: readonly Command[] = [], open = this.#execution.open): readonly WorkflowWait[] {
-    const waits = describeWaits(open, (command) => this.#running.has(command) || starting.includes(command));
-    return this.#heartbeats.addTo(waits, open);
+  #describeWaits(starting: readonly Command[] = [], open = this.#execution.open): readonly WorkflowWait[] {
+    const waits = describeWaits(open, (command) => this.#runningSteps.has(command) || starting.includes(command));
+    return this.#heartbeats.attachToWaits(waits, open);
   }
 
   #abortSteps(reason: Error): void {
-    for (const run of this.#running.values()) run.abort(reason);
+    for (const run of this.#runningSteps.values()) run.abort(reason);
   }
 }

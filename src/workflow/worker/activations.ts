@@ -5,56 +5,56 @@ import { hours, seconds } from '../../core/base/options.js';
 import type { Timer } from '../../ports/clock.js';
 import type { WorkflowKey } from '../../ports/workflow-store.js';
 import { Activation } from './activation.js';
-import type { ActivationParts } from './activation-parts.js';
+import type { ActivationDependencies } from './activation-parts.js';
 import { ActivationQueue, type ActivationSlot } from './activation-queue.js';
-import { keyText } from '../events/workflow-ids.js';
+import { workflowKeyString } from '../events/workflow-ids.js';
 
 /** Maximum workflows per scan. A full page brings the next scan forward. */
 const SCAN_LIMIT = 1_000;
 const PURGE_LIMIT = 1_000;
 /** Minimum delay between scans after a full page. */
-const MIN_SCAN_MS = 100;
+const MIN_SCAN_INTERVAL_MS = 100;
 /** How long other workers have to pick up a workflow before the worker that offered it tries itself. */
-const HANDOVER_MS = seconds(1);
+const HANDOVER_GRACE_MS = seconds(1);
 /** Delay after a failed scan. */
-const RETRY_MS = seconds(5);
+const SCAN_RETRY_MS = seconds(5);
 /** Finished workflows may outlive `retentionMs` by this much. */
 const PURGE_INTERVAL_MS = hours(1);
 
 /** The work on one stored record: an activation, or the controller of an internal record. */
-export type Activity = Pick<
+export type ActivationTask = Pick<
   Activation,
   'run' | 'wake' | 'wasAcquired' | 'wasWoken' | 'drain' | 'interrupt' | 'abandon'
 >;
 
 export interface ActivationsOptions {
-  readonly parts: ActivationParts;
+  readonly parts: ActivationDependencies;
   readonly concurrency: number;
   readonly scanIntervalMs: number;
   readonly retentionMs: number;
   /** Called with each scan. */
   readonly onScan: () => void;
   /** Returns undefined if the key is that of a workflow. */
-  readonly controllerFor?: (key: WorkflowKey) => Activity | undefined;
+  readonly controllerFor?: (key: WorkflowKey) => ActivationTask | undefined;
 }
 
 export class Activations {
   readonly #options: ActivationsOptions;
-  readonly #active = new Map<string, Activity>();
+  readonly #activeTasks = new Map<string, ActivationTask>();
   readonly #queue: ActivationQueue;
   /** Active workflows that received a terminate event, which their activation may miss. */
-  readonly #terminating: Set<string> = new Set();
-  #requestFill!: () => void;
-  readonly #timers = new Map<string, { readonly wakeMs: number; readonly timer: Timer }>();
-  #scan: Timer | undefined;
-  #purgedMs = -Infinity;
+  readonly #terminatingKeys: Set<string> = new Set();
+  #requestDispatch!: () => void;
+  readonly #wakeTimers = new Map<string, { readonly wakeMs: number; readonly timer: Timer }>();
+  #scanTimer: Timer | undefined;
+  #lastPurgeMs = -Infinity;
   #isOpen = true;
   #onIdle: (() => void) | undefined;
 
   constructor(options: ActivationsOptions) {
     this.#options = options;
     this.#queue = new ActivationQueue(options.concurrency);
-    void this.#fillOnRequest();
+    void this.#runDispatchLoop();
   }
 
   start(): void {
@@ -63,68 +63,68 @@ export class Activations {
 
   /** Activates a workflow that is due or has a new event. */
   wake(key: WorkflowKey, terminates = false): void {
-    const text = keyText(key);
-    const active = this.#active.get(text);
+    const text = workflowKeyString(key);
+    const active = this.#activeTasks.get(text);
     if (active !== undefined) {
       active.wake();
-      if (terminates) this.#terminating.add(text);
+      if (terminates) this.#terminatingKeys.add(text);
     } else if (this.#isOpen) {
       this.#queue.add(text, key, terminates);
-      this.#requestFill();
+      this.#requestDispatch();
     }
   }
 
   /** Like `wake`, unless this worker is busy or shutting down. @returns false if other workers should be told */
-  accept(key: WorkflowKey, terminates: boolean): boolean {
-    const runsLocally = terminates || this.#active.has(keyText(key)) || !this.#queue.isBusy(key.name);
+  wakeUnlessBusy(key: WorkflowKey, terminates: boolean): boolean {
+    const runsLocally = terminates || this.#activeTasks.has(workflowKeyString(key)) || !this.#queue.isBusy(key.name);
     if (runsLocally) this.wake(key, terminates);
-    else this.#wakeAt(key, this.#options.parts.clock.now() + HANDOVER_MS);
+    else this.#wakeAt(key, this.#options.parts.clock.now() + HANDOVER_GRACE_MS);
     return runsLocally && this.#isOpen;
   }
 
   /** Stops scheduling, and resolves once running activations finish. */
   async drain(): Promise<void> {
     this.#close();
-    for (const activation of this.#active.values()) activation.drain();
-    if (this.#active.size > 0) await new Promise<void>((resolve) => (this.#onIdle = resolve));
+    for (const activation of this.#activeTasks.values()) activation.drain();
+    if (this.#activeTasks.size > 0) await new Promise<void>((resolve) => (this.#onIdle = resolve));
   }
 
   interrupt(reason: Error): void {
-    for (const activation of this.#active.values()) activation.interrupt(reason);
+    for (const activation of this.#activeTasks.values()) activation.interrupt(reason);
   }
 
   /** Leaves running workflows to other workers. */
   abandon(): void {
     this.#close();
-    for (const activation of this.#active.values()) activation.abandon();
+    for (const activation of this.#activeTasks.values()) activation.abandon();
   }
 
   #close(): void {
     this.#isOpen = false;
-    this.#scan?.cancel();
-    for (const { timer } of this.#timers.values()) timer.cancel();
-    this.#timers.clear();
+    this.#scanTimer?.cancel();
+    for (const { timer } of this.#wakeTimers.values()) timer.cancel();
+    this.#wakeTimers.clear();
     this.#queue.clear();
   }
 
   /** Starts activations from its own loop, so that steps do not inherit a caller's AsyncLocalStorage context. */
-  async #fillOnRequest(): Promise<void> {
+  async #runDispatchLoop(): Promise<void> {
     while (this.#isOpen) {
-      await new Promise<void>((resolve) => (this.#requestFill = resolve));
+      await new Promise<void>((resolve) => (this.#requestDispatch = resolve));
       for (let slot = this.#queue.take(); slot !== undefined; slot = this.#queue.take()) void this.#run(slot);
     }
   }
 
   async #run(slot: ActivationSlot): Promise<void> {
-    const { text, key } = slot;
+    const { keyString, key } = slot;
     const activation = this.#options.controllerFor?.(key) ?? new Activation(key, this.#options.parts);
-    this.#active.set(text, activation);
+    this.#activeTasks.set(keyString, activation);
     const { clock } = this.#options.parts;
     const startedMs = clock.elapsedMs();
     let wakeMs: number | undefined;
     let hasFailed = false;
     try {
-      wakeMs = await activation.run(slot.terminates);
+      wakeMs = await activation.run(slot.isTermination);
     } catch (error) {
       // Any worker can resume the workflow once the lease expires.
       const isLost = error instanceof PulseworkError && error.code === 'WORKFLOW_LEASE_LOST';
@@ -134,44 +134,44 @@ export class Activations {
       else logger.warn('the worker could not run a workflow and will try again', about);
       hasFailed = true;
       // A failed acquire may still have taken the lease, so wait for it to expire. An earlier timer would hide this one.
-      this.#cancel(text);
+      this.#cancelWakeTimer(keyString);
       wakeMs = clock.now() + this.#options.parts.leaseMs;
     }
-    this.#active.delete(text);
+    this.#activeTasks.delete(keyString);
     slot.release(activation.wasAcquired ? clock.elapsedMs() - startedMs : undefined);
-    const terminates = this.#terminating.delete(text);
+    const terminates = this.#terminatingKeys.delete(keyString);
     if (this.#isOpen) {
       // The activation may have missed a wake-up just before it ended.
       if (activation.wasWoken && !hasFailed) this.wake(key, terminates);
       else this.#wakeLater(key, activation, wakeMs);
-      this.#requestFill();
+      this.#requestDispatch();
     }
-    if (this.#active.size === 0) this.#onIdle?.();
+    if (this.#activeTasks.size === 0) this.#onIdle?.();
   }
 
   /** Keeps the existing timer if the lease was not acquired, because its holder may be dead. */
-  #wakeLater(key: WorkflowKey, { wasAcquired }: Activity, wakeMs: number | undefined): void {
-    if (wasAcquired) this.#cancel(keyText(key));
+  #wakeLater(key: WorkflowKey, { wasAcquired }: ActivationTask, wakeMs: number | undefined): void {
+    if (wasAcquired) this.#cancelWakeTimer(workflowKeyString(key));
     if (wakeMs !== undefined) this.#wakeAt(key, wakeMs);
   }
 
-  #cancel(text: string): void {
-    this.#timers.get(text)?.timer.cancel();
-    this.#timers.delete(text);
+  #cancelWakeTimer(text: string): void {
+    this.#wakeTimers.get(text)?.timer.cancel();
+    this.#wakeTimers.delete(text);
   }
 
   /** Sets a timer if the workflow is due before the next scan. */
   #wakeAt(key: WorkflowKey, wakeMs: number): void {
     const delayMs = wakeMs - this.#options.parts.clock.now();
-    const text = keyText(key);
-    if (!this.#isOpen || delayMs > this.#options.scanIntervalMs || this.#active.has(text)) return;
-    if ((this.#timers.get(text)?.wakeMs ?? Infinity) <= wakeMs) return;
-    this.#cancel(text);
+    const text = workflowKeyString(key);
+    if (!this.#isOpen || delayMs > this.#options.scanIntervalMs || this.#activeTasks.has(text)) return;
+    if ((this.#wakeTimers.get(text)?.wakeMs ?? Infinity) <= wakeMs) return;
+    this.#cancelWakeTimer(text);
     const run = (): void => {
-      this.#timers.delete(text);
+      this.#wakeTimers.delete(text);
       this.wake(key);
     };
-    this.#timers.set(text, { wakeMs, timer: this.#options.parts.clock.setTimer(Math.max(0, delayMs), run) });
+    this.#wakeTimers.set(text, { wakeMs, timer: this.#options.parts.clock.setTimer(Math.max(0, delayMs), run) });
   }
 
   async #scanNow(): Promise<void> {
@@ -183,11 +183,11 @@ export class Activations {
       await this.#purge(nowMs);
     } catch (error) {
       parts.logger.warn('the scan for due workflows failed', { error: toError(error) });
-      nextMs = Math.min(RETRY_MS, scanIntervalMs);
+      nextMs = Math.min(SCAN_RETRY_MS, scanIntervalMs);
     }
     if (!this.#isOpen) return;
     this.#options.onScan();
-    this.#scan = parts.clock.setTimer(nextMs, () => void this.#scanNow());
+    this.#scanTimer = parts.clock.setTimer(nextMs, () => void this.#scanNow());
   }
 
   /** @returns the delay until the next scan */
@@ -197,7 +197,7 @@ export class Activations {
     const due = await parts.store('scanning for due workflows', (store) => store.due(question));
     for (const { name, id, wakeMs } of due) {
       if (wakeMs > nowMs) this.#wakeAt({ name, id }, wakeMs);
-      else if (!this.#active.has(keyText({ name, id }))) this.wake({ name, id });
+      else if (!this.#activeTasks.has(workflowKeyString({ name, id }))) this.wake({ name, id });
     }
     // A full page means that more workflows may be due after the last one.
     const last = due.length === SCAN_LIMIT ? due.at(-1) : undefined;
@@ -205,14 +205,14 @@ export class Activations {
     // The backlog of one type must not hide the others.
     const others = names.filter((name) => name !== last.name);
     const othersMs = others.length === 0 ? scanIntervalMs : await this.#wakeDue(others, nowMs);
-    return Math.min(othersMs, Math.max(MIN_SCAN_MS, last.wakeMs - nowMs));
+    return Math.min(othersMs, Math.max(MIN_SCAN_INTERVAL_MS, last.wakeMs - nowMs));
   }
 
   async #purge(nowMs: number): Promise<void> {
     const { parts, retentionMs } = this.#options;
-    if (nowMs - this.#purgedMs < PURGE_INTERVAL_MS) return;
+    if (nowMs - this.#lastPurgeMs < PURGE_INTERVAL_MS) return;
     const times = { nowMs, endedBeforeMs: nowMs - retentionMs, limit: PURGE_LIMIT };
     const purged = await parts.storeOnce('purging finished workflows', (store) => store.purge(times));
-    if (purged < PURGE_LIMIT) this.#purgedMs = nowMs;
+    if (purged < PURGE_LIMIT) this.#lastPurgeMs = nowMs;
   }
 }

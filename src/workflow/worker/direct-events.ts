@@ -10,10 +10,10 @@ import type { PendingPublish } from '../../runtime/state/pending-settlement.js';
 import { decodeRow, isEncodedRow } from '../events/encoded-rows.js';
 import { EVENT_SUBSCRIPTION, eventTopicName, parsedEvent, type EventMessage } from '../events/event-message.js';
 import { operationOf } from '../events/update-events.js';
-import type { ActivationParts } from './activation-parts.js';
-import { isStoreDown, storeEvent, wakesWorkflow, type IntakeParts } from './event-intake.js';
+import type { ActivationDependencies } from './activation-parts.js';
+import { isStoreDown, storeEvent, wakesWorkflow, type IntakeDependencies } from './event-intake.js';
 
-type Parts = IntakeParts & Pick<ActivationParts, 'outgoing' | 'names'>;
+type Dependencies = IntakeDependencies & Pick<ActivationDependencies, 'outgoing' | 'names'>;
 
 interface AddressedEvent {
   readonly name: string;
@@ -26,14 +26,14 @@ function isValidatedByParent({ version, parentSeed }: Extract<EventMessage, { ki
 }
 
 export class DirectEvents {
-  readonly #parts: Parts;
+  readonly #deps: Dependencies;
   readonly #publishers: Publishers;
   readonly #codec: WorkflowCodec | undefined;
 
-  constructor(parts: Parts, publishers: Publishers) {
+  constructor(deps: Dependencies, publishers: Publishers) {
     this.#publishers = publishers;
     this.#codec = publishers.audience?.workflowCodec;
-    this.#parts = parts;
+    this.#deps = deps;
   }
 
   /**
@@ -41,8 +41,8 @@ export class DirectEvents {
    * @throws store errors
    */
   async store(name: string, event: EventMessage, context: MessageProperties | undefined): Promise<boolean> {
-    const result = await storeEvent(name, event, context, this.#parts);
-    if (wakesWorkflow(event, result)) this.#parts.dispatch({ name, id: event.id }, event.kind === 'terminate');
+    const result = await storeEvent(name, event, context, this.#deps);
+    if (wakesWorkflow(event, result)) this.#deps.dispatch({ name, id: event.id }, event.kind === 'terminate');
     if (result.kind === 'reply') return this.store(result.parent, result.reply, context);
     return result.kind === 'stored';
   }
@@ -62,7 +62,7 @@ export class DirectEvents {
     original: EventMessage,
     store: (event: EventMessage, context: MessageProperties | undefined) => Promise<boolean>,
   ): Promise<void> {
-    const { outgoing, telemetry } = this.#parts;
+    const { outgoing, telemetry } = this.#deps;
     const topic = outgoing.fullName(eventTopicName(name));
     const message = { payload: eventPayload(original, this.#codec), key: original.id, properties: {} };
     const pending: PendingPublish = { kind: 'message', topic, message, receipt: undefined };
@@ -96,17 +96,17 @@ export class DirectEvents {
   }
 
   #parentOrChildEvent({ topic, message }: PublishRequest): AddressedEvent | undefined {
-    const prefix = this.#parts.outgoing.fullName(eventTopicName(''));
+    const prefix = this.#deps.outgoing.fullName(eventTopicName(''));
     const event = topic.startsWith(prefix) ? parsedEvent(message.payload, this.#codec) : undefined;
     if (event === undefined) return undefined;
     const name = topic.slice(prefix.length);
     // A workflow that this worker does not register may belong to a service with another store.
-    const isLocal = event.kind !== 'start' && event.eventId.startsWith('workflow/') && this.#parts.names.includes(name);
+    const isLocal = event.kind !== 'start' && event.eventId.startsWith('workflow/') && this.#deps.names.includes(name);
     return isLocal || event.parent !== undefined || event.kind === 'child-ended' ? { name, event } : undefined;
   }
 
   async #storeRelayed({ name, event }: AddressedEvent, properties: MessageProperties): Promise<boolean> {
-    const { names, telemetry } = this.#parts;
+    const { names, telemetry } = this.#deps;
     // A child that neither this worker nor the parent's worker registers may belong to a service with another store.
     if (event.kind === 'start' && !names.includes(name) && !isValidatedByParent(event)) return false;
     const context = telemetry.contextOf(properties, { workflow: name, id: event.id, kind: event.kind });
@@ -114,7 +114,7 @@ export class DirectEvents {
       return await this.store(name, event, context);
     } catch (error) {
       // If the store rejects only this event, publish it, so that the event handler retries and dead-letters it.
-      if (await isStoreDown(error, this.#parts)) throw error;
+      if (await isStoreDown(error, this.#deps)) throw error;
       return false;
     }
   }

@@ -14,17 +14,17 @@ import {
   isNewerFormat,
   type EventMessage,
 } from '../events/event-message.js';
-import { WAKE_ONLY, markerTime } from '../events/marker-event.js';
-import { deadLetterReason, isStoreDown, storeEvent, wakesWorkflow, type IntakeParts } from './event-intake.js';
-import { identityOf } from './trigger-handlers.js';
+import { WAKE_ONLY_MARKER_TIME, markerTime } from '../events/marker-event.js';
+import { deadLetterReason, isStoreDown, storeEvent, wakesWorkflow, type IntakeDependencies } from './event-intake.js';
+import { messageIdentityOf } from './trigger-handlers.js';
 
 const NEWER_FORMAT_RETRY_MS = seconds(30);
 /** Longer than a deploy. Later events of the same workflow wait behind the deferred one. */
-const NEWER_FORMAT_KEEP_MS = hours(24);
+const NEWER_FORMAT_MAX_WAIT_MS = hours(24);
 
 export function eventHandler(
   name: string,
-  parts: () => IntakeParts,
+  parts: () => IntakeDependencies,
   redact: Redact | undefined,
   codec: WorkflowCodec | undefined,
 ): HandlerDefinition {
@@ -38,7 +38,7 @@ export function eventHandler(
     redact,
     handle: (delivery) =>
       isNewerFormat(delivery.payload)
-        ? awaitUpgrade(name, delivery, parts())
+        ? deferUntilUpgrade(name, delivery, parts())
         : handle(name, delivery, parts(), { redact, hasCodec: codec !== undefined }),
   });
 }
@@ -46,13 +46,17 @@ export function eventHandler(
 /** A start needs an id, so that its redelivery cannot begin another run. */
 function identifiedEvent(delivery: Delivery<EventMessage>): EventMessage {
   const { payload } = delivery;
-  return payload.eventId === undefined ? { ...payload, eventId: identityOf(delivery) } : payload;
+  return payload.eventId === undefined ? { ...payload, eventId: messageIdentityOf(delivery) } : payload;
 }
 
-function awaitUpgrade(name: string, { payload, publishTimeMs }: Delivery<EventMessage>, parts: IntakeParts): Outcome {
+function deferUntilUpgrade(
+  name: string,
+  { payload, publishTimeMs }: Delivery<EventMessage>,
+  parts: IntakeDependencies,
+): Outcome {
   const problem = 'problem' in payload ? String(payload.problem) : undefined;
   const reason = problem ?? `the event has format ${payload.v}, but this release reads format 1; upgrade Pulsework`;
-  if (parts.clock.now() - publishTimeMs >= NEWER_FORMAT_KEEP_MS) return poison(reason);
+  if (parts.clock.now() - publishTimeMs >= NEWER_FORMAT_MAX_WAIT_MS) return poison(reason);
   parts.logger.warn(`workflow event deferred: ${problem ?? 'it has a newer format; upgrade Pulsework'}`, {
     workflow: name,
     format: payload.v,
@@ -63,13 +67,13 @@ function awaitUpgrade(name: string, { payload, publishTimeMs }: Delivery<EventMe
 async function handle(
   name: string,
   delivery: Delivery<EventMessage>,
-  parts: IntakeParts,
+  parts: IntakeDependencies,
   { redact, hasCodec }: { readonly redact: Redact | undefined; readonly hasCodec: boolean },
 ): Promise<Outcome> {
   const { payload, properties } = delivery;
   const { id, kind } = payload;
   try {
-    if (markerTime(payload) !== WAKE_ONLY) {
+    if (markerTime(payload) !== WAKE_ONLY_MARKER_TIME) {
       const result = await storeEvent(name, identifiedEvent(delivery), parts.telemetry.contextOf(properties), parts);
       // Like `signalWithStart`, a start that carries a signal is rejected if the workflow has ended.
       const reason =

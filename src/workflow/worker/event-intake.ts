@@ -12,8 +12,8 @@ import type {
   WorkflowRecord,
   WorkflowSnapshot,
 } from '../../ports/workflow-store.js';
-import type { ActivationParts } from './activation-parts.js';
-import type { ChildEnd, EventMessage } from '../events/event-message.js';
+import type { ActivationDependencies } from './activation-parts.js';
+import type { ChildResult, EventMessage } from '../events/event-message.js';
 import { allowsReuse, restartForSignals, startNextRun } from './id-reuse.js';
 import type { IdReusePolicy } from '../define/definition.js';
 import { reusesIds, signalWithStart, startRequest } from '../events/start-requests.js';
@@ -22,21 +22,21 @@ import { updateName } from '../events/update-events.js';
 import { messageIdOf } from '../events/workflow-ids.js';
 import { retriedWorkflow } from '../replay/run-origin.js';
 import { decodeEvent } from '../events/inbox-item.js';
-import { checkedStored, type DeclaredWorkflow } from '../define/planned-workflow.js';
-import { WorkflowError, describeKey, notFound, wrongState } from '../define/workflow-errors.js';
+import { validateStoredValue, type DeclaredWorkflow } from '../define/planned-workflow.js';
+import { WorkflowError, describeKey, notFound, wrongStateError } from '../define/workflow-errors.js';
 
 /** How long a signal is kept if it arrives before its workflow starts. */
-const EARLY_SIGNAL_MS = hours(24);
+const EARLY_SIGNAL_RETENTION_MS = hours(24);
 /** Errors that no single event can cause. */
-const OUTAGES: readonly ErrorCode[] = ['STORE_FULL', 'STORE_NOT_WRITABLE', 'ALREADY_CLOSED'];
+const STORE_OUTAGE_CODES: readonly ErrorCode[] = ['STORE_FULL', 'STORE_NOT_WRITABLE', 'ALREADY_CLOSED'];
 
-export interface IntakeParts extends Pick<
-  ActivationParts,
+export interface IntakeDependencies extends Pick<
+  ActivationDependencies,
   'store' | 'storeOnce' | 'clock' | 'logger' | 'newSeed' | 'feed' | 'telemetry'
 > {
   readonly storeName: string;
   /** Only a worker has redaction rules. */
-  readonly redact?: ActivationParts['redact'];
+  readonly redact?: ActivationDependencies['redact'];
   /** Returns the registered versions of a workflow, newest first. */
   versions(name: string): readonly DeclaredWorkflow[];
   /** Queues the workflow on this worker. */
@@ -46,15 +46,18 @@ export interface IntakeParts extends Pick<
 }
 
 /** `stored` includes duplicates and events that come too late. `unknown` means that the workflow does not exist. */
-export type Intake =
+export type IntakeResult =
   | { readonly kind: 'stored' | 'unknown'; readonly ignored?: 'exists' | 'ended' }
   | { readonly kind: 'invalid'; readonly error: Error }
   | { readonly kind: 'reply'; readonly parent: string; readonly reply: EventMessage };
 
-const STORED: Intake = { kind: 'stored' };
+const STORED: IntakeResult = { kind: 'stored' };
 
 /** How many workflows of each name a worker or client has started in its latest millisecond. */
-const LATEST_STARTS = new WeakMap<IntakeParts, { readonly atMs: number; readonly counts: Map<string, number> }>();
+const LATEST_START_COUNTS = new WeakMap<
+  IntakeDependencies,
+  { readonly atMs: number; readonly counts: Map<string, number> }
+>();
 
 type StartEvent = Extract<EventMessage, { kind: 'start' }>;
 type InboxMessage = Extract<EventMessage, WorkflowEvent>;
@@ -64,14 +67,14 @@ export async function storeEvent(
   name: string,
   event: EventMessage,
   context: MessageProperties | undefined,
-  parts: IntakeParts,
-): Promise<Intake> {
+  parts: IntakeDependencies,
+): Promise<IntakeResult> {
   const key = { name, id: event.id };
   try {
     const problem = exceededLimit(event) ?? (await validationProblem(key, event, parts));
     if (problem !== undefined) {
       const error = new PulseworkError('WORKFLOW_VALUE_INVALID', `workflow ${describeKey(key)}: ${problem}`);
-      const failure = failedResult(event, error);
+      const failure = toFailureEvent(event, error);
       if (failure !== undefined) return await appendEvent(key, failure, context, parts);
       return rejectEvent(key, event, error, parts);
     }
@@ -95,27 +98,27 @@ async function startOnce(
   key: WorkflowKey,
   event: StartEvent,
   context: MessageProperties | undefined,
-  parts: IntakeParts,
-): Promise<Intake> {
+  parts: IntakeDependencies,
+): Promise<IntakeResult> {
   // The store buffers an early signal, so the workflow never runs without it.
-  const signal = attachedSignal(event);
+  const signal = signalOfStartEvent(event);
   const sent = signal && (await appendEvent(key, signal, context, parts));
   if (sent?.kind === 'stored' && sent.ignored === 'ended') return sent;
   return (await createWorkflow(key, newWorkflow(key, event, context, parts), parts))
     ? STORED
-    : handleExisting(key, event, parts);
+    : handleDuplicateStart(key, event, parts);
 }
 
 async function startReusable(
   key: WorkflowKey,
   event: StartEvent,
   context: MessageProperties | undefined,
-  parts: IntakeParts,
-): Promise<Intake> {
+  parts: IntakeDependencies,
+): Promise<IntakeResult> {
   const policy = policyOf(key, event, parts);
   const request = { ...requestOf(key, event, parts), ...(context !== undefined && { context }) };
   const workflow = { ...newWorkflow(key, event, context, parts), startId: request.eventId };
-  const times = { nowMs: parts.clock.now(), keepMs: EARLY_SIGNAL_MS };
+  const times = { nowMs: parts.clock.now(), keepMs: EARLY_SIGNAL_RETENTION_MS };
   // `previous` is read before the append that finds the request new, so two copies of a request cannot begin two runs.
   let previous: WorkflowSnapshot | undefined;
   while ((await parts.store('storing a workflow event', (store) => store.append(key, request, times))) === 'ended') {
@@ -126,15 +129,19 @@ async function startReusable(
     }
     previous = await parts.store('reading a workflow', (store) => store.read(key));
   }
-  return (await createWorkflow(key, workflow, parts)) ? STORED : handleExisting(key, event, parts);
+  return (await createWorkflow(key, workflow, parts)) ? STORED : handleDuplicateStart(key, event, parts);
 }
 
-function policyOf({ name }: WorkflowKey, event: StartEvent | undefined, parts: IntakeParts): IdReusePolicy | undefined {
+function policyOf(
+  { name }: WorkflowKey,
+  event: StartEvent | undefined,
+  parts: IntakeDependencies,
+): IdReusePolicy | undefined {
   const [newest] = parts.versions(name);
   return newest === undefined ? event?.idReuse : newest.options.idReuse;
 }
 
-function requestOf(key: WorkflowKey, event: StartEvent, parts: IntakeParts): WorkflowEvent {
+function requestOf(key: WorkflowKey, event: StartEvent, parts: IntakeDependencies): WorkflowEvent {
   const { signal, parent, parentSeed, input, attributes = {} } = event;
   if (parent !== undefined) return startRequest(messageIdOf({ record: parent, idSeed: parentSeed }, parent.at));
   if (signal === undefined) return startRequest(event.eventId ?? parts.newSeed());
@@ -143,19 +150,23 @@ function requestOf(key: WorkflowKey, event: StartEvent, parts: IntakeParts): Wor
   return signalWithStart({ kind: 'signal', eventId: `${name}/${signal.eventId}`, name, payload, start });
 }
 
-async function restart(key: WorkflowKey, context: MessageProperties | undefined, parts: IntakeParts): Promise<Intake> {
+async function restart(
+  key: WorkflowKey,
+  context: MessageProperties | undefined,
+  parts: IntakeDependencies,
+): Promise<IntakeResult> {
   const previous = await parts.store('reading a workflow', (store) => store.read(key));
   if (previous !== undefined) await restartForSignals(previous, policyOf(key, undefined, parts), context, parts);
   return STORED;
 }
 
 /** Whether the event may have given its workflow something to do. */
-export function wakesWorkflow(event: EventMessage, result: Intake): boolean {
+export function wakesWorkflow(event: EventMessage, result: IntakeResult): boolean {
   return event.kind !== 'result' && (result.kind === 'stored' || (event.kind === 'start' && event.detached === true));
 }
 
 /** Confirms the start of a detached child to its parent. */
-function started({ parent, parentSeed, detached }: StartEvent): Intake {
+function started({ parent, parentSeed, detached }: StartEvent): IntakeResult {
   if (detached !== true || parent === undefined) return STORED;
   return replyTo(parent, `started/${parent.run}/${parent.at}@${parentSeed}`, {});
 }
@@ -163,17 +174,17 @@ function started({ parent, parentSeed, detached }: StartEvent): Intake {
 function replyTo(
   { name, id, run, at }: WorkflowParent,
   eventId: string,
-  end: Pick<ChildEnd, 'value' | 'error'>,
-): Intake {
-  const payload: ChildEnd = { run, at, isReply: true, ...end };
+  end: Pick<ChildResult, 'value' | 'error'>,
+): IntakeResult {
+  const payload: ChildResult = { run, at, isReply: true, ...end };
   return { kind: 'reply', parent: name, reply: { v: 1, id, kind: 'child-ended', eventId, payload } };
 }
 
 async function answerResultRequest(
   key: WorkflowKey,
   { eventId, parent }: Extract<EventMessage, { kind: 'result' }>,
-  parts: IntakeParts,
-): Promise<Intake> {
+  parts: IntakeDependencies,
+): Promise<IntakeResult> {
   const record = await parts.store('reading a workflow', (store) => store.get(key));
   // A workflow that this worker does not register may belong to a service with another store.
   if (record === undefined && parts.versions(key.name).length === 0) return { kind: 'unknown' };
@@ -183,21 +194,21 @@ async function answerResultRequest(
   return replyTo(parent, `result/${eventId}`, end);
 }
 
-function attachedSignal({ id, signal }: StartEvent): InboxMessage | undefined {
+function signalOfStartEvent({ id, signal }: StartEvent): InboxMessage | undefined {
   return signal && { v: 1, id, kind: 'signal', eventId: signal.eventId, name: signal.name, payload: signal.payload };
 }
 
 /** Returns why a message must be dead-lettered, if it must. A dead letter is the only way to tell its sender. */
-export function deadLetterReason(name: string, { id }: EventMessage, result: Intake): Error | undefined {
+export function deadLetterReason(name: string, { id }: EventMessage, result: IntakeResult): Error | undefined {
   if (result.kind === 'invalid') return result.error;
   if (result.kind !== 'stored' || result.ignored !== 'ended') return undefined;
   const remedy = 'a redrive delivers it only if the workflow is retried or deleted first';
-  return wrongState({ name, id }, `has ended, so the signal was not delivered; ${remedy}`);
+  return wrongStateError({ name, id }, `has ended, so the signal was not delivered; ${remedy}`);
 }
 
 /** Distinguishes an outage from an event that cannot be stored, by writing a signal that expires immediately. */
-export async function isStoreDown(error: unknown, parts: IntakeParts): Promise<boolean> {
-  if (error instanceof PulseworkError && OUTAGES.includes(error.code)) return true;
+export async function isStoreDown(error: unknown, parts: IntakeDependencies): Promise<boolean> {
+  if (error instanceof PulseworkError && STORE_OUTAGE_CODES.includes(error.code)) return true;
   const probe: WorkflowEvent = { kind: 'signal', name: 'probe', eventId: parts.newSeed() };
   const times = { nowMs: parts.clock.now(), keepMs: 0 };
   try {
@@ -211,9 +222,9 @@ export async function isStoreDown(error: unknown, parts: IntakeParts): Promise<b
 }
 
 /** Replaces the unacceptable result of a child or remote step with a failure, because the workflow is waiting for it. */
-function failedResult(event: EventMessage, error: Error): InboxMessage | undefined {
+function toFailureEvent(event: EventMessage, error: Error): InboxMessage | undefined {
   if (event.kind !== 'child-ended' && event.kind !== 'step-done') return undefined;
-  const { run, at, attempt, isReply } = event.payload as StepDone & ChildEnd;
+  const { run, at, attempt, isReply } = event.payload as StepDone & ChildResult;
   const payload = {
     run,
     at,
@@ -225,7 +236,12 @@ function failedResult(event: EventMessage, error: Error): InboxMessage | undefin
 }
 
 /** A rejected child start is reported to the waiting parent. */
-function rejectEvent(key: WorkflowKey, event: EventMessage, error: Error, { logger, redact }: IntakeParts): Intake {
+function rejectEvent(
+  key: WorkflowKey,
+  event: EventMessage,
+  error: Error,
+  { logger, redact }: IntakeDependencies,
+): IntakeResult {
   if (event.kind !== 'start' || event.parent === undefined) return { kind: 'invalid', error };
   const { name, id, run, at } = event.parent;
   logger.error('child workflow could not be started', {
@@ -239,14 +255,18 @@ function rejectEvent(key: WorkflowKey, event: EventMessage, error: Error, { logg
 }
 
 /** Usually a duplicate start. If this parent did not start the workflow, fail the child: it would never report back. */
-async function handleExisting(key: WorkflowKey, event: StartEvent, parts: IntakeParts): Promise<Intake> {
+async function handleDuplicateStart(
+  key: WorkflowKey,
+  event: StartEvent,
+  parts: IntakeDependencies,
+): Promise<IntakeResult> {
   const { parent } = event;
   if (parent === undefined) return { kind: 'stored', ignored: 'exists' };
   const existing = await parts.store('reading a workflow', (store) => store.get(key));
   if (existing === undefined) return STORED;
   const isSameSeed = existing.parentSeed === undefined || existing.parentSeed === event.parentSeed;
   if (isStartedBy(parent, existing) && isSameSeed)
-    return hasEnded(existing.status) && event.detached !== true ? repeatedEnd(existing, parent) : STORED;
+    return hasEnded(existing.status) && event.detached !== true ? resendChildResult(existing, parent) : STORED;
   if (isStaleChild(existing, parent, event) && (await restartChild(key, event, parts))) return STORED;
   if (!hasEnded(existing.status) && isChildOfEarlierRun(existing, parent, event)) {
     // The child's end makes the parent send the start again.
@@ -259,9 +279,9 @@ async function handleExisting(key: WorkflowKey, event: StartEvent, parts: Intake
 }
 
 /** The parent repeats a start while it has no result. The event has its original id, so a duplicate is dropped. */
-function repeatedEnd(record: WorkflowRecord, { name, id, run, at }: WorkflowParent): Intake {
+function resendChildResult(record: WorkflowRecord, { name, id, run, at }: WorkflowParent): IntakeResult {
   const eventId = messageIdOf({ record, idSeed: record.seed }, 'ended');
-  const payload: ChildEnd = { run, at, value: record.result, error: record.error };
+  const payload: ChildResult = { run, at, value: record.result, error: record.error };
   return { kind: 'reply', parent: name, reply: { v: 1, id, kind: 'child-ended', eventId, payload } };
 }
 
@@ -279,7 +299,7 @@ function isChildOfEarlierRun({ parent: own }: WorkflowRecord, parent: WorkflowPa
 }
 
 /** Runs a left-over child again. @returns false if the store cannot do that */
-async function restartChild(key: WorkflowKey, event: StartEvent, parts: IntakeParts): Promise<boolean> {
+async function restartChild(key: WorkflowKey, event: StartEvent, parts: IntakeDependencies): Promise<boolean> {
   const source = await parts.store('reading a workflow', (store) => store.read(key));
   if (source === undefined) return createWorkflow(key, newWorkflow(key, event, undefined, parts), parts);
   const { input, attributes = {}, parent, parentSeed } = event;
@@ -303,12 +323,12 @@ async function restartChild(key: WorkflowKey, event: StartEvent, parts: IntakePa
   return (await parts.store('starting a workflow', async (store) => store.restore?.(workflow))) !== undefined;
 }
 
-function startVersion({ name }: WorkflowKey, event: StartEvent, parts: IntakeParts): number {
+function startVersion({ name }: WorkflowKey, event: StartEvent, parts: IntakeDependencies): number {
   return versionToStart(event, parts.versions(name))?.options.version ?? event.version ?? 0;
 }
 
 /** Also true if the workflow does not exist. */
-async function isChildOf(parent: WorkflowParent, key: WorkflowKey, parts: IntakeParts): Promise<boolean> {
+async function isChildOf(parent: WorkflowParent, key: WorkflowKey, parts: IntakeDependencies): Promise<boolean> {
   const existing = await parts.store('reading a workflow', (store) => store.get(key));
   return existing === undefined || isStartedBy(parent, existing);
 }
@@ -322,7 +342,7 @@ function newWorkflow(
   key: WorkflowKey,
   event: StartEvent,
   context: MessageProperties | undefined,
-  parts: IntakeParts,
+  parts: IntakeDependencies,
 ): NewWorkflow {
   const { input, attributes = {}, parent, parentSeed } = event;
   const version = startVersion(key, event, parts);
@@ -339,7 +359,7 @@ function newWorkflow(
 }
 
 /** @returns whether the workflow was created */
-async function createWorkflow(key: WorkflowKey, workflow: NewWorkflow, parts: IntakeParts): Promise<boolean> {
+async function createWorkflow(key: WorkflowKey, workflow: NewWorkflow, parts: IntakeDependencies): Promise<boolean> {
   const { version } = workflow;
   const atMs = parts.clock.now();
   const startRank = nextStartRank(key.name, atMs, parts);
@@ -352,11 +372,11 @@ async function createWorkflow(key: WorkflowKey, workflow: NewWorkflow, parts: In
 }
 
 /** Limits admit workflows in the order of their starts, which the time alone does not settle. */
-function nextStartRank(name: string, atMs: number, parts: IntakeParts): number {
-  const latest = LATEST_STARTS.get(parts);
+function nextStartRank(name: string, atMs: number, parts: IntakeDependencies): number {
+  const latest = LATEST_START_COUNTS.get(parts);
   const counts = latest?.atMs === atMs ? latest.counts : new Map<string, number>();
   const rank = counts.get(name) ?? 0;
-  LATEST_STARTS.set(parts, { atMs, counts: counts.set(name, rank + 1) });
+  LATEST_START_COUNTS.set(parts, { atMs, counts: counts.set(name, rank + 1) });
   return rank;
 }
 
@@ -364,12 +384,12 @@ async function appendEvent(
   key: WorkflowKey,
   { eventId, kind, name, payload, parent }: InboxMessage,
   context: MessageProperties | undefined,
-  parts: IntakeParts,
-): Promise<Intake> {
+  parts: IntakeDependencies,
+): Promise<IntakeResult> {
   // Callers choose signal event ids and may use the same id for signals with different names.
   const ownId = kind === 'signal' ? `${name}/${eventId}` : eventId;
   const event = { eventId: ownId, kind, name, payload, ...(context !== undefined && { context }) };
-  const times = { nowMs: parts.clock.now(), keepMs: EARLY_SIGNAL_MS };
+  const times = { nowMs: parts.clock.now(), keepMs: EARLY_SIGNAL_RETENTION_MS };
   const answer =
     parent === undefined || (await isChildOf(parent, key, parts))
       ? await parts.store('storing a workflow event', (store) => store.append(key, event, times))
@@ -387,13 +407,13 @@ async function appendEvent(
 async function validationProblem(
   key: WorkflowKey,
   event: EventMessage,
-  parts: IntakeParts,
+  parts: IntakeDependencies,
 ): Promise<string | undefined> {
   const versions = parts.versions(key.name);
   if (event.kind === 'start') {
-    const checked = await checkedStored(versionToStart(event, versions)?.options.input, event.input);
+    const checked = await validateStoredValue(versionToStart(event, versions)?.options.input, event.input);
     if ('problem' in checked) return `its input does not match the schema: ${checked.problem}`;
-    const signal = attachedSignal(event);
+    const signal = signalOfStartEvent(event);
     return signal && validationProblem(key, signal, parts);
   }
   // The workflow validates an update, because its caller waits for the answer.
@@ -424,7 +444,7 @@ async function signalProblem(
 ): Promise<string | undefined> {
   if (signals === undefined) return undefined;
   if (!Object.hasOwn(signals, name)) return `its definition does not declare the signal ${JSON.stringify(name)}`;
-  const checked = await checkedStored(signals[name], payload);
+  const checked = await validateStoredValue(signals[name], payload);
   return 'problem' in checked
     ? `signal ${JSON.stringify(name)} does not match its schema: ${checked.problem}`
     : undefined;

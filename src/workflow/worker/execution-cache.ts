@@ -2,10 +2,10 @@
 // entry is used only if the stored workflow is unchanged. A cache miss causes a replay.
 import type { KnownWorkflow, WorkflowKey } from '../../ports/workflow-store.js';
 import type { Execution } from '../replay/execution.js';
-import { keyText } from '../events/workflow-ids.js';
+import { workflowKeyString } from '../events/workflow-ids.js';
 
 /** Shorter journals are cheap to replay. */
-const MIN_ENTRIES = 100;
+const MIN_JOURNAL_ENTRIES = 100;
 /** Memory budget for the whole cache. */
 const MAX_BYTES = 32 * 2 ** 20;
 
@@ -17,18 +17,18 @@ interface CachedExecution {
 export class ExecutionCache {
   /** Least recently used first. */
   readonly #entries = new Map<string, CachedExecution>();
-  readonly #minEntries: number;
+  readonly #minJournalEntries: number;
   #bytes = 0;
 
-  constructor(minEntries = MIN_ENTRIES) {
-    this.#minEntries = minEntries;
+  constructor(minJournalEntries = MIN_JOURNAL_ENTRIES) {
+    this.#minJournalEntries = minJournalEntries;
   }
 
   /** @param writeVersion the version of the write that released the lease */
   put(key: WorkflowKey, execution: Execution, writeVersion: number): void {
-    if (execution.entries < this.#minEntries || execution.bytes > MAX_BYTES) return;
+    if (execution.entries < this.#minJournalEntries || execution.bytes > MAX_BYTES) return;
     this.take(key);
-    this.#entries.set(keyText(key), { execution, known: { seed: execution.record.seed, writeVersion } });
+    this.#entries.set(workflowKeyString(key), { execution, known: { seed: execution.record.seed, writeVersion } });
     this.#bytes += execution.bytes;
     for (const text of this.#entries.keys()) {
       if (this.#bytes <= MAX_BYTES) return;
@@ -38,7 +38,7 @@ export class ExecutionCache {
 
   /** Removes the entry for exclusive use. It is current only if the store reports the same version. */
   take(key: WorkflowKey): CachedExecution | undefined {
-    return this.#remove(keyText(key));
+    return this.#remove(workflowKeyString(key));
   }
 
   #remove(text: string): CachedExecution | undefined {

@@ -10,9 +10,9 @@ import type { IdReusePolicy } from '../define/definition.js';
 import { unsupportedByStore } from '../define/workflow-errors.js';
 import { signalWithStart } from '../events/start-requests.js';
 import { unreadSignals } from '../replay/run-origin.js';
-import type { ActivationParts } from './activation-parts.js';
+import type { ActivationDependencies } from './activation-parts.js';
 
-type Parts = Pick<ActivationParts, 'store' | 'clock' | 'newSeed' | 'feed'> & { readonly storeName: string };
+type Parts = Pick<ActivationDependencies, 'store' | 'clock' | 'newSeed' | 'feed'> & { readonly storeName: string };
 type StartingSignal = UnreadSignal & { readonly start: SignalStart };
 
 export function allowsReuse(policy: IdReusePolicy | undefined, status: WorkflowStatus): boolean {

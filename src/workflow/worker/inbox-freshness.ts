@@ -3,7 +3,7 @@
 import type { Clock } from '../../ports/clock.js';
 
 /** A report expires with the turn of the event loop, or after this time if a step blocks the loop. */
-const FRESH_MS = 10;
+const FRESHNESS_TTL_MS = 10;
 
 export class InboxFreshness {
   readonly #clock: Clock;
@@ -18,10 +18,10 @@ export class InboxFreshness {
   }
 
   /** @param inboxSeq undefined if the store does not report it */
-  written(inboxSeq: number | undefined): void {
+  onWritten(inboxSeq: number | undefined): void {
     if (inboxSeq === undefined) return;
     this.#reportedSeq = inboxSeq;
-    this.#freshUntilMs = this.#clock.elapsedMs() + FRESH_MS;
+    this.#freshUntilMs = this.#clock.elapsedMs() + FRESHNESS_TTL_MS;
     this.#clock.nextTurn(() => (this.#freshUntilMs = -Infinity));
   }
 

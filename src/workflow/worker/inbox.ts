@@ -6,8 +6,8 @@ import {
   type UpdateRequest,
 } from '../../core/records/workflow-journal.js';
 import type { InboxEvent } from '../../ports/workflow-store.js';
-import { checkedStored } from '../define/planned-workflow.js';
-import type { ChildEnd } from '../events/event-message.js';
+import { validateStoredValue } from '../define/planned-workflow.js';
+import type { ChildResult } from '../events/event-message.js';
 import { decodeEvent, itemsOfKind, type InboxItem } from '../events/inbox-item.js';
 import { messageIdPrefix } from '../events/workflow-ids.js';
 import type { Command } from '../replay/command.js';
@@ -16,7 +16,7 @@ import type { StepEnvironment } from '../replay/step-end.js';
 import { replyEntry } from './remote-steps.js';
 
 /** An item without any of these fields is consumed and has no effect. */
-interface Effect {
+interface InboxEffect {
   readonly entry?: JournalEntry | undefined;
   /** Why a signal was dropped. */
   readonly dropped?: string | undefined;
@@ -26,7 +26,7 @@ interface Effect {
   readonly isRetained?: boolean | undefined;
 }
 
-export interface AppliedItem extends Effect {
+export interface AppliedItem extends InboxEffect {
   readonly item: InboxItem;
   readonly seq: number;
 }
@@ -34,7 +34,7 @@ export interface AppliedItem extends Effect {
 export class Inbox {
   /** Each item with its `seq`, in arrival order. */
   readonly #items = new Map<InboxItem, number>();
-  #seen = 0;
+  #lastSeenSeq = 0;
   readonly #reportedSignals = new Set<string>();
 
   constructor(events: readonly InboxEvent[]) {
@@ -42,8 +42,8 @@ export class Inbox {
   }
 
   /** The `seq` of the latest event fetched. */
-  get seen(): number {
-    return this.#seen;
+  get lastSeenSeq(): number {
+    return this.#lastSeenSeq;
   }
 
   get items(): readonly InboxItem[] {
@@ -61,14 +61,14 @@ export class Inbox {
 
   add(events: readonly InboxEvent[]): void {
     for (const event of events) this.#items.set(decodeEvent(event), event.seq);
-    this.#seen = events.at(-1)?.seq ?? this.#seen;
+    this.#lastSeenSeq = events.at(-1)?.seq ?? this.#lastSeenSeq;
   }
 
   /**
    * Removes and returns the first applicable item. Signals stay until the workflow waits for them.
    * @param kind @default any kind
    */
-  async next(
+  async takeNextApplicable(
     execution: Execution,
     environment: StepEnvironment,
     kind?: InboxItem['kind'],
@@ -83,7 +83,7 @@ export class Inbox {
     return undefined;
   }
 
-  /** Once `next` finds nothing, an open wait for a buffered signal has lost a race. Returns each such name once. */
+  /** Once `takeNextApplicable` finds nothing, an open wait for a buffered signal has lost a race. Returns each such name once. */
   newlyBufferedSignals(execution: Execution): readonly string[] {
     if (!this.has('signal') || execution.reused?.isActive === true) return [];
     const buffered = new Set(itemsOfKind(this.items, 'signal').map(({ name }) => name));
@@ -99,7 +99,7 @@ function effectOf(
   item: InboxItem,
   execution: Execution,
   environment: StepEnvironment,
-): Effect | undefined | Promise<Effect | undefined> {
+): InboxEffect | undefined | Promise<InboxEffect | undefined> {
   const { nowMs: atMs } = environment;
   switch (item.kind) {
     case 'signal':
@@ -127,7 +127,7 @@ function effectOf(
 }
 
 /** After `continueAsNew`, a cancellation stops the pending work of this run, and then the method of the next run. */
-function cancelEffect({ acceptsCancellation, continues }: Execution, atMs: number): Effect | undefined {
+function cancelEffect({ acceptsCancellation, continues }: Execution, atMs: number): InboxEffect | undefined {
   if (acceptsCancellation) return { entry: { kind: 'cancelled', atMs }, isRetained: continues };
   return continues ? undefined : {};
 }
@@ -136,13 +136,13 @@ async function signalEffect(
   { name, payload }: UnreadSignal,
   execution: Execution,
   atMs: number,
-): Promise<Effect | undefined> {
+): Promise<InboxEffect | undefined> {
   if (execution.reused?.isActive === true) return undefined;
   const waiting = execution.signalWait(name);
   if (waiting === undefined && !(execution.signalHandlers.handlers.has(name) && execution.acceptsUpdates))
     return undefined;
   const schema = waiting === undefined ? execution.workflow.options.signals?.[name] : waiting.resultSchema;
-  const checked = await checkedStored(schema, payload);
+  const checked = await validateStoredValue(schema, payload);
   if ('problem' in checked) return { dropped: checked.problem };
   const value = payload === undefined ? {} : { value: payload };
   if (waiting === undefined) return { entry: noteEntry({ kind: 'signal', name, ...value }, atMs) };
@@ -150,13 +150,17 @@ async function signalEffect(
 }
 
 /** An update stays in the inbox until the method registers its handler. */
-async function updateEffect(update: UpdateRequest, execution: Execution, atMs: number): Promise<Effect | undefined> {
+async function updateEffect(
+  update: UpdateRequest,
+  execution: Execution,
+  atMs: number,
+): Promise<InboxEffect | undefined> {
   const { id, name, value } = update;
   if (execution.updates.has(id)) return {};
   if (!execution.acceptsUpdates || execution.reused?.isActive === true) return undefined;
   const { updates = {}, version } = execution.workflow.options;
   const checked = Object.hasOwn(updates, name)
-    ? await checkedStored(updates[name]?.input, value)
+    ? await validateStoredValue(updates[name]?.input, value)
     : { problem: `version ${version} of the workflow does not declare it` };
   if ('problem' in checked) {
     const error = { name: 'Error', message: checked.problem };
@@ -169,7 +173,7 @@ function childEffect(
   { eventId, end }: Extract<InboxItem, { kind: 'child-ended' }>,
   execution: Execution,
   atMs: number,
-): Effect {
+): InboxEffect {
   const isThisRun = end.run === execution.record.run;
   // A retry's start has no effect while the child of the earlier run is unfinished.
   const restartsChildren = !isThisRun && execution.record.retries !== undefined;
@@ -184,7 +188,7 @@ function childEffect(
   return { resends, entry: isThisRun ? childEntry(execution.commands[end.at], end, atMs) : undefined };
 }
 
-function childEntry(command: Command | undefined, end: ChildEnd, atMs: number): JournalEntry | undefined {
+function childEntry(command: Command | undefined, end: ChildResult, atMs: number): JournalEntry | undefined {
   if (command?.child === undefined || command.state !== 'open') return undefined;
   const { id, awaits } = command.child;
   // The end of a detached child may overtake the confirmation of its start.

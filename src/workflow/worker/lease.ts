@@ -12,39 +12,39 @@ import type {
   WorkflowWrite,
   WriteAnswer,
 } from '../../ports/workflow-store.js';
-import type { ActivationParts } from './activation-parts.js';
+import type { ActivationDependencies } from './activation-parts.js';
 import { WorkflowError, describeKey } from '../define/workflow-errors.js';
 
 /** Delay before retrying a write with an unknown result. */
-const RETRY_MS = seconds(1);
+const WRITE_RETRY_MS = seconds(1);
 /** How soon an active workflow notices an event that another worker stored. */
-const WATCH_MS = 250;
+const INBOX_POLL_MS = 250;
 
 export class Lease {
   readonly #key: WorkflowKey;
-  readonly #parts: ActivationParts;
-  readonly #onNews: () => void;
-  #acquired: AcquiredWorkflow | undefined;
+  readonly #deps: ActivationDependencies;
+  readonly #onNewEvent: () => void;
+  #acquiredWorkflow: AcquiredWorkflow | undefined;
   #writeVersion = 0;
-  #untilMs = -Infinity;
+  #expiresAtMs = -Infinity;
   #inboxSeq = 0;
-  #heartbeat: Timer | undefined;
+  #renewalTimer: Timer | undefined;
   #unwatch: (() => void) | undefined;
-  #lost = false;
+  #isLost = false;
   /** Interrupts the retry delay. */
   #onLost: (() => void) | undefined;
 
   /** @param onNews called when an event arrives or the lease is lost */
-  constructor(key: WorkflowKey, parts: ActivationParts, onNews: () => void) {
+  constructor(key: WorkflowKey, deps: ActivationDependencies, onNews: () => void) {
     this.#key = key;
-    this.#parts = parts;
-    this.#onNews = onNews;
+    this.#deps = deps;
+    this.#onNewEvent = onNews;
   }
 
   /** The record at the time of acquisition. */
   get record(): WorkflowRecord {
-    if (this.#acquired === undefined) throw new Error('the lease was not acquired');
-    return this.#acquired.record;
+    if (this.#acquiredWorkflow === undefined) throw new Error('the lease was not acquired');
+    return this.#acquiredWorkflow.record;
   }
 
   /**
@@ -52,38 +52,38 @@ export class Lease {
    * @param anyVersion also acquires a workflow that this worker has no definition for
    */
   async acquire(known: KnownWorkflow | undefined, anyVersion: boolean): Promise<AcquiredWorkflow | undefined> {
-    const versions = anyVersion ? undefined : this.#parts.registered;
-    const { clock, leaseMs, owner } = this.#parts;
+    const versions = anyVersion ? undefined : this.#deps.registered;
+    const { clock, leaseMs, owner } = this.#deps;
     const nowMs = clock.now();
-    const acquired = await this.#parts.store('acquiring a workflow', (store) =>
+    const acquired = await this.#deps.store('acquiring a workflow', (store) =>
       store.acquire(this.#key, { owner, nowMs, leaseMs, known, versions }),
     );
     if (acquired === undefined) return undefined;
-    this.#acquired = acquired;
+    this.#acquiredWorkflow = acquired;
     this.#writeVersion = acquired.writeVersion;
     this.#inboxSeq = acquired.inbox.at(-1)?.seq ?? 0;
-    this.#untilMs = nowMs + leaseMs;
-    this.#schedule();
-    this.#unwatch = this.#parts.changes?.watch(this.#key, WATCH_MS, ({ inboxSeq }) =>
-      clock.nextTurn(() => this.#sawEvent(inboxSeq)),
+    this.#expiresAtMs = nowMs + leaseMs;
+    this.#scheduleRenewal();
+    this.#unwatch = this.#deps.changes?.watch(this.#key, INBOX_POLL_MS, ({ inboxSeq }) =>
+      clock.nextTurn(() => this.#onInboxSeq(inboxSeq)),
     );
     return acquired;
   }
 
   /** @throws WorkflowError WORKFLOW_LEASE_LOST */
-  check(): void {
-    if (!this.#lost && this.#parts.clock.now() < this.#untilMs) return;
-    this.lose();
-    throw this.#error();
+  assertHeld(): void {
+    if (!this.#isLost && this.#deps.clock.now() < this.#expiresAtMs) return;
+    this.markLost();
+    throw this.#leaseLostError();
   }
 
   /** Retries the write until its result is known. @throws WorkflowError WORKFLOW_LEASE_LOST */
   async write(write: Omit<WorkflowWrite, 'epoch' | 'expectedVersion' | 'nowMs'>): Promise<WriteAnswer> {
-    const epoch = this.#acquired?.epoch ?? 0;
+    const epoch = this.#acquiredWorkflow?.epoch ?? 0;
     const whole: WorkflowWrite = {
       epoch,
       expectedVersion: this.#writeVersion,
-      nowMs: this.#parts.clock.now(),
+      nowMs: this.#deps.clock.now(),
       ...write,
     };
     const answer = await this.withRetries('writing a workflow', (store) => store.write(this.#key, whole));
@@ -92,87 +92,87 @@ export class Lease {
   }
 
   /** Reads events after `afterSeq`. Retries, so that a failed read does not discard finished steps. */
-  inbox(afterSeq: number): Promise<readonly InboxEvent[]> {
+  readInbox(afterSeq: number): Promise<readonly InboxEvent[]> {
     return this.withRetries('reading workflow events', (store) => store.inbox(this.#key, afterSeq));
   }
 
-  lose(): void {
-    if (this.#lost) return;
-    this.#lost = true;
-    this.end();
+  markLost(): void {
+    if (this.#isLost) return;
+    this.#isLost = true;
+    this.stopRenewing();
     this.#onLost?.();
-    this.#onNews();
+    this.#onNewEvent();
   }
 
   /** Stops renewing the lease. */
-  end(): void {
+  stopRenewing(): void {
     this.#unwatch?.();
-    this.#heartbeat?.cancel();
-    this.#heartbeat = undefined;
+    this.#renewalTimer?.cancel();
+    this.#renewalTimer = undefined;
   }
 
-  #sawEvent(seq: number): void {
+  #onInboxSeq(seq: number): void {
     if (seq <= this.#inboxSeq) return;
     this.#inboxSeq = seq;
-    this.#onNews();
+    this.#onNewEvent();
   }
 
-  #schedule(): void {
-    this.#heartbeat = this.#parts.clock.setTimer(this.#parts.heartbeatMs, () => void this.#renew());
+  #scheduleRenewal(): void {
+    this.#renewalTimer = this.#deps.clock.setTimer(this.#deps.heartbeatMs, () => void this.#renew());
   }
 
   async #renew(): Promise<void> {
-    const { clock, leaseMs } = this.#parts;
+    const { clock, leaseMs } = this.#deps;
     const nowMs = clock.now();
     // Abort running steps on expiry even if the renewal call hangs.
-    const tooLate = clock.setTimer(Math.max(0, this.#untilMs - nowMs), () => this.lose());
+    const tooLate = clock.setTimer(Math.max(0, this.#expiresAtMs - nowMs), () => this.markLost());
     try {
-      const renewed = await this.#parts.storeOnce('renewing a lease', (store) =>
-        store.renew(this.#key, this.#acquired?.epoch ?? 0, { nowMs, leaseMs }),
+      const renewed = await this.#deps.storeOnce('renewing a lease', (store) =>
+        store.renew(this.#key, this.#acquiredWorkflow?.epoch ?? 0, { nowMs, leaseMs }),
       );
-      if (this.#heartbeat === undefined) return;
+      if (this.#renewalTimer === undefined) return;
       if (renewed === undefined) {
-        this.lose();
+        this.markLost();
         return;
       }
-      this.#untilMs = nowMs + leaseMs;
-      this.#sawEvent(renewed.inboxSeq);
+      this.#expiresAtMs = nowMs + leaseMs;
+      this.#onInboxSeq(renewed.inboxSeq);
     } catch (error) {
-      this.#parts.logger.warn('workflow lease was not renewed', { ...this.#fields, error: toError(error) });
+      this.#deps.logger.warn('workflow lease was not renewed', { ...this.#logFields, error: toError(error) });
     } finally {
       tooLate.cancel();
     }
-    if (this.#heartbeat === undefined) return;
-    if (clock.now() >= this.#untilMs) this.lose();
-    else this.#schedule();
+    if (this.#renewalTimer === undefined) return;
+    if (clock.now() >= this.#expiresAtMs) this.markLost();
+    else this.#scheduleRenewal();
   }
 
   async withRetries<T>(what: string, call: (store: WorkflowStore) => Promise<T>): Promise<T> {
     for (;;) {
-      this.check();
+      this.assertHeld();
       try {
-        return await this.#parts.store(what, call);
+        return await this.#deps.store(what, call);
       } catch (error) {
-        if (error instanceof PulseworkError && error.code === 'WORKFLOW_LEASE_LOST') this.lose();
-        this.#parts.logger.warn(`${what} failed`, { ...this.#fields, error: toError(error) });
+        if (error instanceof PulseworkError && error.code === 'WORKFLOW_LEASE_LOST') this.markLost();
+        this.#deps.logger.warn(`${what} failed`, { ...this.#logFields, error: toError(error) });
       }
-      await this.#pause();
+      await this.#waitBeforeRetry();
     }
   }
 
-  #pause(): Promise<void> {
-    if (this.#lost) return Promise.resolve();
+  #waitBeforeRetry(): Promise<void> {
+    if (this.#isLost) return Promise.resolve();
     return new Promise((resolve) => {
       this.#onLost = resolve;
-      this.#parts.clock.setTimer(RETRY_MS, resolve);
+      this.#deps.clock.setTimer(WRITE_RETRY_MS, resolve);
     });
   }
 
-  get #fields(): { readonly workflow: string; readonly id: string } {
+  get #logFields(): { readonly workflow: string; readonly id: string } {
     return { workflow: this.#key.name, id: this.#key.id };
   }
 
-  #error(): WorkflowError {
+  #leaseLostError(): WorkflowError {
     return new WorkflowError('WORKFLOW_LEASE_LOST', `this worker lost its lease on workflow ${describeKey(this.#key)}`);
   }
 }

@@ -15,8 +15,8 @@ export class MarkerPublisher {
   readonly #context: ExtensionContext;
   readonly #owner: string;
   readonly #stalls: OperationStalls;
-  #sent = 0;
-  #pending = 0;
+  #sentCount = 0;
+  #pendingCount = 0;
 
   constructor(context: ExtensionContext, owner: string) {
     const { options, stalls } = context;
@@ -31,17 +31,17 @@ export class MarkerPublisher {
   }
 
   async send({ name, id }: WorkflowKey, sentMs: number): Promise<void> {
-    if (this.#pending >= MAX_PENDING) return;
+    if (this.#pendingCount >= MAX_PENDING) return;
     const topic = this.#context.fullName(eventTopicName(name));
-    const payload = jsonCodec.encode(markerEvent(id, sentMs, `${this.#owner}/${++this.#sent}`));
+    const payload = jsonCodec.encode(markerEvent(id, sentMs, `${this.#owner}/${++this.#sentCount}`));
     const message = { payload, key: id, properties: {} };
     const publish: PendingPublish = { kind: 'message', topic, message, isRelayed: true, receipt: undefined };
-    this.#pending += 1;
+    this.#pendingCount += 1;
     const { publishers } = this.#context;
     let failure = await publishers.publishAll([publish], undefined);
     // A plugin that requires a caller's context must not stop timeouts.
     if (failure?.kind === 'user-code') failure = await publishers.publishPlain(publish, undefined);
-    this.#pending -= 1;
+    this.#pendingCount -= 1;
     if (failure === undefined) this.#stalls.clear(topic);
     else
       this.#stalls.failed(

@@ -9,8 +9,8 @@ import {
   type WorkflowWait,
 } from '../../core/records/workflow-journal.js';
 import type { OutgoingRow, WorkflowParent } from '../../ports/workflow-store.js';
-import type { ActivationParts } from './activation-parts.js';
-import { checkedStored } from '../define/planned-workflow.js';
+import type { ActivationDependencies } from './activation-parts.js';
+import { validateStoredValue } from '../define/planned-workflow.js';
 import type { Command } from '../replay/command.js';
 import type { Execution } from '../replay/execution.js';
 import type { ReusedResults } from '../replay/reused-results.js';
@@ -20,10 +20,10 @@ import type { StepEnvironment } from '../replay/step-end.js';
 import { workflowDeadlineMs } from './workflow-timeout.js';
 import { messageIdOf } from '../events/workflow-ids.js';
 
-type Parts = Pick<ActivationParts, 'clock' | 'newest' | 'onChild'>;
+type Dependencies = Pick<ActivationDependencies, 'clock' | 'newest' | 'onChild'>;
 
 /** Caps the list of waits, which is informational and part of every write. */
-export const MAX_WAITS = 100;
+export const MAX_REPORTED_WAITS = 100;
 
 /** The broker may drop the start or the result of a remote child. The start is repeated at doubling intervals. */
 const MIN_RESEND_MS = minutes(1);
@@ -33,11 +33,11 @@ export interface NewEntries {
   readonly commands: readonly CommandEntry[];
   readonly outgoing: readonly OutgoingRow[];
   /** Results of commands that settle as soon as they are recorded. */
-  readonly settled: readonly JournalEntry[];
+  readonly settledEntries: readonly JournalEntry[];
 }
 
 /** Builds entries for unrecorded commands, and cancel events for abandoned children. */
-export async function newEntries(execution: Execution, rows: OutgoingRows, parts: Parts): Promise<NewEntries> {
+export async function newEntries(execution: Execution, rows: OutgoingRows, parts: Dependencies): Promise<NewEntries> {
   const unrecorded = execution.commands.filter(({ recorded }) => !recorded);
   const nowMs = parts.clock.now();
   const outgoing: OutgoingRow[] = [];
@@ -58,21 +58,27 @@ export async function newEntries(execution: Execution, rows: OutgoingRows, parts
       settled.push({ kind: 'failed', at, atMs: nowMs, error: journalError(toError(error), command.redact) });
     }
   }
-  for (const command of execution.abandoned.splice(0)) outgoing.push(...childCancel(execution, command, rows));
+  for (const command of execution.abandoned.splice(0)) outgoing.push(...childCancelRows(execution, command, rows));
   return {
-    commands: [...unrecorded.map((command) => commandEntry(command, nowMs)), ...newNotes(execution, nowMs)],
+    commands: [
+      ...unrecorded.map((command) => commandEntry(command, nowMs)),
+      ...unrecordedNoteEntries(execution, nowMs),
+    ],
     outgoing,
-    settled,
+    settledEntries: settled,
   };
 }
 
-function newNotes({ attributes, updates, scopes, ending }: Execution, nowMs: number): readonly CommandEntry[] {
+function unrecordedNoteEntries(
+  { attributes, updates, scopes, ending }: Execution,
+  nowMs: number,
+): readonly CommandEntry[] {
   const notes = [...scopes.newNotes, attributes.takeNote(), updates.newNote(nowMs, ending !== undefined)];
   return notes.flatMap((note) => (note === undefined ? [] : noteEntry(note, nowMs)));
 }
 
 /** Returns an entry that needs no event or timer: a reused result, or the end of a `flow.condition`. */
-export function readyEntry(execution: Execution, atMs: number): JournalEntry | undefined {
+export function immediateResultEntry(execution: Execution, atMs: number): JournalEntry | undefined {
   const { reused } = execution;
   const entry = reused && (reusedEntry(execution, reused, atMs) ?? skippedEntry(execution, atMs));
   if (entry !== undefined || reused?.isActive === true) return entry;
@@ -121,11 +127,11 @@ export function childStartMs(command: Command, execution: Execution): number {
     : Infinity;
 }
 
-export async function childStart(
+export async function buildChildStart(
   execution: Execution,
   command: Command,
   rows: OutgoingRows,
-  parts: Parts,
+  parts: Dependencies,
 ): Promise<{ readonly entry: JournalEntry; readonly outgoing: readonly OutgoingRow[] }> {
   const { at, attempts, isStartDeferred } = command;
   const atMs = parts.clock.now();
@@ -169,25 +175,25 @@ async function outgoingMessage(
   execution: Execution,
   { at, work }: Command,
   rows: OutgoingRows,
-  parts: Pick<Parts, 'newest'>,
+  parts: Pick<Dependencies, 'newest'>,
 ): Promise<OutgoingRow> {
   const messageId = messageIdOf(execution, at);
   if (work.command === 'publish') {
     const { publish } = work;
-    if ('topic' in publish) return rows.message(publish, messageId);
-    return rows.event(publish.workflow, { v: 1, id: publish.id, eventId: messageId, ...publish.event }, messageId);
+    if ('topic' in publish) return rows.messageRow(publish, messageId);
+    return rows.eventRow(publish.workflow, { v: 1, id: publish.id, eventId: messageId, ...publish.event }, messageId);
   }
   const { child } = work as Extract<Command['work'], { command: 'child' }>;
   const { input, attributes } = child;
   const parent = parentReference(execution, at);
   if (child.awaits === 'result')
-    return rows.event(child.name, { v: 1, id: child.id, kind: 'result', eventId: messageId, parent }, messageId);
+    return rows.eventRow(child.name, { v: 1, id: child.id, kind: 'result', eventId: messageId, parent }, messageId);
   const local = parts.newest(child.name)?.options;
   // Any worker may store a start that has a version. Invalid input must reach a worker that can reject it.
-  const version = local && 'value' in (await checkedStored(local.input, input)) ? local.version : undefined;
+  const version = local && 'value' in (await validateStoredValue(local.input, input)) ? local.version : undefined;
   const start = { v: 1, id: child.id, kind: 'start', version, input, attributes, parent } as const;
   const retry = execution.record.retries === undefined ? undefined : child.resumes ? 'resume' : 'restart';
-  return rows.event(
+  return rows.eventRow(
     child.name,
     { ...start, parentSeed: execution.idSeed, retry, idReuse: local?.idReuse, ...(child.awaits && { detached: true }) },
     messageId,
@@ -195,12 +201,12 @@ async function outgoingMessage(
 }
 
 /** Returns no row if the event cannot be sent. In that case the child could not have been started either. */
-function childCancel(execution: Execution, { at, work }: Command, rows: OutgoingRows): OutgoingRow[] {
+function childCancelRows(execution: Execution, { at, work }: Command, rows: OutgoingRows): OutgoingRow[] {
   const { child } = work as Extract<Command['work'], { command: 'child' }>;
   const eventId = messageIdOf(execution, `${at}/cancel`);
   const parent = parentReference(execution, at);
   try {
-    return [rows.event(child.name, { v: 1, id: child.id, kind: 'cancel', eventId, parent }, eventId)];
+    return [rows.eventRow(child.name, { v: 1, id: child.id, kind: 'cancel', eventId, parent }, eventId)];
   } catch {
     return [];
   }
@@ -212,7 +218,7 @@ function parentReference({ record: { name, id, run } }: Execution, at: number): 
 }
 
 /** Returns the entry for the earliest expired wait. */
-export function dueEntry(execution: Execution, facts: StepEnvironment): JournalEntry | undefined {
+export function expiredWaitEntry(execution: Execution, facts: StepEnvironment): JournalEntry | undefined {
   const { nowMs } = facts;
   const due = execution.runnable.filter(({ dueMs = Infinity }) => dueMs <= nowMs);
   const first = due.reduce<Command | undefined>(
@@ -259,7 +265,7 @@ export function stepInCrashBackoff(execution: Execution, nowMs: number): Command
 
 /** Describes the first open commands. @param runs whether a step is running locally, so that its timeout applies */
 export function describeWaits(open: readonly Command[], runs: (command: Command) => boolean): readonly WorkflowWait[] {
-  return open.slice(0, MAX_WAITS).map((command) => {
+  return open.slice(0, MAX_REPORTED_WAITS).map((command) => {
     const { kind, name } = command;
     const untilMs = deadlineMs(command, runs(command));
     return { command: kind, name, ...(untilMs !== undefined && Number.isFinite(untilMs) && { untilMs }) };

@@ -7,22 +7,22 @@ import type { EncodedMessage } from '../../core/message/message.js';
 import type { OutgoingMessage } from '../../core/message/topic.js';
 import { PreparedMessage, recordedMessage } from '../../core/records/recorded-outcome.js';
 import type { MessageProperties } from '../../core/message/properties.js';
-import { cutToBytes } from '../../core/base/text.js';
+import { truncateToBytes } from '../../core/base/text.js';
 import { journalError, type JournalError } from '../../core/records/workflow-journal.js';
 import type { Clock } from '../../ports/clock.js';
 import type { OutgoingRow, WorkflowRecord } from '../../ports/workflow-store.js';
 import { encodeMessage } from '../../runtime/base/message-encoder.js';
 import type { PublishWork } from '../replay/command.js';
-import { eventTopicName, type ChildEnd, type EventMessage } from '../events/event-message.js';
+import { eventTopicName, type ChildResult, type EventMessage } from '../events/event-message.js';
 import { messageIdOf } from '../events/workflow-ids.js';
-import type { Audience } from '../../runtime/base/payload-encoder.js';
+import type { EncodingContext } from '../../runtime/base/payload-encoder.js';
 
 /** Length to which an error message is truncated if the event is too large. */
 const MAX_ERROR_BYTES = 4 * 1024;
 
 export interface OutgoingRowsOptions {
   readonly clock: Clock;
-  readonly audience?: Audience | undefined;
+  readonly audience?: EncodingContext | undefined;
   /** Resolves a full topic name. Throws if the name is invalid. */
   readonly fullName: (name: string) => string;
   /** The broker's message size limit, which is known once the transport connects. */
@@ -40,13 +40,13 @@ export class OutgoingRows {
   }
 
   /** Builds the row for `flow.publish` or a remote step. @throws PulseworkError PUBLISH_REFUSED */
-  async message({ topic, payload, options = {} }: PublishWork, messageId: string): Promise<OutgoingRow> {
-    const message = await this.#encoded({ topic, payload, options }, messageId);
+  async messageRow({ topic, payload, options = {} }: PublishWork, messageId: string): Promise<OutgoingRow> {
+    const message = await this.#encodeMessage({ topic, payload, options }, messageId);
     return this.#row(this.#fullName(topic.name), message, messageId);
   }
 
   /** Treats a throwing schema as a rejected publish, so that the workflow keeps its earlier progress. */
-  async #encoded(outgoing: OutgoingMessage, messageId: string): Promise<EncodedMessage> {
+  async #encodeMessage(outgoing: OutgoingMessage, messageId: string): Promise<EncodedMessage> {
     try {
       return await encodeMessage(outgoing, this.#options.clock, { messageId }, this.#options.audience);
     } catch (error) {
@@ -57,38 +57,41 @@ export class OutgoingRows {
   }
 
   /** Returns the full name of a workflow's event topic. @throws PulseworkError PUBLISH_REFUSED */
-  replyTo(name: string): string {
+  replyTopicOf(name: string): string {
     return this.#fullName(eventTopicName(name));
   }
 
   /** An event for the workflow `name`. @throws PulseworkError PUBLISH_REFUSED */
-  event(name: string, event: EventMessage, messageId: string): OutgoingRow {
+  eventRow(name: string, event: EventMessage, messageId: string): OutgoingRow {
     const properties = { 'pulsework-message-id': messageId };
     const message = { payload: eventPayload(event, this.#options.audience?.workflowCodec), key: event.id, properties };
-    return this.#row(this.replyTo(name), message, messageId);
+    return this.#row(this.replyTopicOf(name), message, messageId);
   }
 
   /**
    * Reports a child's end to its parent, if any. An oversized result becomes a failure; an oversized error is
    * truncated.
    */
-  forParent({ name, id, run, seed, parent }: WorkflowRecord, end: Pick<ChildEnd, 'value' | 'error'>): OutgoingRow[] {
+  parentResultRows(
+    { name, id, run, seed, parent }: WorkflowRecord,
+    end: Pick<ChildResult, 'value' | 'error'>,
+  ): OutgoingRow[] {
     if (parent === undefined) return [];
     const messageId = messageIdOf({ record: { name, id, run }, idSeed: seed }, 'ended');
-    const row = (payload: ChildEnd): OutgoingRow =>
-      this.event(parent.name, { v: 1, id: parent.id, kind: 'child-ended', eventId: messageId, payload }, messageId);
+    const row = (payload: ChildResult): OutgoingRow =>
+      this.eventRow(parent.name, { v: 1, id: parent.id, kind: 'child-ended', eventId: messageId, payload }, messageId);
     const { run: parentRun, at } = parent;
     try {
       return [row({ run: parentRun, at, ...end })];
     } catch (error) {
-      return [row({ run: parentRun, at, error: shortened(end.error) ?? journalError(toError(error)) })];
+      return [row({ run: parentRun, at, error: truncateError(end.error) ?? journalError(toError(error)) })];
     }
   }
 
   /** Asks for a new run, in case the workflow ends with unread signals that came with a start. */
   restart({ name, id, run, seed }: WorkflowRecord): OutgoingRow {
     const eventId = messageIdOf({ record: { name, id, run }, idSeed: seed }, 'restart');
-    return this.event(name, { v: 1, id, kind: 'restart', eventId }, eventId);
+    return this.eventRow(name, { v: 1, id, kind: 'restart', eventId }, eventId);
   }
 
   #row(topic: string, message: EncodedMessage, messageId: string): OutgoingRow {
@@ -114,11 +117,11 @@ export class OutgoingRows {
   }
 }
 
-function shortened(error: JournalError | undefined): JournalError | undefined {
+function truncateError(error: JournalError | undefined): JournalError | undefined {
   return (
     error && {
       ...error,
-      message: cutToBytes(error.message, MAX_ERROR_BYTES),
+      message: truncateToBytes(error.message, MAX_ERROR_BYTES),
       stack: undefined,
       fields: undefined,
       cause: undefined,

@@ -70,22 +70,22 @@ export class ProgressFeed {
 class Listener implements AsyncIterableIterator<ProgressEvent> {
   readonly #options: ProgressOptions;
   readonly #onEnd: () => void;
-  readonly #abort = (): void => void this.return();
+  readonly #onAbort = (): void => void this.return();
   #queue: WorkflowProgress[] = [];
-  #missed = 0;
+  #droppedCount = 0;
   #isClosed = false;
-  readonly #waiting: ((result: IteratorResult<ProgressEvent, undefined>) => void)[] = [];
+  readonly #pendingReads: ((result: IteratorResult<ProgressEvent, undefined>) => void)[] = [];
 
   constructor(options: ProgressOptions, onEnd: () => void) {
     this.#options = options;
     this.#onEnd = onEnd;
-    options.signal?.addEventListener('abort', this.#abort, { once: true });
+    options.signal?.addEventListener('abort', this.#onAbort, { once: true });
   }
 
   push(progress: WorkflowProgress): void {
     const { name, id, buffer = DEFAULT_PROGRESS_BUFFER } = this.#options;
     if ((name !== undefined && progress.workflow !== name) || (id !== undefined && progress.id !== id)) return;
-    const reader = this.#waiting.shift();
+    const reader = this.#pendingReads.shift();
     if (reader !== undefined) {
       reader({ done: false, value: progress });
       return;
@@ -93,20 +93,20 @@ class Listener implements AsyncIterableIterator<ProgressEvent> {
     this.#queue.push(progress);
     if (this.#queue.length <= buffer) return;
     this.#queue.shift();
-    this.#missed += 1;
+    this.#droppedCount += 1;
   }
 
   next(): Promise<IteratorResult<ProgressEvent, undefined>> {
     const value = this.#dequeue();
     if (value !== undefined) return Promise.resolve({ done: false, value });
     if (this.#isClosed) return Promise.resolve({ done: true, value: undefined });
-    return new Promise((resolve) => this.#waiting.push(resolve));
+    return new Promise((resolve) => this.#pendingReads.push(resolve));
   }
 
   /** Stops listening and discards buffered events. */
   return(): Promise<IteratorResult<ProgressEvent, undefined>> {
     this.#queue = [];
-    this.#missed = 0;
+    this.#droppedCount = 0;
     this.end();
     return Promise.resolve({ done: true, value: undefined });
   }
@@ -114,8 +114,8 @@ class Listener implements AsyncIterableIterator<ProgressEvent> {
   /** Stops receiving new events. */
   end(): void {
     this.#isClosed = true;
-    this.#options.signal?.removeEventListener('abort', this.#abort);
-    for (const reader of this.#waiting.splice(0)) reader({ done: true, value: undefined });
+    this.#options.signal?.removeEventListener('abort', this.#onAbort);
+    for (const reader of this.#pendingReads.splice(0)) reader({ done: true, value: undefined });
     this.#onEnd();
   }
 
@@ -124,9 +124,9 @@ class Listener implements AsyncIterableIterator<ProgressEvent> {
   }
 
   #dequeue(): ProgressEvent | undefined {
-    if (this.#missed === 0) return this.#queue.shift();
-    const count = this.#missed;
-    this.#missed = 0;
+    if (this.#droppedCount === 0) return this.#queue.shift();
+    const count = this.#droppedCount;
+    this.#droppedCount = 0;
     return { kind: 'missed', count };
   }
 }

@@ -9,18 +9,18 @@ import type { TakenOutgoing, WorkflowKey } from '../../ports/workflow-store.js';
 import type { PendingPublish } from '../../runtime/state/pending-settlement.js';
 import { isOutage, type PublishFailure } from '../../runtime/base/publish-failure.js';
 import { TopicStalls } from '../../runtime/base/topic-stalls.js';
-import type { ActivationParts } from './activation-parts.js';
-import { keyText } from '../events/workflow-ids.js';
+import type { ActivationDependencies } from './activation-parts.js';
+import { workflowKeyString } from '../events/workflow-ids.js';
 
 /** Rows claimed per round. */
-const LIMIT = 100;
+const CLAIM_LIMIT = 100;
 /** Stop claiming until the next retry once this many workflows are skipped or this many rows are waiting. */
-const MAX_WAITING = 1_000;
+const MAX_DEFERRED = 1_000;
 /** Delay before retrying failed messages. */
 const RETRY_MS = seconds(5);
 
 export interface RelayOptions {
-  readonly parts: Pick<ActivationParts, 'store' | 'clock' | 'logger' | 'owner' | 'leaseMs'>;
+  readonly parts: Pick<ActivationDependencies, 'store' | 'clock' | 'logger' | 'owner' | 'leaseMs'>;
   readonly stalls?: StallReporter;
   readonly publish: (pending: PendingPublish) => Promise<PublishFailure | undefined>;
 }
@@ -29,7 +29,7 @@ export interface RelayOptions {
 interface PublishResult {
   readonly rows: readonly TakenOutgoing[];
   /** Number of leading rows that were published. */
-  readonly sent: number;
+  readonly sentCount: number;
   /** Why the next row failed. Undefined if all were published or the lease expired. */
   readonly stop?: 'topic-unavailable' | PublishFailure['kind'] | undefined;
 }
@@ -37,19 +37,19 @@ interface PublishResult {
 export class Relay {
   readonly #options: RelayOptions;
   /** Ids of messages that are published but still in the store. */
-  readonly #published: Set<string> = new Set();
+  readonly #publishedIds: Set<string> = new Set();
   /** By workflow. */
   readonly #stalls: TopicStalls<string>;
-  /** Workflows whose next message has failed since the last retry, by `keyText`. */
-  readonly #skipped = new Map<string, WorkflowKey>();
+  /** Workflows whose next message has failed since the last retry, by `workflowKeyString`. */
+  readonly #skippedWorkflows = new Map<string, WorkflowKey>();
   /** Topics that have accepted no messages since the last retry. */
   readonly #unavailableTopics = new Set<string>();
   #waitingRows = 0;
   #isRetry = false;
-  #working: Promise<void> | undefined;
+  #runLoop: Promise<void> | undefined;
   #hasWork = false;
   #isOpen = true;
-  #retry: Timer | undefined;
+  #retryTimer: Timer | undefined;
 
   constructor(options: RelayOptions) {
     this.#options = options;
@@ -59,37 +59,37 @@ export class Relay {
   /** Checks for messages to publish. */
   wake(): void {
     this.#hasWork = true;
-    this.#working ??= this.#work().finally(() => (this.#working = undefined));
+    this.#runLoop ??= this.#runUntilIdle().finally(() => (this.#runLoop = undefined));
   }
 
   /** Tries all pending messages. Resolves once they are published or have failed. */
   async drain(): Promise<void> {
-    this.#tryAll();
-    await this.#working;
+    this.#retryAllNow();
+    await this.#runLoop;
   }
 
   close(): void {
     this.#isOpen = false;
     this.#stalls.retain(() => false);
-    this.#retry?.cancel();
+    this.#retryTimer?.cancel();
   }
 
   #retryLater(): void {
-    if (this.#isOpen) this.#retry ??= this.#options.parts.clock.setTimer(RETRY_MS, () => this.#tryAll());
+    if (this.#isOpen) this.#retryTimer ??= this.#options.parts.clock.setTimer(RETRY_MS, () => this.#retryAllNow());
   }
 
-  #tryAll(): void {
-    this.#retry?.cancel();
-    this.#retry = undefined;
+  #retryAllNow(): void {
+    this.#retryTimer?.cancel();
+    this.#retryTimer = undefined;
     this.#isRetry = true;
     this.wake();
   }
 
-  async #work(): Promise<void> {
+  async #runUntilIdle(): Promise<void> {
     try {
       while (this.#hasWork && this.#isOpen) {
         this.#hasWork = false;
-        await this.#round();
+        await this.#relayBatch();
       }
     } catch (error) {
       this.#options.parts.logger.warn('workflow messages could not be published and will be retried', {
@@ -99,34 +99,36 @@ export class Relay {
     }
   }
 
-  async #round(): Promise<void> {
+  async #relayBatch(): Promise<void> {
     if (this.#isRetry) this.#resetFailures();
-    if (this.#skipped.size >= MAX_WAITING || this.#waitingRows >= MAX_WAITING) return;
+    if (this.#skippedWorkflows.size >= MAX_DEFERRED || this.#waitingRows >= MAX_DEFERRED) return;
     const { parts } = this.#options;
     const lease = { owner: parts.owner, nowMs: parts.clock.now(), leaseMs: parts.leaseMs };
-    const request = { ...lease, limit: LIMIT, exceptWorkflows: [...this.#skipped.values()] };
+    const request = { ...lease, limit: CLAIM_LIMIT, exceptWorkflows: [...this.#skippedWorkflows.values()] };
     const claimed = await parts.store('claiming outgoing workflow messages', (store) => store.takeOutgoing(request));
     const untilMs = lease.nowMs + lease.leaseMs;
-    const results = await Promise.all([...byWorkflow(claimed)].map(([text, rows]) => this.#send(text, rows, untilMs)));
-    const sent = results.flatMap((result) => result.rows.slice(0, result.sent)).map(({ messageId }) => messageId);
+    const results = await Promise.all(
+      [...groupByWorkflow(claimed)].map(([text, rows]) => this.#send(text, rows, untilMs)),
+    );
+    const sent = results.flatMap((result) => result.rows.slice(0, result.sentCount)).map(({ messageId }) => messageId);
     if (sent.length > 0) await parts.store('deleting published workflow messages', (store) => store.sent(sent));
-    for (const id of sent) this.#published.delete(id);
+    for (const id of sent) this.#publishedIds.delete(id);
     this.#trackUnavailableTopics(results);
-    if (this.#skipped.size > 0) this.#retryLater();
-    const isLate = results.some(({ rows, sent: count, stop }) => count < rows.length && stop === undefined);
-    if (claimed.length === LIMIT || isLate) this.#hasWork = true;
-    else this.#forgetFinished();
+    if (this.#skippedWorkflows.size > 0) this.#retryLater();
+    const isLate = results.some(({ rows, sentCount: count, stop }) => count < rows.length && stop === undefined);
+    if (claimed.length === CLAIM_LIMIT || isLate) this.#hasWork = true;
+    else this.#clearResolvedStalls();
   }
 
   /** Every row was visited, so a workflow that did not fail is finished or belongs to another worker. */
-  #forgetFinished(): void {
-    this.#published.clear();
-    this.#stalls.retain((workflow) => this.#skipped.has(workflow));
+  #clearResolvedStalls(): void {
+    this.#publishedIds.clear();
+    this.#stalls.retain((workflow) => this.#skippedWorkflows.has(workflow));
   }
 
   #resetFailures(): void {
     this.#isRetry = false;
-    this.#skipped.clear();
+    this.#skippedWorkflows.clear();
     this.#unavailableTopics.clear();
     this.#waitingRows = 0;
   }
@@ -135,40 +137,41 @@ export class Relay {
   #trackUnavailableTopics(results: readonly PublishResult[]): void {
     const topics = ({ rows }: PublishResult, from: number, to: number): string[] =>
       rows.slice(from, to).map(({ message }) => message.topic);
-    const available = new Set(results.flatMap((result) => topics(result, 0, result.sent)));
+    const available = new Set(results.flatMap((result) => topics(result, 0, result.sentCount)));
     for (const result of results) {
-      const { rows, sent, stop } = result;
+      const { rows, sentCount, stop } = result;
       if (stop !== 'transient' && stop !== 'topic-rejected' && stop !== 'topic-unavailable') continue;
-      this.#waitingRows += rows.length - sent;
-      for (const topic of topics(result, sent, sent + 1)) if (!available.has(topic)) this.#unavailableTopics.add(topic);
+      this.#waitingRows += rows.length - sentCount;
+      for (const topic of topics(result, sentCount, sentCount + 1))
+        if (!available.has(topic)) this.#unavailableTopics.add(topic);
     }
   }
 
   /** Publishes until a row fails or the lease expires, after which another worker may claim the rows. */
   async #send(workflow: string, rows: readonly TakenOutgoing[], untilMs: number): Promise<PublishResult> {
     for (const [sent, row] of rows.entries()) {
-      if (this.#options.parts.clock.now() >= untilMs) return { rows, sent };
+      if (this.#options.parts.clock.now() >= untilMs) return { rows, sentCount: sent };
       const stop = this.#unavailableTopics.has(row.message.topic)
         ? 'topic-unavailable'
         : await this.#publish(workflow, row);
       if (stop === undefined) continue;
-      this.#skipped.set(workflow, row.key);
-      return { rows, sent, stop };
+      this.#skippedWorkflows.set(workflow, row.key);
+      return { rows, sentCount: sent, stop };
     }
-    return { rows, sent: rows.length };
+    return { rows, sentCount: rows.length };
   }
 
   async #publish(workflow: string, row: TakenOutgoing): Promise<PublishFailure['kind'] | undefined> {
-    if (this.#published.has(row.messageId)) return undefined;
-    const failure = await this.#options.publish(pendingOf(row));
-    if (failure === undefined) this.#published.add(row.messageId);
-    else this.#report(row, failure);
+    if (this.#publishedIds.has(row.messageId)) return undefined;
+    const failure = await this.#options.publish(toPendingPublish(row));
+    if (failure === undefined) this.#publishedIds.add(row.messageId);
+    else this.#reportFailure(row, failure);
     if (failure !== undefined && isOutage(failure)) this.#stalls.set(workflow, failure);
     else this.#stalls.delete(workflow);
     return failure?.kind;
   }
 
-  #report({ key, messageId, message }: TakenOutgoing, failure: PublishFailure): void {
+  #reportFailure({ key, messageId, message }: TakenOutgoing, failure: PublishFailure): void {
     const { error } = failure;
     const about = { workflow: key.name, id: key.id, topic: message.topic, messageId, error };
     const { logger } = this.#options.parts;
@@ -181,7 +184,7 @@ export class Relay {
   }
 }
 
-function pendingOf({ message }: TakenOutgoing): PendingPublish {
+function toPendingPublish({ message }: TakenOutgoing): PendingPublish {
   const prepared = preparedMessage(message);
   return {
     kind: 'message',
@@ -192,10 +195,10 @@ function pendingOf({ message }: TakenOutgoing): PendingPublish {
   };
 }
 
-function byWorkflow(claimed: readonly TakenOutgoing[]): ReadonlyMap<string, TakenOutgoing[]> {
+function groupByWorkflow(claimed: readonly TakenOutgoing[]): ReadonlyMap<string, TakenOutgoing[]> {
   const groups = new Map<string, TakenOutgoing[]>();
   for (const row of claimed) {
-    const text = keyText(row.key);
+    const text = workflowKeyString(row.key);
     const group = groups.get(text);
     if (group === undefined) groups.set(text, [row]);
     else group.push(row);

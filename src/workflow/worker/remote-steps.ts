@@ -4,15 +4,15 @@ import { durationText } from '../../core/base/duration-text.js';
 import { hours } from '../../core/base/options.js';
 import type { JournalEntry } from '../../core/records/workflow-journal.js';
 import type { OutgoingRow } from '../../ports/workflow-store.js';
-import { commandText, type Command, type RemoteWork } from '../replay/command.js';
+import { describeCommand, type Command, type RemoteWork } from '../replay/command.js';
 import type { Execution } from '../replay/execution.js';
 import type { OutgoingRows } from './outgoing-rows.js';
 import { idempotencyKeyOf, messageIdOf } from '../events/workflow-ids.js';
-import { checkedStored } from '../define/planned-workflow.js';
+import { validateStoredValue } from '../define/planned-workflow.js';
 import { STEP_PROPERTY, type StepAddress, type StepDone } from '../../core/records/step-address.js';
-import { attemptFailed, permanentFailure, type StepEnvironment } from '../replay/step-end.js';
+import { attemptFailedEntry, permanentFailureEntry, type StepEnvironment } from '../replay/step-end.js';
 import { WorkflowError } from '../define/workflow-errors.js';
-import { recordedCause } from '../define/recorded-error.js';
+import { fromJournalError } from '../define/recorded-error.js';
 
 /** The broker may drop a request or its reply. Without a timeout, the request is repeated after this time, doubling. */
 const RESEND_MS = hours(1);
@@ -42,13 +42,13 @@ export async function remoteAttempt(
   const about = { name, id, run, at, step, attempt, idempotencyKey: idempotencyKeyOf(execution, at) };
   try {
     const payload = input();
-    const address: StepAddress = { v: 1, replyTo: rows.replyTo(name), ...about };
+    const address: StepAddress = { v: 1, replyTo: rows.replyTopicOf(name), ...about };
     const properties = { ...message?.properties, [STEP_PROPERTY]: JSON.stringify(address) };
     const options = { key: id, ...message, properties };
-    const row = await rows.message({ topic, payload, options }, messageIdOf(execution, `${at}/${attempt}`));
+    const row = await rows.messageRow({ topic, payload, options }, messageIdOf(execution, `${at}/${attempt}`));
     return { entry: { kind: 'attempt', at, attempt, atMs, sent: true }, outgoing: [row] };
   } catch (error) {
-    return { entry: permanentFailure(command, error, atMs), outgoing: [] };
+    return { entry: permanentFailureEntry(command, error, atMs), outgoing: [] };
   }
 }
 
@@ -64,36 +64,38 @@ export async function replyEntry(
   const { at, attempt, value } = done;
   const command = execution.commands[at];
   const remote = command?.step?.remote;
-  if (!mayAnswer(done, execution) || command?.state !== 'open' || remote === undefined) return undefined;
+  if (!acceptsReply(done, execution) || command?.state !== 'open' || remote === undefined) return undefined;
   const isCurrent = command.isSent && attempt === command.attempts;
-  const checked = done.error === undefined ? await checkedStored(remote.result, value) : undefined;
+  const checked = done.error === undefined ? await validateStoredValue(remote.result, value) : undefined;
   if (checked !== undefined && 'value' in checked)
     return { kind: 'completed', at, atMs: facts.nowMs, ...(value !== undefined && { value }) };
   if (!isCurrent) return undefined;
-  return checked === undefined ? failure(command, done, facts) : mismatch(command, checked.problem, facts);
+  return checked === undefined
+    ? failureEntry(command, done, facts)
+    : invalidResultEntry(command, checked.problem, facts);
 }
 
-function mayAnswer({ run, at, onlyFor }: StepDone, execution: Execution): boolean {
+function acceptsReply({ run, at, onlyFor }: StepDone, execution: Execution): boolean {
   if (run !== execution.record.run) return false;
   if (onlyFor === undefined) return true;
   return onlyFor === idempotencyKeyOf(execution, at) && execution.commands[at]?.dueMs === undefined;
 }
 
-function failure(command: Command, { error, retry = true }: StepDone, facts: StepEnvironment): JournalEntry {
-  const cause = error === undefined ? undefined : recordedCause(error);
-  if (retry === false) return permanentFailure(command, cause, facts.nowMs);
-  return attemptFailed(command, cause, facts, typeof retry === 'number' ? retry : undefined);
+function failureEntry(command: Command, { error, retry = true }: StepDone, facts: StepEnvironment): JournalEntry {
+  const cause = error === undefined ? undefined : fromJournalError(error);
+  if (retry === false) return permanentFailureEntry(command, cause, facts.nowMs);
+  return attemptFailedEntry(command, cause, facts, typeof retry === 'number' ? retry : undefined);
 }
 
-function mismatch(command: Command, problem: string, facts: StepEnvironment): JournalEntry {
-  const rule = `the result of ${commandText(command)} does not match its schema: ${problem}`;
-  return attemptFailed(command, new WorkflowError('WORKFLOW_VALUE_INVALID', rule), facts, undefined);
+function invalidResultEntry(command: Command, problem: string, facts: StepEnvironment): JournalEntry {
+  const rule = `the result of ${describeCommand(command)} does not match its schema: ${problem}`;
+  return attemptFailedEntry(command, new WorkflowError('WORKFLOW_VALUE_INVALID', rule), facts, undefined);
 }
 
 /** Builds the entry for an attempt that timed out. */
 export function replyTimeoutEntry(command: Command, facts: StepEnvironment): JournalEntry {
   const limit = durationText(command.step?.timeoutMs ?? 0);
-  const message = `${commandText(command)} received no reply within ${limit}`;
+  const message = `${describeCommand(command)} received no reply within ${limit}`;
   const error = new WorkflowError('WORKFLOW_STEP_TIMED_OUT', message, { step: command.name });
-  return attemptFailed(command, error, facts, undefined);
+  return attemptFailedEntry(command, error, facts, undefined);
 }

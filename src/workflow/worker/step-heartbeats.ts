@@ -27,7 +27,7 @@ export class StepHeartbeats {
   }
 
   /** Adds the heartbeats to `waits`, which describe the first commands of `open`. Forgets those of settled steps. */
-  addTo(waits: readonly WorkflowWait[], open: readonly Command[]): readonly WorkflowWait[] {
+  attachToWaits(waits: readonly WorkflowWait[], open: readonly Command[]): readonly WorkflowWait[] {
     const known = this.#byCommand;
     this.needsWrite = false;
     if (known === undefined) return waits;

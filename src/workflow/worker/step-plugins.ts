@@ -1,7 +1,7 @@
 // Describes a step attempt to the plugins that wrap it.
 import type { StepCall } from '../../ports/plugin.js';
 import type { RunningStep } from '../define/definition.js';
-import { revivedValue } from '../define/plain-value.js';
+import { fromStoredValue } from '../define/plain-value.js';
 import type { Command } from '../replay/command.js';
 import type { Execution } from '../replay/execution.js';
 
@@ -25,7 +25,7 @@ export function withPlugins(
       signal: context.signal,
       attributes: attributes.current,
       get workflowInput() {
-        return revivedValue(record.input);
+        return fromStoredValue(record.input);
       },
     };
     return around(step, () => run(context));

@@ -1,15 +1,15 @@
 // Runs one step attempt with an abort signal, timeouts and heartbeats, and reports its end once.
 import { durationText } from '../../core/base/duration-text.js';
 import type { Clock, Timer } from '../../ports/clock.js';
-import { commandText, type Command } from '../replay/command.js';
+import { describeCommand, type Command } from '../replay/command.js';
 import type { RunningStep } from '../define/definition.js';
-import { plainValue, revivedValue } from '../define/plain-value.js';
+import { toStoredValue, fromStoredValue } from '../define/plain-value.js';
 import type { StepHeartbeats } from './step-heartbeats.js';
 import type { AttemptEnd } from '../replay/step-end.js';
 import { WorkflowError, workflowCancelled } from '../define/workflow-errors.js';
 
 /** The minimum time between two writes for the heartbeats of one attempt. */
-const HEARTBEAT_WRITE_MS = 1_000;
+const HEARTBEAT_WRITE_INTERVAL_MS = 1_000;
 /** Progress is part of every write while the step is open. */
 const MAX_PROGRESS_LENGTH = 64 * 1024;
 
@@ -18,20 +18,20 @@ export class StepRun {
   readonly #controller = new AbortController();
   readonly #clock: Clock;
   #timer: Timer | undefined;
-  #silenceTimer: Timer | undefined;
+  #heartbeatTimeoutTimer: Timer | undefined;
   #writeTimer: Timer | undefined;
-  #writtenMs = -Infinity;
-  #timedOut: Error | undefined;
-  #end: ((end: AttemptEnd) => void) | undefined;
+  #lastWriteMs = -Infinity;
+  #timeoutError: Error | undefined;
+  #onAttemptEnd: ((end: AttemptEnd) => void) | undefined;
 
   /** @param onEnd called once, never inside `start` */
   constructor(command: Command, clock: Clock, onEnd: (run: StepRun, end: AttemptEnd) => void) {
     this.command = command;
     this.#clock = clock;
-    this.#end = (end) => {
-      this.#end = undefined;
+    this.#onAttemptEnd = (end) => {
+      this.#onAttemptEnd = undefined;
       this.#timer?.cancel();
-      this.#silenceTimer?.cancel();
+      this.#heartbeatTimeoutTimer?.cancel();
       this.#writeTimer?.cancel();
       onEnd(this, end);
     };
@@ -51,23 +51,23 @@ export class StepRun {
       idempotencyKey,
       attempt: this.command.attempts,
       signal: this.#controller.signal,
-      progress: revivedValue(heartbeats.get(this.command)?.progress),
+      progress: fromStoredValue(heartbeats.get(this.command)?.progress),
       heartbeat: (progress) => this.#heartbeat(progress, heartbeats, onHeartbeat),
     };
-    this.#expectHeartbeat();
+    this.#resetHeartbeatTimeout();
     const timeoutMs = this.command.step?.timeoutMs;
     if (timeoutMs !== undefined)
       this.#timer = this.#clock.setTimer(timeoutMs, () => this.#timeOut(timeoutMs, 'timed out after'));
     // The cancelled attempt was lost in a crash. Run the step again, so that it can still report a result.
     if (this.command.isCancelled) this.abort(this.command.stopReason ?? workflowCancelled());
-    void this.#await(run, context);
+    void this.#runAttempt(run, context);
   }
 
   abort(reason: Error): void {
     this.#controller.abort(reason);
   }
 
-  async #await(run: (context: RunningStep) => unknown, context: RunningStep): Promise<void> {
+  async #runAttempt(run: (context: RunningStep) => unknown, context: RunningStep): Promise<void> {
     let end: AttemptEnd;
     try {
       const value = await run(context);
@@ -78,48 +78,55 @@ export class StepRun {
     }
     const late = end.kind === 'returned' ? end : undefined;
     // As with handlers, an attempt that timed out fails regardless of its result.
-    this.#end?.(this.#timedOut === undefined ? end : { kind: 'timed-out', error: this.#timedOut, late });
+    this.#onAttemptEnd?.(
+      this.#timeoutError === undefined ? end : { kind: 'timed-out', error: this.#timeoutError, late },
+    );
   }
 
   #heartbeat(given: unknown, heartbeats: StepHeartbeats, onHeartbeat: () => void): void {
     // An abandoned attempt must not overwrite the progress of its successor.
-    if (this.#end === undefined) return;
+    if (this.#onAttemptEnd === undefined) return;
     const { command } = this;
     const atMs = this.#clock.now();
     const progress = given === undefined ? heartbeats.get(command)?.progress : storedProgress(given, command);
     heartbeats.set(command, { at: command.at, atMs, progress });
-    this.#expectHeartbeat();
-    this.#writeTimer ??= this.#clock.setTimer(Math.max(0, this.#writtenMs + HEARTBEAT_WRITE_MS - atMs), () => {
-      this.#writeTimer = undefined;
-      this.#writtenMs = this.#clock.now();
-      heartbeats.needsWrite = true;
-      onHeartbeat();
-    });
+    this.#resetHeartbeatTimeout();
+    this.#writeTimer ??= this.#clock.setTimer(
+      Math.max(0, this.#lastWriteMs + HEARTBEAT_WRITE_INTERVAL_MS - atMs),
+      () => {
+        this.#writeTimer = undefined;
+        this.#lastWriteMs = this.#clock.now();
+        heartbeats.needsWrite = true;
+        onHeartbeat();
+      },
+    );
   }
 
-  #expectHeartbeat(): void {
+  #resetHeartbeatTimeout(): void {
     const timeoutMs = this.command.step?.heartbeatTimeoutMs;
-    if (timeoutMs === undefined || this.#timedOut !== undefined) return;
-    this.#silenceTimer?.cancel();
-    this.#silenceTimer = this.#clock.setTimer(timeoutMs, () => this.#timeOut(timeoutMs, 'sent no heartbeat for'));
+    if (timeoutMs === undefined || this.#timeoutError !== undefined) return;
+    this.#heartbeatTimeoutTimer?.cancel();
+    this.#heartbeatTimeoutTimer = this.#clock.setTimer(timeoutMs, () =>
+      this.#timeOut(timeoutMs, 'sent no heartbeat for'),
+    );
   }
 
   #timeOut(timeoutMs: number, what: string): void {
     this.#timer?.cancel();
-    this.#silenceTimer?.cancel();
+    this.#heartbeatTimeoutTimer?.cancel();
     const { name } = this.command;
-    const message = `${commandText(this.command)} ${what} ${durationText(timeoutMs)}`;
-    this.#timedOut = new WorkflowError('WORKFLOW_STEP_TIMED_OUT', message, { step: name });
-    this.#controller.abort(this.#timedOut);
-    const end: AttemptEnd = { kind: 'timed-out', error: this.#timedOut };
+    const message = `${describeCommand(this.command)} ${what} ${durationText(timeoutMs)}`;
+    this.#timeoutError = new WorkflowError('WORKFLOW_STEP_TIMED_OUT', message, { step: name });
+    this.#controller.abort(this.#timeoutError);
+    const end: AttemptEnd = { kind: 'timed-out', error: this.#timeoutError };
     // Abandon the attempt if it is still running after a second timeout.
-    this.#timer = this.#clock.setTimer(timeoutMs, () => this.#end?.(end));
+    this.#timer = this.#clock.setTimer(timeoutMs, () => this.#onAttemptEnd?.(end));
   }
 }
 
 function storedProgress(given: unknown, command: Command): unknown {
-  const what = `the progress of ${commandText(command)}`;
-  const progress = plainValue(given, what);
+  const what = `the progress of ${describeCommand(command)}`;
+  const progress = toStoredValue(given, what);
   if (JSON.stringify(progress).length <= MAX_PROGRESS_LENGTH) return progress;
   throw new WorkflowError('WORKFLOW_VALUE_INVALID', `${what} is larger than 64 KiB; report a position, not the data`);
 }

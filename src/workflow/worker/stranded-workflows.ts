@@ -3,28 +3,28 @@
 import { toError } from '../../core/base/errors.js';
 import { minutes } from '../../core/base/options.js';
 import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
-import type { ActivationParts } from './activation-parts.js';
+import type { ActivationDependencies } from './activation-parts.js';
 
-const PAGE = 100;
+const PAGE_SIZE = 100;
 /** A workflow that stays due for this long probably has no worker. */
 const OVERDUE_MS = minutes(1);
 /** The errors with which older releases block a newer journal. Version 0.0.0 quotes the format marker. */
-const NEWER_JOURNAL =
+const NEWER_JOURNAL_ERROR_PATTERN =
   /which older Pulsework workers cannot run|a newer version of Pulsework wrote this history; upgrade this worker$/;
 
-type Wake = (key: WorkflowKey, terminates: boolean) => void;
+type WakeWorkflow = (key: WorkflowKey, terminates: boolean) => void;
 
 export class StrandedWorkflows {
-  readonly #parts: ActivationParts;
-  readonly #wake: Wake;
-  #isFirst = true;
+  readonly #deps: ActivationDependencies;
+  readonly #wake: WakeWorkflow;
+  #isFirstCheck = true;
   #isChecking = false;
   /** Keeps the average cost at one page of blocked workflows per scan. */
   #scansToSkip = 0;
   #nextOverdueCheckMs = -Infinity;
 
-  constructor(parts: ActivationParts, wake: Wake) {
-    this.#parts = parts;
+  constructor(deps: ActivationDependencies, wake: WakeWorkflow) {
+    this.#deps = deps;
     this.#wake = wake;
   }
 
@@ -35,10 +35,10 @@ export class StrandedWorkflows {
     try {
       if (this.#scansToSkip > 0) this.#scansToSkip -= 1;
       else await this.#retryBlocked();
-      if (this.#parts.clock.now() >= this.#nextOverdueCheckMs) await this.#reportOverdue();
+      if (this.#deps.clock.now() >= this.#nextOverdueCheckMs) await this.#reportOverdue();
     } catch (error) {
       // The scan reports an outage of the store.
-      this.#parts.logger.debug('blocked and overdue workflows could not be listed', { error: toError(error) });
+      this.#deps.logger.debug('blocked and overdue workflows could not be listed', { error: toError(error) });
     } finally {
       this.#isChecking = false;
     }
@@ -48,23 +48,23 @@ export class StrandedWorkflows {
   async #retryBlocked(): Promise<void> {
     let after: WorkflowRecord | undefined;
     do {
-      const filter = { status: 'blocked', after, limit: PAGE } as const;
-      const page = await this.#parts.storeOnce('listing blocked workflows', (store) => store.list(filter));
+      const filter = { status: 'blocked', after, limit: PAGE_SIZE } as const;
+      const page = await this.#deps.storeOnce('listing blocked workflows', (store) => store.list(filter));
       for (const { name, id, version, error } of page) {
-        const mayRun = this.#isFirst || NEWER_JOURNAL.test(error?.message ?? '');
-        if (mayRun && this.#parts.workflowFor({ name, version }) !== undefined) this.#wake({ name, id }, false);
+        const mayRun = this.#isFirstCheck || NEWER_JOURNAL_ERROR_PATTERN.test(error?.message ?? '');
+        if (mayRun && this.#deps.workflowFor({ name, version }) !== undefined) this.#wake({ name, id }, false);
       }
-      after = page.length === PAGE ? page.at(-1) : undefined;
+      after = page.length === PAGE_SIZE ? page.at(-1) : undefined;
       if (after !== undefined) this.#scansToSkip += 1;
     } while (after !== undefined);
-    this.#isFirst = false;
+    this.#isFirstCheck = false;
   }
 
   async #reportOverdue(): Promise<void> {
-    const parts = this.#parts;
+    const parts = this.#deps;
     const nowMs = parts.clock.now();
     this.#nextOverdueCheckMs = nowMs + OVERDUE_MS;
-    const question = { names: parts.names, beforeMs: nowMs - OVERDUE_MS, limit: PAGE };
+    const question = { names: parts.names, beforeMs: nowMs - OVERDUE_MS, limit: PAGE_SIZE };
     for (const { name, id } of await parts.storeOnce('listing overdue workflows', (store) => store.due(question))) {
       const record = await parts.storeOnce('reading a workflow', (store) => store.get({ name, id }));
       if (record === undefined || parts.workflowFor(record) !== undefined) continue;

@@ -14,7 +14,7 @@ function awaitsEvent({ kind, isSent }: Command): boolean {
 export class TimeoutBarrier {
   readonly #sendMarker: (nowMs: number) => void;
   #readUpToMs = -Infinity;
-  #resendMs = -Infinity;
+  #nextResendMs = -Infinity;
 
   constructor(sendMarker: (nowMs: number) => void) {
     this.#sendMarker = sendMarker;
@@ -22,23 +22,23 @@ export class TimeoutBarrier {
 
   /** Timers need no attention before this time, unless an event arrives. */
   get delayedUntilMs(): number {
-    return this.#resendMs;
+    return this.#nextResendMs;
   }
 
-  markerReceived(sentMs: number): void {
+  onMarkerReceived(sentMs: number): void {
     this.#readUpToMs = Math.max(this.#readUpToMs, sentMs);
-    this.#resendMs = -Infinity;
+    this.#nextResendMs = -Infinity;
   }
 
   /** Whether the earliest expired timer has to wait. Sends a marker if one is needed. */
   delaysTimer(open: readonly Command[], hasSignalHandlers: boolean, nowMs: number): boolean {
     const dueMs = open.reduce((earliest, command) => Math.min(earliest, command.dueMs ?? Infinity), Infinity);
     if (dueMs > nowMs || dueMs <= this.#readUpToMs || !(hasSignalHandlers || open.some(awaitsEvent))) {
-      this.#resendMs = -Infinity;
+      this.#nextResendMs = -Infinity;
       return false;
     }
-    if (nowMs >= this.#resendMs) {
-      this.#resendMs = nowMs + Math.min(MAX_RESEND_MS, Math.max(MIN_RESEND_MS, nowMs - dueMs));
+    if (nowMs >= this.#nextResendMs) {
+      this.#nextResendMs = nowMs + Math.min(MAX_RESEND_MS, Math.max(MIN_RESEND_MS, nowMs - dueMs));
       this.#sendMarker(nowMs);
     }
     return true;

@@ -4,10 +4,10 @@ import { describeValue, toError } from '../../core/base/errors.js';
 import type { Delivery } from '../../core/handler/delivery.js';
 import { defineHandler, type HandlerDefinition } from '../../core/handler/handler-definition.js';
 import { dependencyDown, poison, retry, skip, success, type Outcome } from '../../core/outcome/outcome.js';
-import { plainValue } from '../define/plain-value.js';
+import { toStoredValue } from '../define/plain-value.js';
 import { TRIGGER_ATTRIBUTE, sharesSubscription, type WorkflowTrigger } from '../define/triggers.js';
 import { eventTopicName, isStringMap, type EventMessage } from '../events/event-message.js';
-import { deadLetterReason, isStoreDown, storeEvent, type IntakeParts } from './event-intake.js';
+import { deadLetterReason, isStoreDown, storeEvent, type IntakeDependencies } from './event-intake.js';
 import { reusesIds } from '../events/start-requests.js';
 import type { TriggerLag } from './trigger-lag.js';
 
@@ -15,7 +15,7 @@ import type { TriggerLag } from './trigger-lag.js';
 export function triggerHandlers(
   name: string,
   triggers: readonly WorkflowTrigger[],
-  parts: () => IntakeParts,
+  parts: () => IntakeDependencies,
   redact: Redact | undefined,
   lag?: TriggerLag,
 ): HandlerDefinition[] {
@@ -34,7 +34,7 @@ export function triggerHandlers(
       redact,
       async handle(message) {
         const outcome = await handle(name, group, message, parts());
-        signalLag?.handled(message, outcome);
+        signalLag?.onMessageHandled(message, outcome);
         return outcome;
       },
     });
@@ -45,7 +45,7 @@ async function handle(
   name: string,
   triggers: readonly WorkflowTrigger[],
   message: Delivery,
-  parts: IntakeParts,
+  parts: IntakeDependencies,
 ): Promise<Outcome> {
   let events: EventMessage[];
   try {
@@ -91,20 +91,20 @@ function eventOf(trigger: WorkflowTrigger, message: Delivery): EventMessage | un
   if (id === undefined) return undefined;
   requireString('id', id);
   if (trigger.kind === 'signal') {
-    const eventId = (trigger.eventId ?? identityOf)(message);
+    const eventId = (trigger.eventId ?? messageIdentityOf)(message);
     requireString('eventId', eventId);
-    const payload = plainValue((trigger.payload ?? payloadOf)(message), `signal ${JSON.stringify(trigger.signal)}`);
+    const payload = toStoredValue((trigger.payload ?? payloadOf)(message), `signal ${JSON.stringify(trigger.signal)}`);
     return { v: 1, id, kind: 'signal', name: trigger.signal, eventId, payload };
   }
   const attributes = trigger.attributes?.(message) ?? {};
   if (!isStringMap(attributes))
     throw new TypeError('the "attributes" function of a trigger must return an object with string values');
-  const input = plainValue((trigger.input ?? payloadOf)(message), 'the workflow input');
+  const input = toStoredValue((trigger.input ?? payloadOf)(message), 'the workflow input');
   return {
     v: 1,
     id,
     kind: 'start',
-    eventId: identityOf(message),
+    eventId: messageIdentityOf(message),
     input,
     attributes: { ...attributes, [TRIGGER_ATTRIBUTE]: message.topic },
   };
@@ -115,7 +115,7 @@ function payloadOf({ payload }: Delivery): unknown {
 }
 
 /** Includes the publish time, because a recreated topic can reuse message ids. */
-export function identityOf({ topic, properties, originId, publishTimeMs }: Delivery): string {
+export function messageIdentityOf({ topic, properties, originId, publishTimeMs }: Delivery): string {
   return `${topic}/${properties['pulsework-message-id'] ?? `${originId}/${publishTimeMs}`}`;
 }
 

@@ -7,25 +7,25 @@ import { DEFAULT_REDELIVERY_POLICY } from '../../core/outcome/redelivery-policy.
 import type { Clock, Timer } from '../../ports/clock.js';
 
 /** A backlog counts as read once no late message has arrived for this long. */
-const QUIET_MS = seconds(2);
-const LATE_MS = seconds(1);
+const CAUGHT_UP_AFTER_MS = seconds(2);
+const LATE_MESSAGE_AGE_MS = seconds(1);
 /** Longer than the pause of a subscription between two probes of a store that is down. */
-const RETRY_MS = minutes(2);
+const RETRYING_MESSAGE_TTL_MS = minutes(2);
 
 /** Holds back the timeouts after `publishedMs`. It expires, because the messages may move to another worker. */
 interface PendingMessage {
   readonly publishedMs: number;
-  readonly untilMs: number;
+  readonly expiresAtMs: number;
 }
 
 export class TriggerLag {
   readonly #clock: Clock;
   /** The latest late message of each partition. */
-  readonly #late: Map<string, PendingMessage> = new Map();
+  readonly #lateMessageByPartition: Map<string, PendingMessage> = new Map();
   /** The messages that wait for a retry. */
-  readonly #retrying: Map<string, PendingMessage> = new Map();
+  readonly #retryingMessages: Map<string, PendingMessage> = new Map();
   readonly #timers: Set<Timer> = new Set();
-  #startingUntilMs = Infinity;
+  #startupGraceUntilMs = Infinity;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -33,25 +33,31 @@ export class TriggerLag {
 
   /** Call once the subscriptions are open. */
   start(): void {
-    this.#startingUntilMs = this.#clock.now() + QUIET_MS;
+    this.#startupGraceUntilMs = this.#clock.now() + CAUGHT_UP_AFTER_MS;
   }
 
-  handled({ id, originId, publishTimeMs: publishedMs, attempt, maxDeliveries }: Delivery, { kind }: Outcome): void {
+  onMessageHandled(
+    { id, originId, publishTimeMs: publishedMs, attempt, maxDeliveries }: Delivery,
+    { kind }: Outcome,
+  ): void {
     const nowMs = this.#clock.now();
     const key = `${id.topic} ${originId}`;
-    const wasRetrying = this.#retrying.delete(key);
+    const wasRetrying = this.#retryingMessages.delete(key);
     // The default policy is the upper bound, so that one bad message cannot delay timeouts forever.
     const { maxDeliveries: limit, backoff } = DEFAULT_REDELIVERY_POLICY;
     if (kind === 'dependency-down' || (kind === 'retry' && attempt < Math.min(limit, maxDeliveries))) {
-      this.#retrying.set(key, { publishedMs, untilMs: nowMs + backoff(attempt - 1, () => 1) + RETRY_MS });
-    } else if (wasRetrying || nowMs - publishedMs >= LATE_MS)
-      this.#late.set(id.topic, { publishedMs, untilMs: nowMs + QUIET_MS });
+      this.#retryingMessages.set(key, {
+        publishedMs,
+        expiresAtMs: nowMs + backoff(attempt - 1, () => 1) + RETRYING_MESSAGE_TTL_MS,
+      });
+    } else if (wasRetrying || nowMs - publishedMs >= LATE_MESSAGE_AGE_MS)
+      this.#lateMessageByPartition.set(id.topic, { publishedMs, expiresAtMs: nowMs + CAUGHT_UP_AFTER_MS });
   }
 
   /** Calls `send` with the time up to which the topics are read. If that is before `wantedMs`, it waits a little first. */
-  report(wantedMs: number, send: (readUpToMs: number) => void): void {
+  reportWatermark(wantedMs: number, send: (readUpToMs: number) => void): void {
     if (this.#readUpToMs() >= wantedMs) return send(wantedMs);
-    const timer = this.#clock.setTimer(QUIET_MS, () => {
+    const timer = this.#clock.setTimer(CAUGHT_UP_AFTER_MS, () => {
       this.#timers.delete(timer);
       send(Math.min(wantedMs, this.#readUpToMs()));
     });
@@ -64,11 +70,11 @@ export class TriggerLag {
 
   #readUpToMs(): number {
     const nowMs = this.#clock.now();
-    if (nowMs < this.#startingUntilMs) return 0;
+    if (nowMs < this.#startupGraceUntilMs) return 0;
     let oldestMs = Infinity;
-    for (const holds of [this.#late, this.#retrying])
-      for (const [key, { publishedMs, untilMs }] of holds) {
-        if (untilMs > nowMs) oldestMs = Math.min(oldestMs, publishedMs);
+    for (const holds of [this.#lateMessageByPartition, this.#retryingMessages])
+      for (const [key, { publishedMs, expiresAtMs }] of holds) {
+        if (expiresAtMs > nowMs) oldestMs = Math.min(oldestMs, publishedMs);
         else holds.delete(key);
       }
     return oldestMs;

@@ -2,16 +2,16 @@
 import { toError } from '../../core/base/errors.js';
 import type { JournalEntry } from '../../core/records/workflow-journal.js';
 import type { OutgoingRow, WorkflowChange, WorkflowRecord } from '../../ports/workflow-store.js';
-import type { ActivationParts } from './activation-parts.js';
+import type { ActivationDependencies } from './activation-parts.js';
 import type { Execution } from '../replay/execution.js';
-import type { Ending } from '../replay/run-state.js';
+import type { RunEnding } from '../replay/run-state.js';
 import type { OutgoingRows } from './outgoing-rows.js';
-import { plainValue } from '../define/plain-value.js';
-import { recordedError } from '../define/recorded-error.js';
-import { checkedStored, checkedValue } from '../define/planned-workflow.js';
-import { diverged, timedOut } from '../define/workflow-errors.js';
+import { toStoredValue } from '../define/plain-value.js';
+import { toJournalError } from '../define/recorded-error.js';
+import { validateStoredValue, validateValue } from '../define/planned-workflow.js';
+import { divergedError, timedOut } from '../define/workflow-errors.js';
 
-type Parts = Pick<ActivationParts, 'clock' | 'newSeed' | 'newest' | 'redact'>;
+type Dependencies = Pick<ActivationDependencies, 'clock' | 'newSeed' | 'newest' | 'redact'>;
 
 export interface WorkflowEnd {
   readonly change: WorkflowChange;
@@ -33,20 +33,20 @@ export function forcedEnd(
   const cause =
     timeoutMs === undefined ? { code, message: `the workflow was ${status}` } : timedOut('the workflow', timeoutMs);
   const error = { name: 'WorkflowError', code: cause.code, message: cause.message };
-  const outgoing = rows.forParent(record, { error });
+  const outgoing = rows.parentResultRows(record, { error });
   return { change: { status, error }, entries: [{ kind: 'ended', atMs, status, error }], outgoing };
 }
 
-export async function runEnd(
+export async function buildRunEnd(
   execution: Execution,
-  ending: Ending,
+  ending: RunEnding,
   rows: OutgoingRows,
-  parts: Parts,
+  parts: Dependencies,
 ): Promise<EndOrProblem> {
   const atMs = parts.clock.now();
   switch (ending.kind) {
     case 'completed':
-      return completed(execution, ending.value, atMs, rows);
+      return buildCompletedEnd(execution, ending.value, atMs, rows);
     case 'continued': {
       const { input } = ending;
       const version = await versionOfNextRun(execution, input, parts);
@@ -55,8 +55,8 @@ export async function runEnd(
     case 'failed':
     case 'cancelled': {
       const { kind: status, causes } = ending;
-      const error = recordedError(toError(ending.error), parts.redact);
-      const outgoing = rows.forParent(execution.record, { error });
+      const error = toJournalError(toError(ending.error), parts.redact);
+      const outgoing = rows.parentResultRows(execution.record, { error });
       const entry = { kind: 'ended', atMs, status, error, ...(causes.length > 0 && { causes }) } as const;
       return { change: { status, error }, entries: [entry], outgoing };
     }
@@ -64,40 +64,41 @@ export async function runEnd(
 }
 
 /** Uses the newest version, unless its schema rejects the input. */
-async function versionOfNextRun({ record }: Execution, input: unknown, parts: Parts): Promise<number> {
+async function versionOfNextRun({ record }: Execution, input: unknown, parts: Dependencies): Promise<number> {
   const newest = parts.newest(record.name);
-  if (newest === undefined || 'problem' in (await checkedStored(newest.options.input, input))) return record.version;
+  if (newest === undefined || 'problem' in (await validateStoredValue(newest.options.input, input)))
+    return record.version;
   return newest.options.version;
 }
 
 /** Validates the method's return value and converts it to its stored form. */
-export async function resultOf(
+export async function validateResult(
   { workflow }: Pick<Execution, 'workflow'>,
   value: unknown,
 ): Promise<{ readonly plain: unknown } | { readonly problem: Error }> {
-  const checked = await checkedValue(workflow.options.result, value);
+  const checked = await validateValue(workflow.options.result, value);
   if ('problem' in checked)
     return {
-      problem: diverged(`the return value of the workflow does not match the "result" schema: ${checked.problem}`),
+      problem: divergedError(`the return value of the workflow does not match the "result" schema: ${checked.problem}`),
     };
   try {
-    return { plain: plainValue(value, 'the result of the workflow') };
+    return { plain: toStoredValue(value, 'the result of the workflow') };
   } catch (error) {
-    return { problem: diverged(toError(error).message) };
+    return { problem: divergedError(toError(error).message) };
   }
 }
 
-async function completed(
+async function buildCompletedEnd(
   execution: Execution,
   value: unknown,
   atMs: number,
   rows: OutgoingRows,
 ): Promise<EndOrProblem> {
-  const end = await resultOf(execution, value);
+  const end = await validateResult(execution, value);
   if ('problem' in end) return end;
   const { plain } = end;
   const result = plain === undefined ? {} : { value: plain };
   const entry: JournalEntry = { kind: 'ended', atMs, status: 'completed', ...result };
-  const outgoing = rows.forParent(execution.record, result);
+  const outgoing = rows.parentResultRows(execution.record, result);
   return { change: { status: 'completed', result: plain }, entries: [entry], outgoing };
 }

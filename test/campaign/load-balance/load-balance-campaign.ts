@@ -187,7 +187,9 @@ class LoadProgram {
       for (const worker of this.#workers) {
         worker.idleMs = isWorkWaiting && worker.isTakingWork && worker.messages === 0 ? worker.idleMs + seconds(1) : 0;
         if (worker.idleMs > MAX_IDLE_MS) this.#violations.add('a worker was idle while another held unstarted jobs');
-        const prefetched = worker.subscriptions.flatMap(({ prefetchControl }) => prefetchControl?.queued() ?? []);
+        const prefetched = worker.subscriptions.flatMap(
+          ({ prefetchControl }) => prefetchControl?.queuedMessages() ?? [],
+        );
         if (worker.bytes > maxInPipeline || prefetched.length > MAX_PREFETCH)
           this.#violations.add('a worker exceeded its memory bound');
       }

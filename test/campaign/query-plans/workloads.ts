@@ -7,9 +7,9 @@ import {
 } from '../../../src/postgres.js';
 import { IdempotencyStatements, type RunStatement } from '../../../src/stores/postgres/idempotency-statements.js';
 import {
-  KEEP,
-  LEASE,
-  begun,
+  SIGNAL_RETENTION,
+  LEASE_REQUEST,
+  startAndAcquire,
   entry,
   signal,
   writeOf,
@@ -31,7 +31,7 @@ const idempotency: Workload = {
     await statements.renew(run, key, 'me', 600_000);
     await statements.record(run, key, 'me', { version: 1, kind: 'success', messages: [] }, 600_000);
     await statements.release(run, key, 'me');
-    await statements.remove(run);
+    await statements.purgeExpired(run);
   },
 };
 
@@ -84,10 +84,10 @@ const workflows: Workload = {
     const store = postgresWorkflowStore(options);
     const key = { name: 'fulfil', id };
     await store.open();
-    await store.append(key, signal('early'), KEEP);
-    const lease = await begun(store, key);
-    for (const eventId of ['early', 'late']) await store.append(key, signal(eventId), KEEP);
-    await store.renew(key, lease.epoch, LEASE);
+    await store.append(key, signal('early'), SIGNAL_RETENTION);
+    const lease = await startAndAcquire(store, key);
+    for (const eventId of ['early', 'late']) await store.append(key, signal(eventId), SIGNAL_RETENTION);
+    await store.renew(key, lease.epoch, LEASE_REQUEST);
     await store.inbox(key, 0);
     await store.write(key, writeOf(lease, { entries: [entry(0)], consumed: [1], release: { seen: 1, wakeMs: 5 } }));
     await store.due({ names: [key.name], beforeMs: 10_000, limit: 100 });
@@ -99,7 +99,7 @@ const workflows: Workload = {
     await store.get(key);
     await store.read(key);
     await store.list({ status: 'blocked', limit: 100 });
-    await store.sent((await store.takeOutgoing({ ...LEASE, limit: 20 })).map(({ messageId }) => messageId));
+    await store.sent((await store.takeOutgoing({ ...LEASE_REQUEST, limit: 20 })).map(({ messageId }) => messageId));
     await store.purge({ nowMs: 100, endedBeforeMs: 500, limit: 100 });
     await store.close();
   },

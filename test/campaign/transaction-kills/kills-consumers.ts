@@ -4,7 +4,7 @@ import type { EmbeddedBroker, EmbeddedTransport } from 'pulsework/embedded';
 import type { Transaction } from '../../../src/ports/transaction.js';
 import { transactionKey } from '../../../src/core/message/transaction-id.js';
 import type { MessageId } from '../../../src/core/message/message-id.js';
-import { redeliversSingly } from '../../../src/core/message/subscription-spec.js';
+import { supportsIndividualRedelivery } from '../../../src/core/message/subscription-spec.js';
 import { WORKERS, type InputPlan } from './kills-settings.js';
 
 export interface Job {
@@ -55,7 +55,7 @@ export async function jobSource(transport: EmbeddedTransport, input: InputPlan, 
       ),
     async notDone(taken, isKnown) {
       // On Shared and Key_Shared an abort brings them by itself (T-17).
-      if (!isKnown || !redeliversSingly(input.type)) await jobs.redeliver(taken.map(({ id }) => id));
+      if (!isKnown || !supportsIndividualRedelivery(input.type)) await jobs.redeliver(taken.map(({ id }) => id));
     },
   };
 }

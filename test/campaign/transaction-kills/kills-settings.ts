@@ -1,7 +1,7 @@
 // The random programs of `transaction-kills`, equal for equal seeds, and what a killed service and its judge have in common.
 import {
   SUBSCRIPTION_TYPES,
-  redeliversSingly,
+  supportsIndividualRedelivery,
   type SubscriptionType,
 } from '../../../src/core/message/subscription-spec.js';
 import { scattered } from '../../support/seeded.js';
@@ -55,7 +55,7 @@ export function planOf(seed: number): KillsPlan {
   const oneOf = <T>(choices: readonly T[]): T => choices[whole(0, choices.length - 1)]!;
   const input = (at: number): InputPlan => {
     const type = oneOf(SUBSCRIPTION_TYPES);
-    const isMany = redeliversSingly(type);
+    const isMany = supportsIndividualRedelivery(type);
     const isCumulative = !isMany && next() < 0.6;
     // Pending acknowledgements of segments are kept elsewhere than those of other topics (T-43).
     const name = at === 0 && next() < 0.3 ? 'segment://public/default/jobs/0000-ffff-0' : `jobs-${at}`;

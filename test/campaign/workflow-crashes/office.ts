@@ -77,7 +77,7 @@ export class Office implements WorkerPlace {
     this.#program = program;
     this.#mistake = mistake;
     this.#chance = scattered(program.setting.seed);
-    this.store = this.#watch.watching(this.#steps.watching(mistaken(this.#kept, mistake)));
+    this.store = this.#watch.watching(this.#steps.wrapStore(mistaken(this.#kept, mistake)));
     this.#workers = Array.from({ length: program.setting.workers }, () => new Worker(this));
   }
 
@@ -130,7 +130,7 @@ export class Office implements WorkerPlace {
   #attempt({ name, id }: WorkflowKey, command: Command, context: RunningStep, clock: ProcessClock): Promise<unknown> {
     const step = command.kind === 'compensate' ? `undo ${command.name}` : command.name;
     const { idempotencyKey, attempt } = context;
-    this.#steps.ran({ workflow: name, id, step, attempt, idempotencyKey });
+    this.#steps.recordRun({ workflow: name, id, step, attempt, idempotencyKey });
     const { setting } = this.#program;
     const refused = isRefused(this.#program, command.name, id);
     const isBroken = this.clock.now() - this.#beganMs < setting.brokenUntilMs;

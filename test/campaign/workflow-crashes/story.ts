@@ -1,5 +1,5 @@
 // What a story is: one of the examples over services that write into a ledger, and the ways in which it may end.
-import type { GivenDefinition } from '../../../src/workflow/define/workflow-plans.js';
+import type { DefinitionOrClass } from '../../../src/workflow/define/workflow-plans.js';
 import { hours } from '../../../src/index.js';
 import type { Ledger } from './ledger.js';
 import { happeningsOf, type CrashProgram, type Mistake } from './program.js';
@@ -28,7 +28,7 @@ export interface Story {
   definitions(
     ledger: Ledger,
     mistake: Mistake | undefined,
-  ): { readonly definitions: readonly GivenDefinition[]; readonly resolve?: () => object };
+  ): { readonly definitions: readonly DefinitionOrClass[]; readonly resolve?: () => object };
   /** By the name of a step that can be undone: the first word of what that does. */
   readonly undoing: Readonly<Record<string, string>>;
   /** Where a completed one sends one message. */

@@ -17,7 +17,7 @@ function project(files: Readonly<Record<string, string>> = {}): string {
 }
 
 it('the tutorial shows the handler of the default project', () => {
-  expect(textOf('docs/getting-started.md')).toContain(DEFAULT_TEMPLATE.sources['src/billing.ts']);
+  expect(textOf('docs/getting-started.md')).toContain(DEFAULT_TEMPLATE.sourceFiles['src/billing.ts']);
 });
 
 it('the templates use the tested package versions', () => {
@@ -32,7 +32,7 @@ it('the rules file has exactly the documented alerts', () => {
   const documented = section.match(/(?<=\| `).*(?=` \|$)/gm);
 
   expect(documented).not.toBeNull();
-  expect(DEFAULT_TEMPLATE.settings['deploy/alerts.yaml']!.match(/(?<=expr: ).*/g)).toEqual(documented);
+  expect(DEFAULT_TEMPLATE.settingsFiles['deploy/alerts.yaml']!.match(/(?<=expr: ).*/g)).toEqual(documented);
 });
 
 it('the minimal template writes no deployment files', async () => {

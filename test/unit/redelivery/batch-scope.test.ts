@@ -1,17 +1,17 @@
 import { expect, it } from 'vitest';
 import {
   WHOLE_ENTRY,
-  scopeHas,
-  scopeOf,
+  hasIndex,
+  indexSetOf,
   withIndex,
   withoutIndex,
   withoutIndexesUpTo,
-  type BatchScope,
+  type BatchIndexSet,
 } from '../../../src/redelivery/batch-scope.js';
 
-const scope = (...indexes: number[]): BatchScope => {
+const scope = (...indexes: number[]): BatchIndexSet => {
   const [first = WHOLE_ENTRY, ...others] = indexes;
-  return others.reduce<BatchScope>((all, index) => withIndex(all, index), scopeOf(first));
+  return others.reduce<BatchIndexSet>((all, index) => withIndex(all, index), indexSetOf(first));
 };
 
 it('a batch scope of one message is a plain number', () => {
@@ -57,5 +57,5 @@ it.each([
   [[1], 1, true],
   [[-1], 7, true],
 ])('the batch scope %j contains index %i: %s', (indexes, index, has) => {
-  expect(scopeHas(scope(...indexes), index)).toBe(has);
+  expect(hasIndex(scope(...indexes), index)).toBe(has);
 });

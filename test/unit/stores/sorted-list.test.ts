@@ -21,13 +21,13 @@ it('SortedList keeps its items unique and ordered through 5,000 inserts and dele
     }
   }
 
-  expect([...list.from(() => true)]).toEqual(sorted());
+  expect([...list.iterateFrom(() => true)]).toEqual(sorted());
   for (const bound of [-1, 0, 17, 2_999, 5_998, 6_000])
-    expect([...list.from((item) => item >= bound)]).toEqual(sorted().filter((item) => item >= bound));
+    expect([...list.iterateFrom((item) => item >= bound)]).toEqual(sorted().filter((item) => item >= bound));
   for (const item of plain) list.delete(item);
   expect(list.isEmpty).toBe(true);
   list.add(5);
-  expect([...list.from(() => true)]).toEqual([5]);
+  expect([...list.iterateFrom(() => true)]).toEqual([5]);
 });
 
 it.each([
@@ -37,5 +37,5 @@ it.each([
   const list = new SortedList<number>(byNumber);
   for (let n = 0; n < 3_000; n++) list.add(of(n));
 
-  expect([...list.from(() => true)]).toEqual(Array.from({ length: 3_000 }, (_, n) => of(n)).sort(byNumber));
+  expect([...list.iterateFrom(() => true)]).toEqual(Array.from({ length: 3_000 }, (_, n) => of(n)).sort(byNumber));
 });

@@ -2,14 +2,14 @@
 import nodeCrypto, { randomUUID } from 'node:crypto';
 import { promisify } from 'node:util';
 import { afterEach, expect, it } from 'vitest';
-import type { GlobalUse } from '../../../src/ports/global-guard.js';
+import type { NondeterministicCall } from '../../../src/ports/global-guard.js';
 import { systemGlobalGuard } from '../../../src/system/global-guard.js';
 
 let release: () => void = () => undefined;
 afterEach(() => release());
 
-async function usesOf(run: () => unknown): Promise<readonly GlobalUse[]> {
-  const uses: GlobalUse[] = [];
+async function usesOf(run: () => unknown): Promise<readonly NondeterministicCall[]> {
+  const uses: NondeterministicCall[] = [];
   await systemGlobalGuard.within((use) => uses.push(use), run);
   return uses;
 }

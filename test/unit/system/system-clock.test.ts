@@ -1,7 +1,7 @@
 // The only tests on real time: each waits a few milliseconds.
 import { describe, expect, it, vi } from 'vitest';
 import { systemClock } from '../../../src/index.js';
-import { timeOfDay } from '../../../src/system/system-clock.js';
+import { monotonicWallClock } from '../../../src/system/system-clock.js';
 
 describe('the system clock', () => {
   it('returns the current time', () => {
@@ -18,7 +18,7 @@ describe('the system clock', () => {
   it('follows forward jumps of the wall clock, and runs at half speed after a backward jump', () => {
     let wall = 1_000_000;
     let elapsed = 50.5;
-    const now = timeOfDay(
+    const now = monotonicWallClock(
       () => wall,
       () => elapsed,
     );

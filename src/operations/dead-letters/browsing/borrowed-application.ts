@@ -3,7 +3,7 @@ import type { Logger } from '../../../ports/logger.js';
 import type { StartPlan } from '../../../runtime/plan/start-checks.js';
 import type { DeadLettersOptions } from '../types.js';
 
-const LIFECYCLE = { onStart: undefined, onDrain: undefined, onClose: undefined };
+const NO_LIFECYCLE_HOOKS = { onStart: undefined, onDrain: undefined, onClose: undefined };
 
 /** The handlers keep the worker's class instances, workflow engine, plugins and telemetry. */
 export function borrowWorker({ options, plans }: Pick<StartPlan, 'options' | 'plans'>): DeadLettersOptions {
@@ -11,13 +11,13 @@ export function borrowWorker({ options, plans }: Pick<StartPlan, 'options' | 'pl
   return {
     ...others,
     random: environment.random,
-    logger: withoutLifecycleLines(logger),
-    plugins: plugins.map((plugin) => override(plugin, LIFECYCLE)),
+    logger: withoutLifecycleLogs(logger),
+    plugins: plugins.map((plugin) => override(plugin, NO_LIFECYCLE_HOOKS)),
     // Telemetry must have at least one hook.
-    telemetry: telemetry && override(telemetry, { ...LIFECYCLE, onStart: () => undefined }),
+    telemetry: telemetry && override(telemetry, { ...NO_LIFECYCLE_HOOKS, onStart: () => undefined }),
     handlers: plans.map(({ definition, plugins: own }) => ({
       ...definition,
-      options: { ...definition.options, plugins: own?.map((plugin) => override(plugin, LIFECYCLE)) },
+      options: { ...definition.options, plugins: own?.map((plugin) => override(plugin, NO_LIFECYCLE_HOOKS)) },
     })),
   };
 }
@@ -32,7 +32,7 @@ export function borrowStore(options: DeadLettersOptions): DeadLettersOptions {
 }
 
 /** A "runtime closed" line would suggest that the worker has stopped. */
-function withoutLifecycleLines(logger: Logger): Logger {
+function withoutLifecycleLogs(logger: Logger): Logger {
   const info: Logger['info'] = (message, fields) => {
     if (!/^(runtime (started|draining|closed)|handler started)$/.test(message)) logger.info(message, fields);
   };

@@ -4,12 +4,12 @@ import type { RedriveOptions } from '../types.js';
 import type { LetterBrowser } from './letter-browser.js';
 import type { ChangeRequest, LetterChange } from './types.js';
 
-interface Target extends Pick<LetterChange, 'topic' | 'topics' | 'handler' | 'reason' | 'cause' | 'fingerprint'> {
+interface JobTarget extends Pick<LetterChange, 'topic' | 'topics' | 'handler' | 'reason' | 'cause' | 'fingerprint'> {
   readonly options: RedriveOptions;
 }
 
 /** @throws ConfigurationError, PulseworkError ILLEGAL_STATE */
-export async function targetOf(request: ChangeRequest, browser: LetterBrowser): Promise<Target> {
+export async function targetOf(request: ChangeRequest, browser: LetterBrowser): Promise<JobTarget> {
   const { id, ids, group, handler, search, payload } = request;
   const hasFilter = [ids, group, handler, search].some((filter) => filter !== undefined);
   if (id !== undefined && !hasFilter) return letterTarget(id, payload, browser);
@@ -20,15 +20,15 @@ export async function targetOf(request: ChangeRequest, browser: LetterBrowser): 
   const found = group === undefined ? undefined : browser.group(group);
   const topics = await browser.topicsOf({ ids, group, handler, search });
   const [topic] = topics;
-  if (topic === undefined || (group !== undefined && found === undefined)) throw notListed();
+  if (topic === undefined || (group !== undefined && found === undefined)) throw letterNotListedError();
   const { reason, cause, fingerprint } = found?.group ?? {};
   const options = { ids, handler, search, ...found?.query };
   return { topic, topics, handler: found?.group.handler ?? handler, reason, cause, fingerprint, options };
 }
 
-async function letterTarget(id: string, payload: string | undefined, browser: LetterBrowser): Promise<Target> {
+async function letterTarget(id: string, payload: string | undefined, browser: LetterBrowser): Promise<JobTarget> {
   const opened = await browser.open(id);
-  if (opened === undefined) throw notListed();
+  if (opened === undefined) throw letterNotListedError();
   const letter = opened.stored;
   const { queue, handler, reason, cause, redactedFingerprint } = letter;
   return {
@@ -42,7 +42,7 @@ async function letterTarget(id: string, payload: string | undefined, browser: Le
   };
 }
 
-function notListed(): PulseworkError {
+function letterNotListedError(): PulseworkError {
   const message = 'the selected letters are no longer listed; they may have been redriven or purged';
   return new PulseworkError('ILLEGAL_STATE', message);
 }

@@ -4,7 +4,7 @@ import { toError } from '../../../core/base/errors.js';
 import { compareMessageIds } from '../../../core/message/message-id.js';
 import type { BrowsingTransport } from '../../../ports/backlog-browsing.js';
 import type { StartPlan } from '../../../runtime/plan/start-checks.js';
-import type { CursorServices } from '../backlog-cursor.js';
+import type { CursorDependencies } from '../backlog-cursor.js';
 import { TopicDirectory, findQueues } from '../queues.js';
 import { StoredLetter } from '../stored-letter.js';
 import type { DeadLetterQuery } from '../types.js';
@@ -16,18 +16,18 @@ import { WatchedQueue } from './watched-queue.js';
 const REFRESH_INTERVAL_MS = 1_000;
 /** A call waits this long for a refresh, and then answers with the letters read so far. */
 const RESPONSE_TIMEOUT_MS = 250;
-const SILENCE_NOTICE_MS = 5_000;
-const BUSY_LIMIT_MS = 300;
+const NO_PROGRESS_WARNING_MS = 5_000;
+const BUSY_TIMEOUT_MS = 300;
 
 export class LetterBrowser {
   readonly #plan: () => StartPlan;
-  readonly #services: CursorServices;
-  readonly #closing: AbortController = new AbortController();
+  readonly #deps: CursorDependencies;
+  readonly #closeController: AbortController = new AbortController();
   /** The topics that this process is changing, with the number of running changes. */
-  readonly #reserved: Map<string, number> = new Map();
+  readonly #reservationsByTopic: Map<string, number> = new Map();
   #queues: readonly WatchedQueue[] | undefined;
-  #problem: string | undefined;
-  #refreshing: Promise<void> | undefined;
+  #lastError: string | undefined;
+  #pendingRefresh: Promise<void> | undefined;
   #refreshStartMs = 0;
   #nextRefreshMs: number = -Infinity;
 
@@ -35,22 +35,23 @@ export class LetterBrowser {
   constructor(plan: () => StartPlan) {
     const { options, context } = plan();
     this.#plan = plan;
-    this.#services = {
+    this.#deps = {
       transport: options.transport as BrowsingTransport,
       clock: options.clock,
-      signal: this.#closing.signal,
+      signal: this.#closeController.signal,
       consumerName: context.consumerName('dashboard'),
-      busyLimitMs: BUSY_LIMIT_MS,
+      busyLimitMs: BUSY_TIMEOUT_MS,
     };
   }
 
   /** Reads no letters and creates no subscription. A queue that is in use keeps its previous count. */
   async counts(): Promise<QueueCount[]> {
     return Promise.all(
-      (await this.#discover()).map(async (watched) => {
+      (await this.#discoverQueues()).map(async (watched) => {
         const { topic, subscription, plans } = watched.queue;
         const exists = plans.some(({ deadLetterSubscription }) => deadLetterSubscription === subscription);
-        if (exists && watched.scan === undefined && !this.#reserved.has(topic)) await watched.measure();
+        if (exists && watched.scan === undefined && !this.#reservationsByTopic.has(topic))
+          await watched.measureBacklog();
         return { topic, subscription, count: watched.count };
       }),
     );
@@ -84,7 +85,7 @@ export class LetterBrowser {
     const items: LetterRow[] = [];
     let total = 0;
     for (const { rows } of indexes) {
-      const found = await rows.find(filter, offset - total, offset + limit - total, this.#services.clock);
+      const found = await rows.find(filter, offset - total, offset + limit - total, this.#deps.clock);
       items.push(...found.rows.map(({ position, ...row }) => row));
       total += found.total;
     }
@@ -95,17 +96,17 @@ export class LetterBrowser {
   async topicsOf(filter: LetterFilter): Promise<string[]> {
     const topics = new Set<string>();
     for (const { index, queue } of await this.#refresh())
-      if ((await index.rows.find(filter, 0, 0, this.#services.clock)).total > 0) topics.add(queue.topic);
+      if ((await index.rows.find(filter, 0, 0, this.#deps.clock)).total > 0) topics.add(queue.topic);
     return [...topics];
   }
 
   /** Fetches an indexed letter by its position, even while another operation holds the queue. */
   async open(id: string): Promise<OpenedLetter | undefined> {
-    const { clock, transport } = this.#services;
+    const { clock, transport } = this.#deps;
     for (const { index, queue } of this.#queues ?? []) {
       const start = (await index.rows.find({ id }, 0, 1, clock)).rows[0]?.position;
       if (start === undefined) continue;
-      for await (const message of readFrom({ topic: start.topic, start, prefetch: 1 }, this.#services)) {
+      for await (const message of readFrom({ topic: start.topic, start, prefetch: 1 }, this.#deps)) {
         const order = compareMessageIds({ ...message.id, partition: start.partition }, start);
         if (order === 0) return OpenedLetter.open(new StoredLetter({ ...message, id: start }, queue), transport);
         if (order > 0) break;
@@ -116,13 +117,13 @@ export class LetterBrowser {
 
   /** Leaves a topic to `work`. If `removesLetters`, the next call scans the topic again. */
   async reserve<T>(topic: string, removesLetters: boolean, work: () => Promise<T>): Promise<T> {
-    this.#reserved.set(topic, (this.#reserved.get(topic) ?? 0) + 1);
+    this.#reservationsByTopic.set(topic, (this.#reservationsByTopic.get(topic) ?? 0) + 1);
     try {
       return await work();
     } finally {
-      const others = (this.#reserved.get(topic) ?? 1) - 1;
-      if (others > 0) this.#reserved.set(topic, others);
-      else this.#reserved.delete(topic);
+      const others = (this.#reservationsByTopic.get(topic) ?? 1) - 1;
+      if (others > 0) this.#reservationsByTopic.set(topic, others);
+      else this.#reservationsByTopic.delete(topic);
       for (const watched of this.#queues ?? [])
         if (removesLetters && watched.queue.topic === topic) watched.invalidate();
       this.#nextRefreshMs = -Infinity;
@@ -131,52 +132,53 @@ export class LetterBrowser {
 
   /** Stops scanning. Closing the transport ends any pending call. */
   close(): void {
-    this.#closing.abort();
+    this.#closeController.abort();
   }
 
   async #refresh(): Promise<readonly WatchedQueue[]> {
-    const { clock, signal } = this.#services;
-    if (this.#refreshing === undefined && clock.elapsedMs() >= this.#nextRefreshMs && !signal.aborted) {
+    const { clock, signal } = this.#deps;
+    if (this.#pendingRefresh === undefined && clock.elapsedMs() >= this.#nextRefreshMs && !signal.aborted) {
       this.#refreshStartMs = clock.elapsedMs();
       this.#nextRefreshMs = this.#refreshStartMs + REFRESH_INTERVAL_MS;
-      this.#refreshing = this.#update().finally(() => (this.#refreshing = undefined));
+      this.#pendingRefresh = this.#update().finally(() => (this.#pendingRefresh = undefined));
     }
     const waitMs = this.#refreshStartMs + RESPONSE_TIMEOUT_MS - clock.elapsedMs();
-    if (this.#refreshing !== undefined && waitMs > 0) await endsWithin(clock, this.#refreshing, waitMs);
+    if (this.#pendingRefresh !== undefined && waitMs > 0) await endsWithin(clock, this.#pendingRefresh, waitMs);
     return this.#queues ?? [];
   }
 
   /** Reads one queue at a time to bound memory, and the small ones first. */
   async #update(): Promise<void> {
     try {
-      const free = (await this.#discover()).filter(({ queue }) => !this.#reserved.has(queue.topic));
-      this.#problem = undefined;
-      const measured = await Promise.all(free.map(async (watched) => ({ watched, extents: await watched.measure() })));
+      const free = (await this.#discoverQueues()).filter(({ queue }) => !this.#reservationsByTopic.has(queue.topic));
+      this.#lastError = undefined;
+      const measured = await Promise.all(
+        free.map(async (watched) => ({ watched, extents: await watched.measureBacklog() })),
+      );
       for (const { watched, extents } of measured.sort((a, b) => (a.watched.count ?? 0) - (b.watched.count ?? 0)))
-        if (extents !== undefined && !this.#closing.signal.aborted) await watched.update(extents);
+        if (extents !== undefined && !this.#closeController.signal.aborted) await watched.update(extents);
     } catch (error) {
-      this.#problem = `Cannot list the dead letter topics: ${toError(error).message}`;
+      this.#lastError = `Cannot list the dead letter topics: ${toError(error).message}`;
     }
   }
 
-  async #discover(): Promise<readonly WatchedQueue[]> {
+  async #discoverQueues(): Promise<readonly WatchedQueue[]> {
     const plan = this.#plan();
-    const found =
-      plan.plans.length === 0 ? [] : await findQueues(plan, {}, new TopicDirectory(this.#services.transport));
+    const found = plan.plans.length === 0 ? [] : await findQueues(plan, {}, new TopicDirectory(this.#deps.transport));
     return (this.#queues = found.map(
       (queue) =>
         this.#queues?.find(
           (known) => known.queue.topic === queue.topic && known.queue.subscription === queue.subscription,
-        ) ?? new WatchedQueue(queue, plan.plans, this.#services),
+        ) ?? new WatchedQueue(queue, plan.plans, this.#deps),
     ));
   }
 
   #status(): IndexStatus {
     const queues = this.#queues ?? [];
-    const lastResponseMs = Math.max(this.#refreshStartMs, ...queues.map(({ progressMs }) => progressMs));
+    const lastResponseMs = Math.max(this.#refreshStartMs, ...queues.map(({ lastProgressMs }) => lastProgressMs));
     const isSilent =
-      this.#refreshing !== undefined && this.#services.clock.elapsedMs() - lastResponseMs > SILENCE_NOTICE_MS;
-    const own = this.#problem ?? (isSilent ? 'The broker is not responding. Check that it is reachable.' : undefined);
+      this.#pendingRefresh !== undefined && this.#deps.clock.elapsedMs() - lastResponseMs > NO_PROGRESS_WARNING_MS;
+    const own = this.#lastError ?? (isSilent ? 'The broker is not responding. Check that it is reachable.' : undefined);
     const scan = queues.find((watched) => watched.scan !== undefined)?.scan;
     return {
       isComplete: this.#queues !== undefined && queues.every(({ isComplete }) => isComplete),
@@ -187,14 +189,18 @@ export class LetterBrowser {
   }
 }
 
-function problemsOf({ problem, queue: { topic }, index: { ungrouped, rows } }: WatchedQueue): (string | undefined)[] {
+function problemsOf({
+  problem,
+  queue: { topic },
+  index: { ungroupedCount, rows },
+}: WatchedQueue): (string | undefined)[] {
   return [
     problem,
-    ungrouped > 0
-      ? `${topic} has too many groups. Use the search to find its ${ungrouped} ungrouped letters.`
+    ungroupedCount > 0
+      ? `${topic} has too many groups. Use the search to find its ${ungroupedCount} ungrouped letters.`
       : undefined,
-    rows.omitted > 0
-      ? `The newest ${rows.omitted} letters of ${topic} are counted but not listed. Use "pulsework dead-letters list".`
+    rows.omittedCount > 0
+      ? `The newest ${rows.omittedCount} letters of ${topic} are counted but not listed. Use "pulsework dead-letters list".`
       : undefined,
   ];
 }

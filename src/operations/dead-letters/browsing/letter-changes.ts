@@ -11,9 +11,9 @@ import { addProgress, combinedCount } from './change-totals.js';
 import { targetOf } from './change-target.js';
 import type { ChangeRequest, ChangeSettings, LetterChange } from './types.js';
 
-const MAX_CHANGES = 50;
+const MAX_JOBS = 50;
 
-export interface ChangeServices {
+export interface LetterChangesDependencies {
   readonly browser: LetterBrowser;
   readonly letters: () => DeadLetters;
   readonly clock: Clock;
@@ -31,12 +31,12 @@ interface Job {
 }
 
 export class LetterChanges {
-  readonly #services: ChangeServices;
+  readonly #deps: LetterChangesDependencies;
   readonly #jobs: Map<string, Job> = new Map();
   #isClosed = false;
 
-  constructor(services: ChangeServices) {
-    this.#services = services;
+  constructor(deps: LetterChangesDependencies) {
+    this.#deps = deps;
   }
 
   /** The confirmed changes, newest first. */
@@ -53,7 +53,7 @@ export class LetterChanges {
   /** Starts counting, and changes nothing. @throws ConfigurationError, PulseworkError ILLEGAL_STATE */
   async prepare(request: ChangeRequest): Promise<LetterChange> {
     const { action, group, id: letter, ids, search, payload } = request;
-    const { options, ...target } = await targetOf(request, this.#services.browser);
+    const { options, ...target } = await targetOf(request, this.#deps.browser);
     checkQuery(action, options);
     const change: LetterChange = {
       id: randomUUID(),
@@ -91,7 +91,7 @@ export class LetterChanges {
     for (const call of calls) checkQuery(change.action, call);
     this.#requireIdle(change);
     job.calls = calls;
-    job.change = { ...change, state: 'running', confirmedAtMs: this.#services.clock.now() };
+    job.change = { ...change, state: 'running', confirmedAtMs: this.#deps.clock.now() };
     job.running = this.#run(job, false, () => ({ state: 'done' }));
     return job.change;
   }
@@ -117,7 +117,7 @@ export class LetterChanges {
     dryRun: boolean,
     finish: (results: readonly DeadLetterResult[]) => Partial<LetterChange>,
   ): Promise<void> {
-    const { browser, letters, logger } = this.#services;
+    const { browser, letters, logger } = this.#deps;
     const { action } = job.change;
     const update = (fields: Partial<LetterChange>): void => void (job.change = { ...job.change, ...fields });
     const { signal } = job.abort;
@@ -151,7 +151,7 @@ export class LetterChanges {
   #requireIdle(change: LetterChange): void {
     if (this.#isClosed) throw conflict('the dashboard is shutting down');
     const startsPlugins = ({ counted }: LetterChange): boolean =>
-      this.#services.startsPlugins && counted?.routes.handler !== undefined;
+      this.#deps.startsPlugins && counted?.routes.handler !== undefined;
     for (const { change: other, running } of this.#jobs.values()) {
       if (running === undefined || other.confirmedAtMs === undefined) continue;
       if (
@@ -163,7 +163,7 @@ export class LetterChanges {
   }
 
   #evictFinishedJob(): void {
-    if (this.#jobs.size < MAX_CHANGES) return;
+    if (this.#jobs.size < MAX_JOBS) return;
     const oldest = [...this.#jobs.values()].find(({ running }) => running === undefined);
     if (oldest === undefined) throw conflict('too many redrives and purges are running; wait for one to finish');
     this.#jobs.delete(oldest.change.id);

@@ -9,18 +9,18 @@ import type { LetterGroup } from './types.js';
 
 const MAX_HANDLER_LENGTH = 300;
 
-type Label = Pick<LetterGroup, 'id' | 'handler' | 'cause' | 'fingerprint' | 'reason'>;
+type GroupLabel = Pick<LetterGroup, 'id' | 'handler' | 'cause' | 'fingerprint' | 'reason'>;
 
 export class LetterIndex {
   readonly rows: LetterRows = new LetterRows();
-  ungrouped = 0;
+  ungroupedCount = 0;
   readonly #grouping: Grouping = new Grouping();
-  readonly #labels: Map<DeadLetterGroup, Label> = new Map();
+  readonly #labels: Map<DeadLetterGroup, GroupLabel> = new Map();
 
   add(letter: StoredLetter): void {
-    if (!letter.isVisible) return;
+    if (!letter.belongsToQueue) return;
     const group = this.#grouping.add(letter);
-    if (group === undefined) this.ungrouped += 1;
+    if (group === undefined) this.ungroupedCount += 1;
     const { handler, failedAtMs, message } = letter;
     this.rows.add({
       ...searchedFields(letter),
@@ -42,7 +42,7 @@ export class LetterIndex {
     return undefined;
   }
 
-  #labelOf(group: DeadLetterGroup, letter: StoredLetter): Label {
+  #labelOf(group: DeadLetterGroup, letter: StoredLetter): GroupLabel {
     const known = this.#labels.get(group);
     if (known !== undefined) return known;
     const { topic, handler, cause, fingerprint } = group;

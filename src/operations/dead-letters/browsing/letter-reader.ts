@@ -3,12 +3,12 @@ import type { MessageId } from '../../../core/message/message-id.js';
 import type { ReceivedMessage } from '../../../core/message/message.js';
 import type { Transport } from '../../../ports/transport.js';
 import type { WireTransport } from '../../../transports/wire/wire-transport.js';
-import type { CursorServices } from '../backlog-cursor.js';
-import { retrying } from '../waiting.js';
+import type { CursorDependencies } from '../backlog-cursor.js';
+import { retryOnTransientError } from '../waiting.js';
 
 /** With a fixed name, the next read deletes a subscription that a crash left behind. */
 const TEMPORARY_SUBSCRIPTION = 'pulsework-dead-letter-reader';
-const QUIET_MS = 10_000;
+const IDLE_TIMEOUT_MS = 10_000;
 
 export interface ReadRequest {
   /** The full name of a topic or of one partition. */
@@ -32,16 +32,16 @@ interface Reader {
 }
 
 /** Ends when the broker is silent, which happens if it has deleted the messages. */
-export async function* readFrom(request: ReadRequest, services: CursorServices): AsyncGenerator<ReceivedMessage> {
+export async function* readFrom(request: ReadRequest, services: CursorDependencies): AsyncGenerator<ReceivedMessage> {
   const { clock, signal } = services;
   const transport = services.transport as Transport as WireTransport | EmbeddedTransport;
   const reader = await ('client' in transport
     ? transport.client.reader({ ...request, startInclusive: true, deliverUnreadable: true })
-    : retrying(() => embeddedReader(transport, request), services));
+    : retryOnTransientError(() => embeddedReader(transport, request), services));
   const quiet = new AbortController();
   try {
     while (!signal.aborted) {
-      const timer = clock.setTimer(QUIET_MS, () => quiet.abort());
+      const timer = clock.setTimer(IDLE_TIMEOUT_MS, () => quiet.abort());
       const message = await reader.read(quiet.signal).finally(() => timer.cancel());
       if (message === undefined) return;
       yield message;

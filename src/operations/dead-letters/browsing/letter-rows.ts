@@ -6,7 +6,7 @@ import type { Clock } from '../../../ports/clock.js';
 import { matchesSearch } from '../query.js';
 import type { LetterFilter, LetterRow } from './types.js';
 
-const BLOCK_ROWS = 250;
+const ROWS_PER_BLOCK = 250;
 const MAX_ROWS = 1_000_000;
 const MAX_CACHED_FILTERS = 16;
 
@@ -17,18 +17,18 @@ export interface IndexedRow extends LetterRow {
 
 export class LetterRows {
   /** The number of letters beyond the limit. */
-  omitted = 0;
-  readonly #blocks: Uint8Array[] = [];
-  #tail: IndexedRow[] = [];
+  omittedCount = 0;
+  readonly #packedBlocks: Uint8Array[] = [];
+  #unpackedRows: IndexedRow[] = [];
   /** For each recent filter, the number of matches in each block. */
   readonly #matchCounts: Map<string, number[]> = new Map();
 
   add(row: IndexedRow): void {
-    if (this.#blocks.length * BLOCK_ROWS >= MAX_ROWS) this.omitted += 1;
-    else if (this.#tail.push(row) === BLOCK_ROWS) {
+    if (this.#packedBlocks.length * ROWS_PER_BLOCK >= MAX_ROWS) this.omittedCount += 1;
+    else if (this.#unpackedRows.push(row) === ROWS_PER_BLOCK) {
       // zlib returns a view of a larger buffer.
-      this.#blocks.push(new Uint8Array(deflateRawSync(JSON.stringify(this.#tail), { level: 1 })));
-      this.#tail = [];
+      this.#packedBlocks.push(new Uint8Array(deflateRawSync(JSON.stringify(this.#unpackedRows), { level: 1 })));
+      this.#unpackedRows = [];
     }
   }
 
@@ -41,7 +41,7 @@ export class LetterRows {
   ): Promise<{ rows: IndexedRow[]; total: number }> {
     const matches = matcher(filter);
     const counts = this.#countsFor(filter);
-    const [blocks, tail] = [[...this.#blocks], this.#tail.filter(matches)];
+    const [blocks, tail] = [[...this.#packedBlocks], this.#unpackedRows.filter(matches)];
     const rows: IndexedRow[] = [];
     let total = 0;
     const take = (found: readonly IndexedRow[]): number => {
@@ -51,7 +51,7 @@ export class LetterRows {
     for (const [index, block] of blocks.entries()) {
       let count = counts[index];
       if (count === undefined || (count > 0 && total < to && total + count > from)) {
-        count = counts[index] = take(unpack(block, filter).filter(matches));
+        count = counts[index] = take(decodeBlock(block, filter).filter(matches));
         if (index % 16 === 15) await new Promise<void>((resolve) => clock.nextTurn(resolve));
       }
       total += count;
@@ -70,7 +70,7 @@ export class LetterRows {
 }
 
 /** Skips parsing if the block cannot contain a match. */
-function unpack(block: Uint8Array, { id, group }: LetterFilter): IndexedRow[] {
+function decodeBlock(block: Uint8Array, { id, group }: LetterFilter): IndexedRow[] {
   const json = inflateRawSync(block);
   const needed = id ?? group;
   return needed === undefined || json.includes(JSON.stringify(needed))

@@ -20,11 +20,11 @@ import type { LetterDetail } from './types.js';
 const MAX_EDITED_LENGTH = 64 * 1024;
 const MAX_FIELD_LENGTH = 16 * 1024;
 /** A text area would alter or hide these characters. */
-const CONTROL = /[^\P{Cc}\n\t]/u;
+const CONTROL_CHARACTERS = /[^\P{Cc}\n\t]/u;
 
-type Decoded = Pick<DeadLetter, 'payload' | 'payloadError' | 'schema'>;
+type DecodedPayload = Pick<DeadLetter, 'payload' | 'payloadError' | 'schema'>;
 
-interface Source {
+interface PayloadText {
   readonly text: string;
   readonly format: 'json' | 'text' | 'base64';
   /** Whether the text was rendered from the decoded value. Otherwise it is the stored bytes. */
@@ -34,23 +34,23 @@ interface Source {
 export class OpenedLetter {
   readonly stored: StoredLetter;
   readonly #payloads: Payloads;
-  readonly #decoded: Decoded;
+  readonly #decoded: DecodedPayload;
   readonly #bytes: Buffer;
-  readonly #source: Source;
-  #redacted = '';
+  readonly #payloadText: PayloadText;
+  #redactedText = '';
 
-  private constructor(stored: StoredLetter, payloads: Payloads, decoded: Decoded) {
+  private constructor(stored: StoredLetter, payloads: Payloads, decoded: DecodedPayload) {
     this.#payloads = payloads;
     this.stored = stored;
     this.#decoded = decoded;
     this.#bytes = Buffer.from(stored.message.payload ?? []);
-    this.#source = this.#findSource();
+    this.#payloadText = this.#toPayloadText();
   }
 
   static async open(stored: StoredLetter, transport: Transport): Promise<OpenedLetter> {
     const payloads = new Payloads(transport, await installedAutoCodec());
     const opened = new OpenedLetter(stored, payloads, await payloads.decode(stored));
-    opened.#redacted = await opened.#redact();
+    opened.#redactedText = await opened.#redact();
     return opened;
   }
 
@@ -58,7 +58,7 @@ export class OpenedLetter {
     const { bytes, orderingKey, properties, ...facts } = this.stored.describe();
     const shown = (text: string): string => this.stored.summary(text, MAX_FIELD_LENGTH);
     const optional = (text: string | undefined): string | undefined => text && shown(text);
-    const lockedBecause = await this.#lockedBecause();
+    const lockedBecause = await this.#readOnlyReason();
     return {
       ...facts,
       fingerprint: shown(this.stored.redactedFingerprint),
@@ -72,33 +72,33 @@ export class OpenedLetter {
         .map(([name, value]) => [shown(name), shown(value)]),
       payloadError: optional(this.#decoded.payloadError),
       payloadBytes: this.#bytes.length,
-      isJson: this.#source.format === 'json',
-      isRedacted: this.#redacted !== this.#source.text,
+      isJson: this.#payloadText.format === 'json',
+      isRedacted: this.#redactedText !== this.#payloadText.text,
       editing: lockedBecause === undefined ? { text: this.content() as string } : { lockedBecause },
     };
   }
 
   /** The whole payload, redacted. */
   content(): string | Uint8Array {
-    const { format, text } = this.#source;
-    if (this.#redacted !== text) return this.#redacted;
+    const { format, text } = this.#payloadText;
+    if (this.#redactedText !== text) return this.#redactedText;
     if (format === 'base64') return this.#bytes;
     return format === 'json' && text.length <= MAX_EDITED_LENGTH ? indentJson(text) : text;
   }
 
   /** Encodes an edited text with the letter's own schema, and validates it for the handler. @throws ConfigurationError */
   async encode(text: string): Promise<Uint8Array> {
-    const locked = await this.#lockedBecause();
+    const locked = await this.#readOnlyReason();
     if (locked !== undefined) throw new ConfigurationError([`the payload cannot be edited because ${locked}`]);
     const expectsJson =
-      this.#source.format === 'json' ||
+      this.#payloadText.format === 'json' ||
       this.#decoded.schema?.type === 'json' ||
       this.stored.reader?.codec.writesPlainJson === true;
     const problem = expectsJson ? jsonProblem(text) : undefined;
     if (problem !== undefined) throw new ConfigurationError([`the new payload is invalid JSON: ${problem}`]);
     let payload: Uint8Array;
     try {
-      payload = this.#source.isRendered ? await this.#encodeRendered(text) : Buffer.from(text);
+      payload = this.#payloadText.isRendered ? await this.#encodeRendered(text) : Buffer.from(text);
     } catch (error) {
       throw new ConfigurationError([`the new payload is invalid: ${toError(error).message}`]);
     }
@@ -111,7 +111,7 @@ export class OpenedLetter {
   }
 
   /** Prefers the stored text, because decoding can round numbers and drop fields. */
-  #findSource(): Source {
+  #toPayloadText(): PayloadText {
     const { payload, payloadError, schema } = this.#decoded;
     const text = isUtf8(this.#bytes) ? this.#bytes.toString() : undefined;
     const isValue = payloadError === undefined && !(payload instanceof Uint8Array) && payload !== text;
@@ -127,7 +127,7 @@ export class OpenedLetter {
   }
 
   async #redact(): Promise<string> {
-    const { text, format, isRendered } = this.#source;
+    const { text, format, isRendered } = this.#payloadText;
     const { redaction } = this.stored;
     if (redaction === undefined) return text;
     if (format === 'base64') return renderValue(this.#bytes, redaction).redacted ? '[redacted]' : text;
@@ -136,19 +136,19 @@ export class OpenedLetter {
     return rendered.redacted ? rendered.text : redactText(text, redaction);
   }
 
-  async #lockedBecause(): Promise<string | undefined> {
-    const { text, format, isRendered } = this.#source;
-    if (this.stored.unreadable !== undefined) return 'it cannot be read';
-    if (this.#redacted !== text) return 'parts of it are redacted';
+  async #readOnlyReason(): Promise<string | undefined> {
+    const { text, format, isRendered } = this.#payloadText;
+    if (this.stored.unreadableReason !== undefined) return 'it cannot be read';
+    if (this.#redactedText !== text) return 'parts of it are redacted';
     if (text.length > MAX_EDITED_LENGTH) return 'it is larger than 64 KB';
-    if (format === 'base64' || (format === 'text' && CONTROL.test(text))) return 'it contains binary data';
-    return !isRendered || (await this.#survivesEditing().catch(() => false))
+    if (format === 'base64' || (format === 'text' && CONTROL_CHARACTERS.test(text))) return 'it contains binary data';
+    return !isRendered || (await this.#roundTripsLosslessly().catch(() => false))
       ? undefined
       : 'JSON cannot represent it exactly';
   }
 
-  async #survivesEditing(): Promise<boolean> {
-    return this.#bytes.equals(await this.#encodeRendered(this.#source.text));
+  async #roundTripsLosslessly(): Promise<boolean> {
+    return this.#bytes.equals(await this.#encodeRendered(this.#payloadText.text));
   }
 
   async #encodeRendered(text: string): Promise<Uint8Array> {

@@ -52,9 +52,9 @@ export interface QueueCount {
   readonly count: number | undefined;
 }
 
-type Undisplayed = 'payload' | 'bytes' | 'schema' | 'orderingKey' | 'properties';
+type HiddenLetterField = 'payload' | 'bytes' | 'schema' | 'orderingKey' | 'properties';
 
-export interface LetterDetail extends Omit<DeadLetter, Undisplayed> {
+export interface LetterDetail extends Omit<DeadLetter, HiddenLetterField> {
   readonly causeChain: string | undefined;
   readonly schemaType: string | undefined;
   /** The properties of the original message. */

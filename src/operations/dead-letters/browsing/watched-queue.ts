@@ -8,31 +8,37 @@ import type { MessageId } from '../../../core/message/message-id.js';
 import { subscribesTo } from '../../../core/message/topic-pattern.js';
 import type { BacklogExtent } from '../../../ports/backlog-browsing.js';
 import type { HandlerPlan } from '../../../runtime/plan/handler-plan.js';
-import { BacklogCursor, entriesOf, measureBacklog, type CursorServices, type Extents } from '../backlog-cursor.js';
-import type { Queue } from '../queues.js';
-import { ENTRIES_PER_TURN } from '../scan.js';
+import {
+  BacklogCursor,
+  minEntryCount,
+  measureBacklog,
+  type CursorDependencies,
+  type BacklogExtents,
+} from '../backlog-cursor.js';
+import type { DeadLetterQueue } from '../queues.js';
+import { ENTRIES_PER_TICK } from '../scan.js';
 import { StoredLetter } from '../stored-letter.js';
 import { LetterIndex } from './letter-index.js';
 import { readFrom } from './letter-reader.js';
 
 /** Repeated scans hold the queue for about 5% of the time. */
-const PAUSE_PER_SCAN = 20;
+const PAUSE_TO_SCAN_TIME_RATIO = 20;
 const MAX_PAUSE_MS = 60_000;
 /** Other dashboards hold the queue briefly, which is not worth a message. */
-const BUSY_NOTICE_MS = 3_000;
-const READ_AHEAD = 200;
+const BUSY_WARNING_MS = 3_000;
+const READ_AHEAD_MESSAGES = 200;
 const READ_AHEAD_BYTES = 16 * 1024 * 1024;
 
-interface Indexed {
-  last: MessageId | undefined;
+interface PartitionIndexState {
+  lastMessageId: MessageId | undefined;
   /** A lower bound of the indexed entries up to `last`. */
   entries: number;
   /** The broker's count when it reported `last`. It may include later entries. */
-  reported: number | undefined;
+  reportedBacklog: number | undefined;
 }
 
 export class WatchedQueue {
-  readonly queue: Queue;
+  readonly queue: DeadLetterQueue;
   index: LetterIndex = new LetterIndex();
   isComplete = false;
   isStale = false;
@@ -41,51 +47,52 @@ export class WatchedQueue {
   /** The broker's latest count, in entries. */
   count: number | undefined;
   /** When the last letter was read, on the monotonic clock. */
-  progressMs: number = -Infinity;
-  readonly #services: CursorServices;
+  lastProgressMs: number = -Infinity;
+  readonly #deps: CursorDependencies;
   readonly #consumer: string | undefined;
-  #partitions: Map<string, Indexed> = new Map();
+  #partitions: Map<string, PartitionIndexState> = new Map();
   #nextScanMs: number = -Infinity;
   #busySinceMs: number | undefined;
   #largestBytes = 0;
-  #read = 0;
+  #readCount = 0;
 
-  constructor(queue: Queue, plans: readonly HandlerPlan[], services: CursorServices) {
+  constructor(queue: DeadLetterQueue, plans: readonly HandlerPlan[], deps: CursorDependencies) {
     this.queue = queue;
-    this.#services = services;
+    this.#deps = deps;
     const { topic, subscription } = queue;
     this.#consumer = plans.find(({ spec }) => spec.subscription === subscription && subscribesTo(spec, topic))?.name;
   }
 
   /** Returns undefined if the queue is not available. Never rejects. */
-  async measure(): Promise<Extents | undefined> {
+  async measureBacklog(): Promise<BacklogExtents | undefined> {
     try {
       if (this.#consumer !== undefined)
         throw new Error(
           `handler "${this.#consumer}" consumes its subscription; set "deadLetterSubscription" to another name`,
         );
-      const extents = await measureBacklog(this.queue, this.#services);
+      const extents = await measureBacklog(this.queue, this.#deps);
       const count = [...extents.values()].reduce((sum, { entries = NaN }) => sum + entries, 0);
       this.count = Number.isNaN(count) ? undefined : count;
       return extents;
     } catch (error) {
-      this.#report(error);
+      this.#recordError(error);
       return undefined;
     }
   }
 
   /** Never rejects. Do not call concurrently. */
-  async update(extents: Extents): Promise<void> {
+  async update(extents: BacklogExtents): Promise<void> {
     try {
-      if (this.isComplete) for (const [topic, extent] of extents) this.isStale ||= !(await this.#follow(topic, extent));
+      if (this.isComplete)
+        for (const [topic, extent] of extents) this.isStale ||= !(await this.#indexNewLetters(topic, extent));
       if (!this.isComplete || this.isStale) {
-        if (this.count !== 0 && this.#services.clock.elapsedMs() < this.#nextScanMs) return;
-        await this.#rebuild();
+        if (this.count !== 0 && this.#deps.clock.elapsedMs() < this.#nextScanMs) return;
+        await this.#rebuildIndex();
       }
       this.problem = this.#busySinceMs = undefined;
     } catch (error) {
       this.isStale = true;
-      this.#report(error);
+      this.#recordError(error);
     }
   }
 
@@ -96,21 +103,21 @@ export class WatchedQueue {
     this.problem = this.#busySinceMs = undefined;
   }
 
-  async #rebuild(): Promise<void> {
-    const { clock, transport, signal } = this.#services;
-    const cursor = await BacklogCursor.open(this.queue, this.#services);
+  async #rebuildIndex(): Promise<void> {
+    const { clock, transport, signal } = this.#deps;
+    const cursor = await BacklogCursor.open(this.queue, this.#deps);
     const startMs = clock.elapsedMs();
     const index = new LetterIndex();
-    const partitions = new Map<string, Indexed>();
+    const partitions = new Map<string, PartitionIndexState>();
     for (const [topic, { last, entries }] of cursor.extents)
-      partitions.set(topic, { last, entries: 0, reported: entries });
+      partitions.set(topic, { lastMessageId: last, entries: 0, reportedBacklog: entries });
     if (!this.isComplete) this.index = index;
     this.problem = undefined;
-    this.scan = { scanned: 0, total: cursor.total };
+    this.scan = { scanned: 0, total: cursor.totalEntries };
     try {
       for (let entry = await cursor.next(); entry !== undefined; entry = await cursor.next()) {
-        const entries = entriesOf(entry[0], transport);
-        (partitions.get(entry[0].id.topic) as Indexed).entries += entries;
+        const entries = minEntryCount(entry[0], transport);
+        (partitions.get(entry[0].id.topic) as PartitionIndexState).entries += entries;
         this.scan.scanned += entries;
         for (const message of entry) await this.#add(index, new StoredLetter(message, this.queue));
       }
@@ -121,43 +128,43 @@ export class WatchedQueue {
       this.isStale = false;
     } finally {
       this.scan = undefined;
-      const pauseMs = (clock.elapsedMs() - startMs) * (this.isComplete && !this.isStale ? PAUSE_PER_SCAN : 1);
+      const pauseMs = (clock.elapsedMs() - startMs) * (this.isComplete && !this.isStale ? PAUSE_TO_SCAN_TIME_RATIO : 1);
       this.#nextScanMs = clock.elapsedMs() + Math.min(pauseMs, MAX_PAUSE_MS);
       await cursor.close();
     }
   }
 
   /** Adds the new letters of a partition. Returns false if letters were removed. */
-  async #follow(topic: string, { last, entries: reported }: BacklogExtent): Promise<boolean> {
+  async #indexNewLetters(topic: string, { last, entries: reported }: BacklogExtent): Promise<boolean> {
     const indexed = this.#partitions.get(topic);
     if (indexed === undefined) return false;
     const entries = reported ?? Infinity;
     if (last === undefined) return indexed.entries === 0;
-    const order = indexed.last === undefined ? 1 : comparePositions(last, indexed.last);
+    const order = indexed.lastMessageId === undefined ? 1 : comparePositions(last, indexed.lastMessageId);
     // Nothing has arrived since the previous count, so that count was exact.
-    if (order === 0) indexed.entries = indexed.reported ?? indexed.entries;
+    if (order === 0) indexed.entries = indexed.reportedBacklog ?? indexed.entries;
     else if (order < 0 || entries <= indexed.entries || !(await this.#append(topic, indexed, last, entries)))
       return false;
-    indexed.last = last;
-    indexed.reported = reported;
+    indexed.lastMessageId = last;
+    indexed.reportedBacklog = reported;
     return entries >= indexed.entries;
   }
 
-  async #append(topic: string, indexed: Indexed, last: MessageId, maxEntries: number): Promise<boolean> {
-    const expectedBytes = this.#largestBytes || this.#services.transport.maxMessageBytes;
-    const prefetch = Math.min(READ_AHEAD, Math.ceil(READ_AHEAD_BYTES / expectedBytes));
+  async #append(topic: string, indexed: PartitionIndexState, last: MessageId, maxEntries: number): Promise<boolean> {
+    const expectedBytes = this.#largestBytes || this.#deps.transport.maxMessageBytes;
+    const prefetch = Math.min(READ_AHEAD_MESSAGES, Math.ceil(READ_AHEAD_BYTES / expectedBytes));
     // Starting at the previous entry could deliver the last chunk of a letter without the others.
-    const start = indexed.last && {
-      ...indexed.last,
-      entryId: indexed.last.entryId + 1,
+    const start = indexed.lastMessageId && {
+      ...indexed.lastMessageId,
+      entryId: indexed.lastMessageId.entryId + 1,
       batchIndex: -1,
       firstChunk: undefined,
     };
-    for await (const message of readFrom({ topic, start: start ?? 'earliest', prefetch }, this.#services)) {
+    for await (const message of readFrom({ topic, start: start ?? 'earliest', prefetch }, this.#deps)) {
       const { id } = message;
-      if (indexed.last !== undefined && comparePositions(id, indexed.last) <= 0) continue;
+      if (indexed.lastMessageId !== undefined && comparePositions(id, indexed.lastMessageId) <= 0) continue;
       const order = comparePositions(id, last);
-      if (id.batchIndex <= 0) indexed.entries += entriesOf(message, this.#services.transport);
+      if (id.batchIndex <= 0) indexed.entries += minEntryCount(message, this.#deps.transport);
       if (order > 0 || indexed.entries > maxEntries) return false;
       await this.#add(this.index, new StoredLetter(message, this.queue));
       if (order === 0 && id.batchIndex + 1 >= id.batchSize) return true;
@@ -166,19 +173,19 @@ export class WatchedQueue {
   }
 
   #add(index: LetterIndex, letter: StoredLetter): Promise<void> | undefined {
-    const { clock } = this.#services;
+    const { clock } = this.#deps;
     index.add(letter);
-    this.progressMs = clock.elapsedMs();
+    this.lastProgressMs = clock.elapsedMs();
     this.#largestBytes = Math.max(this.#largestBytes, letter.message.payload?.length ?? 1);
-    return ++this.#read % ENTRIES_PER_TURN === 0 ? new Promise((resolve) => clock.nextTurn(resolve)) : undefined;
+    return ++this.#readCount % ENTRIES_PER_TICK === 0 ? new Promise((resolve) => clock.nextTurn(resolve)) : undefined;
   }
 
-  #report(error: unknown): void {
+  #recordError(error: unknown): void {
     const { topic } = this.queue;
-    const nowMs = this.#services.clock.elapsedMs();
+    const nowMs = this.#deps.clock.elapsedMs();
     if (!(error instanceof PulseworkError && error.code === 'CONSUMER_BUSY'))
       this.problem = `Cannot read ${topic}: ${toError(error).message}`;
-    else if (nowMs - (this.#busySinceMs ??= nowMs) >= BUSY_NOTICE_MS)
+    else if (nowMs - (this.#busySinceMs ??= nowMs) >= BUSY_WARNING_MS)
       this.problem = `Another command, dashboard or consumer is using ${topic}. Its letters update when that finishes.`;
   }
 }

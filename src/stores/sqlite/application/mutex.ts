@@ -5,7 +5,7 @@ import type { Clock } from '../../../ports/clock.js';
 export class Mutex {
   readonly #clock: Clock;
   /** Resolves when all queued callers have finished. */
-  #last: Promise<void> = Promise.resolve();
+  #queueTail: Promise<void> = Promise.resolve();
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -13,9 +13,9 @@ export class Mutex {
 
   /** @returns a release function, or undefined if the lock was not acquired within `waitMs` */
   async acquire(waitMs: number): Promise<(() => void) | undefined> {
-    const before = this.#last;
+    const before = this.#queueTail;
     const { promise, resolve: end } = deferred();
-    this.#last = promise;
+    this.#queueTail = promise;
     if (await endsWithin(this.#clock, before, waitMs)) return end;
     void before.then(end);
     return undefined;

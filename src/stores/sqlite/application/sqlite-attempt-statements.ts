@@ -1,6 +1,6 @@
 // SQL for the attempt table. Implements the transitions in core/attempt-records.ts. Call each method in a transaction.
 import type { AttemptState } from '../../../core/records/attempt-records.js';
-import { storedText } from '../../../core/records/stored-text.js';
+import { toStorableText } from '../../../core/records/stored-text.js';
 import { attemptOfRow } from '../../../ports/attempt-row.js';
 import type { AttemptRecord } from '../../../ports/attempt-store.js';
 import type { SqliteConnection, SqliteStatement } from '../database/sqlite-driver.js';
@@ -22,15 +22,15 @@ export interface AttemptHolder {
 }
 
 const TABLE = 'pulsework_attempt';
-const HOLDER = 'pulsework_attempt_holder';
-const RUNNING = `state IN ('open', 'alone')`;
+const HOLDER_TABLE = 'pulsework_attempt_holder';
+const IS_RUNNING_SQL = `state IN ('open', 'alone')`;
 
 export class SqliteAttemptStatements {
   readonly #connection: SqliteConnection;
   readonly #find: SqliteStatement;
   readonly #put: SqliteStatement;
   readonly #delete: SqliteStatement;
-  readonly #forget: SqliteStatement;
+  readonly #evict: SqliteStatement;
 
   constructor(connection: SqliteConnection) {
     this.#connection = connection;
@@ -43,41 +43,43 @@ export class SqliteAttemptStatements {
          not_before_ms = excluded.not_before_ms, touched = excluded.touched`,
     );
     this.#delete = connection.prepare(`DELETE FROM ${TABLE} WHERE key = ?`);
-    this.#forget = connection.prepare(
-      `DELETE FROM ${TABLE} WHERE key IN (SELECT key FROM ${TABLE} WHERE NOT ${RUNNING}
+    this.#evict = connection.prepare(
+      `DELETE FROM ${TABLE} WHERE key IN (SELECT key FROM ${TABLE} WHERE NOT ${IS_RUNNING_SQL}
        ORDER BY touched LIMIT max(0, (SELECT count(*) FROM ${TABLE}) - ?))`,
     );
   }
 
   find(key: string): AttemptRecord | undefined {
-    const row = this.#find.get(storedText(key));
+    const row = this.#find.get(toStorableText(key));
     return row === undefined ? undefined : attemptOfRow(row);
   }
 
   put(key: string, { state, attempts, notBeforeMs }: AttemptPut): void {
-    this.#put.run(storedText(key), state, attempts, notBeforeMs ?? null);
+    this.#put.run(toStorableText(key), state, attempts, notBeforeMs ?? null);
   }
 
   delete(key: string): void {
-    this.#delete.run(storedText(key));
+    this.#delete.run(toStorableText(key));
   }
 
   /** Evicts the least recently updated records above the limit, except running ones. @returns the number evicted */
-  forgetExcess(maxRecords: number): number {
-    return this.#forget.run(maxRecords);
+  evictExcess(maxRecords: number): number {
+    return this.#evict.run(maxRecords);
   }
 
   /** Marks running attempts as suspect after a crash. Counts the crash against a message that ran alone. */
-  processDied(): void {
+  markCrashedAttempts(): void {
     this.#connection.exec(
       `UPDATE ${TABLE} SET state = 'suspect', not_before_ms = NULL, attempts = attempts + (state = 'alone'),
-       deaths = deaths + (state = 'alone') WHERE ${RUNNING}`,
+       deaths = deaths + (state = 'alone') WHERE ${IS_RUNNING_SQL}`,
     );
   }
 
   /** Closes running attempts on a clean shutdown, without counting them. */
   closeRunning(): void {
-    this.#connection.exec(`UPDATE ${TABLE} SET state = 'closed', deaths = 0, not_before_ms = NULL WHERE ${RUNNING}`);
+    this.#connection.exec(
+      `UPDATE ${TABLE} SET state = 'closed', deaths = 0, not_before_ms = NULL WHERE ${IS_RUNNING_SQL}`,
+    );
   }
 
   count(): { readonly records: number; readonly suspects: number } {
@@ -88,19 +90,19 @@ export class SqliteAttemptStatements {
   }
 
   holder(): AttemptHolder | undefined {
-    const row = this.#connection.prepare(`SELECT host, process, token FROM ${HOLDER}`).get();
+    const row = this.#connection.prepare(`SELECT host, process, token FROM ${HOLDER_TABLE}`).get();
     if (row === undefined) return undefined;
     return { host: String(row['host']), processId: Number(row['process']), token: String(row['token']) };
   }
 
   lock({ host, processId, token }: AttemptHolder): void {
-    this.#connection.exec(`DELETE FROM ${HOLDER}`);
+    this.#connection.exec(`DELETE FROM ${HOLDER_TABLE}`);
     this.#connection
-      .prepare(`INSERT INTO ${HOLDER} (host, process, token) VALUES (?, ?, ?)`)
+      .prepare(`INSERT INTO ${HOLDER_TABLE} (host, process, token) VALUES (?, ?, ?)`)
       .run(host, processId, token);
   }
 
   unlock(token: string): void {
-    this.#connection.prepare(`DELETE FROM ${HOLDER} WHERE token = ?`).run(token);
+    this.#connection.prepare(`DELETE FROM ${HOLDER_TABLE} WHERE token = ?`).run(token);
   }
 }

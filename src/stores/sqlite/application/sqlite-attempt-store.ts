@@ -1,18 +1,18 @@
 // A SQLite AttemptStore for one process at a time. Calls in the same event loop turn share a transaction.
 import { PulseworkError } from '../../../core/base/errors.js';
 import type { AttemptEnd, AttemptStart } from '../../../core/records/attempt-records.js';
-import { SharedOpening } from '../../../core/records/shared-opening.js';
+import { RefCountedResource } from '../../../core/records/shared-opening.js';
 import type { AttemptRecord, AttemptStore, AttemptStoreSummary } from '../../../ports/attempt-store.js';
 import type { ProcessTable } from '../../../ports/process-table.js';
 import { SqliteAttemptStatements, type AttemptHolder, type AttemptPut } from './sqlite-attempt-statements.js';
 import { SqliteFile, type SqliteFileOptions } from '../database/sqlite-file.js';
 
 /** Check for excess records this many times per `maxRecords` writes. */
-const CHECKS_PER_LIMIT = 100;
+const EVICTION_CHECKS_PER_LIMIT = 100;
 
 /** Tokens held by this process. The stored PID is not enough, because PIDs are reused. */
-const heldHere = new Set<string>();
-let openings = 0;
+const localLockTokens = new Set<string>();
+let openCounter = 0;
 
 export interface SqliteAttemptSettings extends SqliteFileOptions {
   readonly maxRecords: number;
@@ -20,7 +20,7 @@ export interface SqliteAttemptSettings extends SqliteFileOptions {
   readonly processes: ProcessTable;
 }
 
-interface Opened {
+interface OpenStoreState {
   readonly file: SqliteFile;
   readonly statements: SqliteAttemptStatements;
   readonly holder: AttemptHolder;
@@ -30,24 +30,24 @@ export class SqliteAttemptStore implements AttemptStore {
   readonly name: string;
   readonly #settings: SqliteAttemptSettings;
   /** Counts the runtimes that have the store open. */
-  readonly #opening: SharedOpening;
-  #opened: Opened | undefined;
+  readonly #openRefCount: RefCountedResource;
+  #openState: OpenStoreState | undefined;
   #summary: AttemptStoreSummary = { records: 0, suspects: 0 };
   #putsSinceCheck = 0;
-  #forgotten = 0;
+  #evictedCount = 0;
 
   constructor(settings: SqliteAttemptSettings) {
     this.name = settings.name;
-    this.#opening = new SharedOpening(`attempt store "${this.name}"`);
+    this.#openRefCount = new RefCountedResource(`attempt store "${this.name}"`);
     this.#settings = settings;
   }
 
   get forgotten(): number {
-    return this.#forgotten;
+    return this.#evictedCount;
   }
 
   open(): Promise<AttemptStoreSummary> {
-    return this.#opening.open(
+    return this.#openRefCount.open(
       () => this.#lockAndRecover(),
       () => this.#summary,
     );
@@ -55,7 +55,7 @@ export class SqliteAttemptStore implements AttemptStore {
 
   /** Uses the write queue, so that it sees all earlier calls. */
   find(key: string): Promise<AttemptRecord | undefined> {
-    return this.#step((statements) => statements.find(key));
+    return this.#runWrite((statements) => statements.find(key));
   }
 
   begin(key: string, { attempt, alone }: AttemptStart): Promise<void> {
@@ -67,50 +67,50 @@ export class SqliteAttemptStore implements AttemptStore {
   }
 
   delete(key: string): Promise<void> {
-    return this.#step((statements) => statements.delete(key));
+    return this.#runWrite((statements) => statements.delete(key));
   }
 
   close(): Promise<void> {
-    return this.#opening.close(() => this.#release());
+    return this.#openRefCount.close(() => this.#release());
   }
 
   /** Locks the store and recovers the records of a crashed process. */
   async #lockAndRecover(): Promise<void> {
     const { processes, maxRecords } = this.#settings;
     const file = new SqliteFile(this.#settings);
-    openings += 1;
+    openCounter += 1;
     const { host, processId } = processes;
-    const holder = { host, processId, token: `${host} ${processId} ${this.#settings.clock.now()} ${openings}` };
-    heldHere.add(holder.token);
+    const holder = { host, processId, token: `${host} ${processId} ${this.#settings.clock.now()} ${openCounter}` };
+    localLockTokens.add(holder.token);
     try {
       const statements = new SqliteAttemptStatements(await file.open());
       const [summary, forgotten] = await file.write(() => {
         this.#checkUnlocked(statements.holder());
         statements.lock(holder);
-        statements.processDied();
-        return [statements.count(), statements.forgetExcess(maxRecords)] as const;
+        statements.markCrashedAttempts();
+        return [statements.count(), statements.evictExcess(maxRecords)] as const;
       });
       this.#summary = { ...summary, records: summary.records - forgotten };
-      this.#forgotten = forgotten;
-      this.#opened = { file, statements, holder };
+      this.#evictedCount = forgotten;
+      this.#openState = { file, statements, holder };
     } catch (error) {
-      heldHere.delete(holder.token);
+      localLockTokens.delete(holder.token);
       await file.close();
       throw error;
     }
   }
 
   async #release(): Promise<void> {
-    if (this.#opened === undefined) return;
-    const { file, statements, holder } = this.#opened;
-    this.#opened = undefined;
+    if (this.#openState === undefined) return;
+    const { file, statements, holder } = this.#openState;
+    this.#openState = undefined;
     try {
       await file.write(() => {
         statements.closeRunning();
         statements.unlock(holder.token);
       });
     } finally {
-      heldHere.delete(holder.token);
+      localLockTokens.delete(holder.token);
       await file.close();
     }
   }
@@ -118,24 +118,24 @@ export class SqliteAttemptStore implements AttemptStore {
   async #put(key: string, put: AttemptPut): Promise<void> {
     const { maxRecords } = this.#settings;
     this.#putsSinceCheck += 1;
-    const looks = this.#putsSinceCheck >= maxRecords / CHECKS_PER_LIMIT;
+    const looks = this.#putsSinceCheck >= maxRecords / EVICTION_CHECKS_PER_LIMIT;
     if (looks) this.#putsSinceCheck = 0;
-    this.#forgotten += await this.#step((statements) => {
+    this.#evictedCount += await this.#runWrite((statements) => {
       statements.put(key, put);
-      return looks ? statements.forgetExcess(maxRecords) : 0;
+      return looks ? statements.evictExcess(maxRecords) : 0;
     });
   }
 
-  async #step<T>(act: (statements: SqliteAttemptStatements) => T): Promise<T> {
+  async #runWrite<T>(act: (statements: SqliteAttemptStatements) => T): Promise<T> {
     const { file, statements } = this.#checkOpen();
     return file.write(() => act(statements));
   }
 
-  #checkOpen(): Opened {
-    const problem = this.#opening.problem();
+  #checkOpen(): OpenStoreState {
+    const problem = this.#openRefCount.notOpenError();
     if (problem !== undefined) throw problem;
-    if (this.#opened === undefined) throw new Error('internal error: the attempt store is open but has no file');
-    return this.#opened;
+    if (this.#openState === undefined) throw new Error('internal error: the attempt store is open but has no file');
+    return this.#openState;
   }
 
   /** @throws PulseworkError STORE_LOCKED */
@@ -150,7 +150,7 @@ export class SqliteAttemptStore implements AttemptStore {
       );
     }
     if (processId === processes.processId) {
-      if (heldHere.has(token))
+      if (localLockTokens.has(token))
         throw this.#lockedError('the store is already open in this process; reuse the existing store instance');
       return;
     }

@@ -18,7 +18,7 @@ const BLOCKING_WAIT_MS = 20;
 /** Retry delay while another process holds the write lock. */
 const RETRY_MS = 10;
 /** Delete expired rows after this many outcomes. Each pass can delete more rows than were added. */
-const REMOVE_AFTER = 100;
+const COMMITS_PER_PURGE = 100;
 
 export interface SqliteEffectSettings extends SqliteFileOptions {
   readonly place: SqliteDatabase;
@@ -29,9 +29,9 @@ export class SqliteEffectStore implements EffectStore<SqliteDatabase> {
   readonly #settings: SqliteEffectSettings;
   readonly #file: SqliteFile;
   readonly #connection: SqliteConnection;
-  #opened: SqliteIdempotencyStatements | undefined;
+  #cachedStatements: SqliteIdempotencyStatements | undefined;
   readonly #mutex: Mutex;
-  #committed = 0;
+  #commitCount = 0;
 
   constructor(settings: SqliteEffectSettings) {
     this.name = settings.name;
@@ -43,7 +43,7 @@ export class SqliteEffectStore implements EffectStore<SqliteDatabase> {
 
   async open(): Promise<void> {
     const connection = await this.#file.open();
-    this.#opened ??= new SqliteIdempotencyStatements(connection);
+    this.#cachedStatements ??= new SqliteIdempotencyStatements(connection);
   }
 
   async begin(key: string, { ttlMs, waitMs }: EffectTimes): Promise<EffectAnswer<SqliteDatabase>> {
@@ -61,7 +61,7 @@ export class SqliteEffectStore implements EffectStore<SqliteDatabase> {
     }
     const transaction = this.#transaction(key, ttlMs, () => {
       ignoreErrors(restore);
-      this.#file.lockReleased();
+      this.#file.onLockReleased();
       ended();
     });
     try {
@@ -91,12 +91,12 @@ export class SqliteEffectStore implements EffectStore<SqliteDatabase> {
           await this.#retryWhileBusy(clock.now() + busyTimeoutMs, () => {
             // If the caller rolled back during the wait, any open transaction belongs to another handler.
             if (!isOpen)
-              throw this.#rolledBack('the transaction was rolled back while its commit was waiting for a lock');
+              throw this.#rolledBackError('the transaction was rolled back while its commit was waiting for a lock');
             this.#file.checkNotMoved();
             this.#connection.exec('COMMIT');
           });
         } catch (error) {
-          throw this.#notCommitted(error);
+          throw this.#commitError(error);
         }
         end();
       },
@@ -109,21 +109,21 @@ export class SqliteEffectStore implements EffectStore<SqliteDatabase> {
   }
 
   /** After a disk error, only a later read can tell whether the commit succeeded. */
-  #notCommitted(error: unknown): PulseworkError {
+  #commitError(error: unknown): PulseworkError {
     const known = sqliteError(this.name, 'committing', error);
     return isDiskFault(error) ? new PulseworkError('STORE_COMMIT_UNKNOWN', known.message, { cause: error }) : known;
   }
 
   #record(key: string, outcome: RecordedOutcome, ttlMs: number): void {
     if (!this.#statements.record(key, OWNER, outcome, ttlMs))
-      throw this.#rolledBack(
+      throw this.#rolledBackError(
         'the handler must not roll back its effects transaction; throw an error or return a failure outcome instead',
       );
-    this.#committed += 1;
-    if (this.#committed % REMOVE_AFTER === 0) this.#statements.remove();
+    this.#commitCount += 1;
+    if (this.#commitCount % COMMITS_PER_PURGE === 0) this.#statements.purgeExpired();
   }
 
-  #rolledBack(rule: string): PulseworkError {
+  #rolledBackError(rule: string): PulseworkError {
     return new PulseworkError('STORE_FAILED', `store "${this.name}": ${rule}`);
   }
 
@@ -154,7 +154,7 @@ export class SqliteEffectStore implements EffectStore<SqliteDatabase> {
   }
 
   get #statements(): SqliteIdempotencyStatements {
-    if (this.#opened !== undefined) return this.#opened;
+    if (this.#cachedStatements !== undefined) return this.#cachedStatements;
     throw new PulseworkError('ILLEGAL_STATE', `store "${this.name}" is not open yet; call open() first`);
   }
 }

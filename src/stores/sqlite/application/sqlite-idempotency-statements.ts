@@ -1,13 +1,13 @@
 // SQL for the idempotency table. Call each method in a transaction, which may be the user's.
 import type { RecordedOutcome } from '../../../core/records/recorded-outcome.js';
-import { storedText } from '../../../core/records/stored-text.js';
+import { toStorableText } from '../../../core/records/stored-text.js';
 import type { ClaimAnswer } from '../../../ports/idempotency-store.js';
 import type { SqliteConnection, SqliteStatement } from '../database/sqlite-driver.js';
 
 /** Epoch milliseconds from the host clock. One process's clock may be paused while others run. */
 const NOW = `CAST(round((julianday('now') - 2440587.5) * 86400000) AS INTEGER)`;
 /** Expired rows deleted per statement: enough to keep up, but still fast. */
-const REMOVED_AT_ONCE = 500;
+const PURGE_BATCH_SIZE = 500;
 /** Keep expired claims this long, because the owner may still finish if nobody else claimed the key. */
 const ABANDONED_AFTER_MS = 24 * 3_600_000;
 
@@ -17,7 +17,7 @@ export class SqliteIdempotencyStatements {
   readonly #renew: SqliteStatement;
   readonly #record: SqliteStatement;
   readonly #release: SqliteStatement;
-  readonly #remove: SqliteStatement;
+  readonly #purgeExpired: SqliteStatement;
 
   /** @param now SQL expression for the current time, for tests */
   constructor(connection: SqliteConnection, now = NOW) {
@@ -34,17 +34,17 @@ export class SqliteIdempotencyStatements {
        outcome = coalesce(outcome, ?) WHERE key = ? AND owner = ?`,
     );
     this.#release = connection.prepare(`DELETE FROM ${table} WHERE key = ? AND owner = ? AND outcome IS NULL`);
-    this.#remove = connection.prepare(
+    this.#purgeExpired = connection.prepare(
       `DELETE FROM ${table} WHERE key IN (SELECT key FROM ${table} WHERE until_ms <= ${now}
-       AND (outcome IS NOT NULL OR until_ms <= ${now} - ${ABANDONED_AFTER_MS}) LIMIT ${REMOVED_AT_ONCE})`,
+       AND (outcome IS NOT NULL OR until_ms <= ${now} - ${ABANDONED_AFTER_MS}) LIMIT ${PURGE_BATCH_SIZE})`,
     );
   }
 
   claim(key: string, owner: string, leaseMs: number): ClaimAnswer {
-    const row = this.#select.get(storedText(key));
+    const row = this.#select.get(toStorableText(key));
     const remainingMs = Number(row?.['remaining_ms'] ?? 0);
     if (row === undefined || remainingMs <= 0) {
-      this.#claim.run(storedText(key), storedText(owner), Math.ceil(leaseMs));
+      this.#claim.run(toStorableText(key), toStorableText(owner), Math.ceil(leaseMs));
       return { kind: 'claimed' };
     }
     const outcome = row['outcome'];
@@ -54,19 +54,19 @@ export class SqliteIdempotencyStatements {
   }
 
   renew(key: string, owner: string, leaseMs: number): boolean {
-    return this.#renew.run(Math.ceil(leaseMs), storedText(key), storedText(owner)) > 0;
+    return this.#renew.run(Math.ceil(leaseMs), toStorableText(key), toStorableText(owner)) > 0;
   }
 
   record(key: string, owner: string, outcome: RecordedOutcome, ttlMs: number): boolean {
-    return this.#record.run(Math.ceil(ttlMs), JSON.stringify(outcome), storedText(key), storedText(owner)) > 0;
+    return this.#record.run(Math.ceil(ttlMs), JSON.stringify(outcome), toStorableText(key), toStorableText(owner)) > 0;
   }
 
   release(key: string, owner: string): void {
-    this.#release.run(storedText(key), storedText(owner));
+    this.#release.run(toStorableText(key), toStorableText(owner));
   }
 
   /** Deletes one batch of expired rows. */
-  remove(): void {
-    this.#remove.run();
+  purgeExpired(): void {
+    this.#purgeExpired.run();
   }
 }

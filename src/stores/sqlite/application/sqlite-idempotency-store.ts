@@ -5,7 +5,7 @@ import { SqliteFile, type SqliteFileOptions } from '../database/sqlite-file.js';
 import { SqliteIdempotencyStatements } from './sqlite-idempotency-statements.js';
 
 /** Delete expired rows after this many outcomes. Each pass can delete more rows than were added. */
-const REMOVE_AFTER = 100;
+const OUTCOMES_PER_PURGE = 100;
 
 export interface SqliteIdempotencyStore extends IdempotencyStore {
   /** Waits for pending calls and releases the file. The store cannot be used afterwards. */
@@ -15,15 +15,15 @@ export interface SqliteIdempotencyStore extends IdempotencyStore {
 export class SqliteIdempotencyKeys implements SqliteIdempotencyStore {
   readonly name: string;
   readonly #file: SqliteFile;
-  readonly #now: string | undefined;
-  #opened: SqliteIdempotencyStatements | undefined;
-  #recorded = 0;
+  readonly #nowSql: string | undefined;
+  #cachedStatements: SqliteIdempotencyStatements | undefined;
+  #recordedCount = 0;
 
   /** @param now SQL expression for the current time, for tests */
   constructor(options: SqliteFileOptions, now?: string) {
     this.name = options.name;
     this.#file = new SqliteFile(options);
-    this.#now = now;
+    this.#nowSql = now;
   }
 
   claim(key: string, owner: string, { leaseMs }: LeaseTimes): Promise<ClaimAnswer> {
@@ -35,11 +35,11 @@ export class SqliteIdempotencyKeys implements SqliteIdempotencyStore {
   }
 
   record(key: string, owner: string, outcome: RecordedOutcome, { ttlMs }: RecordTimes): Promise<boolean> {
-    this.#recorded += 1;
-    const removes = this.#recorded % REMOVE_AFTER === 0;
+    this.#recordedCount += 1;
+    const removes = this.#recordedCount % OUTCOMES_PER_PURGE === 0;
     return this.#write((statements) => {
       const isRecorded = statements.record(key, owner, outcome, ttlMs);
-      if (removes) statements.remove();
+      if (removes) statements.purgeExpired();
       return isRecorded;
     });
   }
@@ -54,11 +54,11 @@ export class SqliteIdempotencyKeys implements SqliteIdempotencyStore {
 
   /** Opens the file on first use. */
   async #write<T>(act: (statements: SqliteIdempotencyStatements) => T): Promise<T> {
-    if (this.#opened === undefined) {
+    if (this.#cachedStatements === undefined) {
       const connection = await this.#file.open();
-      this.#opened ??= new SqliteIdempotencyStatements(connection, this.#now);
+      this.#cachedStatements ??= new SqliteIdempotencyStatements(connection, this.#nowSql);
     }
-    const statements = this.#opened;
+    const statements = this.#cachedStatements;
     return this.#file.write(() => act(statements));
   }
 }

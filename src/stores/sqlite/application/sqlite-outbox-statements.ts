@@ -1,6 +1,6 @@
 // SQL for the outbox tables. Call each method in a transaction.
 import { MAX_WAITING_COUNTED, nextOutboxNumber, type OutboxRecord } from '../../../core/records/outbox-record.js';
-import { takeBytes } from '../../../core/records/outbox-size.js';
+import { takeRowsUpToBytes } from '../../../core/records/outbox-size.js';
 import type { ClaimedRow, OutboxLead, OutboxRow, OutboxSummary, RefusedRow } from '../../../ports/outbox-store.js';
 import { preparedStatements } from '../database/prepared-statements.js';
 import type { SqliteConnection, SqliteRow, SqliteStatement } from '../database/sqlite-driver.js';
@@ -8,18 +8,18 @@ import type { SqliteConnection, SqliteRow, SqliteStatement } from '../database/s
 /** Epoch milliseconds from the host clock. One process's clock may be paused while others run. */
 const NOW = `CAST(round((julianday('now') - 2440587.5) * 86400000) AS INTEGER)`;
 const COLUMNS = 'id, topic, ordered_by, payload, headers';
-const WAITING = 'number IS NULL AND refused_ms IS NULL';
+const IS_WAITING_SQL = 'number IS NULL AND refused_ms IS NULL';
 const NOT_BLOCKED = `NOT EXISTS (SELECT 1 FROM pulsework_outbox r INDEXED BY pulsework_outbox_refused
   WHERE r.refused_ms IS NOT NULL AND r.topic = o.topic AND r.ordered_by = o.ordered_by)`;
-const BY_TOPIC = 'pulsework_outbox o INDEXED BY pulsework_outbox_topic';
-const CLAIMABLE = `SELECT id FROM pulsework_outbox o WHERE ${WAITING} AND ${NOT_BLOCKED} ORDER BY id LIMIT ?`;
+const OUTBOX_BY_TOPIC_SQL = 'pulsework_outbox o INDEXED BY pulsework_outbox_topic';
+const CLAIMABLE_IDS_SQL = `SELECT id FROM pulsework_outbox o WHERE ${IS_WAITING_SQL} AND ${NOT_BLOCKED} ORDER BY id LIMIT ?`;
 /** Jumps from topic to topic in the index, so that the backlog of an excluded topic is not read. */
-const CLAIMABLE_EXCEPT = `WITH RECURSIVE topics (name) AS (
-    SELECT min(topic) FROM ${BY_TOPIC} WHERE ${WAITING}
+const CLAIMABLE_EXCEPT_TOPICS_SQL = `WITH RECURSIVE topics (name) AS (
+    SELECT min(topic) FROM ${OUTBOX_BY_TOPIC_SQL} WHERE ${IS_WAITING_SQL}
     UNION ALL
-    SELECT (SELECT min(topic) FROM ${BY_TOPIC} WHERE ${WAITING} AND topic > name) FROM topics WHERE name IS NOT NULL)
+    SELECT (SELECT min(topic) FROM ${OUTBOX_BY_TOPIC_SQL} WHERE ${IS_WAITING_SQL} AND topic > name) FROM topics WHERE name IS NOT NULL)
   SELECT ids.value AS id FROM topics, json_each((SELECT json_group_array(id) FROM (
-    SELECT id FROM ${BY_TOPIC} WHERE ${WAITING} AND topic = name AND ${NOT_BLOCKED} ORDER BY id LIMIT ?))) AS ids
+    SELECT id FROM ${OUTBOX_BY_TOPIC_SQL} WHERE ${IS_WAITING_SQL} AND topic = name AND ${NOT_BLOCKED} ORDER BY id LIMIT ?))) AS ids
   WHERE name NOT IN (SELECT value FROM json_each(?)) ORDER BY 1 LIMIT ?`;
 
 /** The relay leader and its remaining lease, by the host clock. */
@@ -60,7 +60,7 @@ export class SqliteOutboxStatements {
   }
 
   /** @returns a unique leader token */
-  lead(host: string, processId: number, leaseMs: number): string {
+  acquireLeadership(host: string, processId: number, leaseMs: number): string {
     const token = String(this.#sql('SELECT lower(hex(randomblob(16))) AS token').get()?.['token']);
     this.#sql(`UPDATE pulsework_outbox_relay SET leader = ?, host = ?, process = ?, until_ms = ${NOW} + ?`).run(
       token,
@@ -79,7 +79,7 @@ export class SqliteOutboxStatements {
     this.#sql('UPDATE pulsework_outbox_relay SET leader = NULL, until_ms = 0 WHERE leader = ?').run(token);
   }
 
-  claimed(): readonly ClaimedRow[] {
+  listClaimed(): readonly ClaimedRow[] {
     const sql = `SELECT ${COLUMNS}, number FROM pulsework_outbox WHERE number IS NOT NULL ORDER BY number`;
     return this.#sql(sql).all().map(claimedRow);
   }
@@ -93,9 +93,9 @@ export class SqliteOutboxStatements {
   claim({ limit, maxBytes, exceptTopics, nowMs }: Parameters<OutboxLead['claim']>[0]): readonly ClaimedRow[] {
     const ids =
       exceptTopics.length === 0
-        ? this.#sql(CLAIMABLE).all(limit)
-        : this.#sql(CLAIMABLE_EXCEPT).all(limit, JSON.stringify(exceptTopics), limit);
-    const rows = takeBytes(this.#load(ids), maxBytes);
+        ? this.#sql(CLAIMABLE_IDS_SQL).all(limit)
+        : this.#sql(CLAIMABLE_EXCEPT_TOPICS_SQL).all(limit, JSON.stringify(exceptTopics), limit);
+    const rows = takeRowsUpToBytes(this.#load(ids), maxBytes);
     if (rows.length === 0) return [];
     const last = Number(this.#sql('SELECT last_number FROM pulsework_outbox_relay').get()?.['last_number']);
     const first = nextOutboxNumber(last, nowMs);
@@ -147,7 +147,7 @@ export class SqliteOutboxStatements {
     };
   }
 
-  refused(limit: number): readonly RefusedRow[] {
+  listRefused(limit: number): readonly RefusedRow[] {
     const sql = `SELECT ${COLUMNS}, reason, refused_ms FROM pulsework_outbox WHERE refused_ms IS NOT NULL ORDER BY id LIMIT ?`;
     return this.#sql(sql)
       .all(limit)

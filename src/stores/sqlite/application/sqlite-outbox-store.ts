@@ -2,7 +2,7 @@
 // checks it in every transaction. A dead process's lease is ignored.
 import { PulseworkError } from '../../../core/base/errors.js';
 import type { OutboxRecord } from '../../../core/records/outbox-record.js';
-import { storedText } from '../../../core/records/stored-text.js';
+import { toStorableText } from '../../../core/records/stored-text.js';
 import type { ClaimedRow, OutboxLead, OutboxStore, OutboxSummary, RefusedRow } from '../../../ports/outbox-store.js';
 import type { ProcessTable } from '../../../ports/process-table.js';
 import { sqliteConnection, type SqliteDatabase } from '../database/sqlite-driver.js';
@@ -25,9 +25,9 @@ export class SqliteOutboxStore implements OutboxStore<SqliteDatabase> {
   readonly name: string;
   readonly #settings: SqliteOutboxSettings;
   readonly #file: SqliteFile;
-  readonly #appending = new WeakMap<SqliteDatabase, SqliteOutboxStatements>();
-  #opened: SqliteOutboxStatements | undefined;
-  #lead: SqliteLead | undefined;
+  readonly #statementsByDatabase = new WeakMap<SqliteDatabase, SqliteOutboxStatements>();
+  #cachedStatements: SqliteOutboxStatements | undefined;
+  #leader: SqliteOutboxLeader | undefined;
   #notifyScheduled = false;
 
   constructor(settings: SqliteOutboxSettings) {
@@ -38,14 +38,14 @@ export class SqliteOutboxStore implements OutboxStore<SqliteDatabase> {
 
   async open(): Promise<void> {
     const connection = await this.#file.open();
-    this.#opened ??= new SqliteOutboxStatements(connection);
+    this.#cachedStatements ??= new SqliteOutboxStatements(connection);
   }
 
   append(tx: SqliteDatabase, records: readonly OutboxRecord[]): void {
-    let statements = this.#appending.get(tx);
+    let statements = this.#statementsByDatabase.get(tx);
     if (statements === undefined) {
       statements = new SqliteOutboxStatements(sqliteConnection(tx));
-      this.#appending.set(tx, statements);
+      this.#statementsByDatabase.set(tx, statements);
     }
     this.#file.checkNotMoved();
     statements.append(records);
@@ -55,38 +55,38 @@ export class SqliteOutboxStore implements OutboxStore<SqliteDatabase> {
   async lead(): Promise<OutboxLead | undefined> {
     const { host, processId } = this.#settings.processes;
     // Another process is usually the leader, so check before taking the write lock.
-    if (await this.#read((statements) => this.#leads(statements.leader()))) return undefined;
+    if (await this.#read((statements) => this.#isActiveLeader(statements.leader()))) return undefined;
     const given = await this.#write((statements) => {
       const leader = statements.leader();
-      if (this.#leads(leader)) return undefined;
-      return { outboxId: leader.outboxId, token: statements.lead(host, processId, LEASE_MS) };
+      if (this.#isActiveLeader(leader)) return undefined;
+      return { outboxId: leader.outboxId, token: statements.acquireLeadership(host, processId, LEASE_MS) };
     });
     if (given === undefined) return undefined;
     const { outboxId, token } = given;
     localLeaderTokens.add(token);
     const write = <T>(act: (statements: SqliteOutboxStatements) => T): Promise<T> => this.#write(act);
     const read = <T>(act: (statements: SqliteOutboxStatements) => T): Promise<T> => this.#read(act);
-    this.#lead = new SqliteLead(outboxId, token, { name: this.name, write, read });
-    return this.#lead;
+    this.#leader = new SqliteOutboxLeader(outboxId, token, { name: this.name, write, read });
+    return this.#leader;
   }
 
   refused(limit: number): Promise<readonly RefusedRow[]> {
-    return this.#read((statements) => statements.refused(limit));
+    return this.#read((statements) => statements.listRefused(limit));
   }
 
   async release(id: number): Promise<boolean> {
     const released = await this.#write((statements) => statements.release(id));
-    this.#lead?.notify();
+    this.#leader?.notify();
     return released;
   }
 
   async skip(id: number): Promise<boolean> {
     const skipped = await this.#write((statements) => statements.skip(id));
-    this.#lead?.notify();
+    this.#leader?.notify();
     return skipped;
   }
 
-  #leads({ token, host, processId, remainingMs }: SqliteLeader): boolean {
+  #isActiveLeader({ token, host, processId, remainingMs }: SqliteLeader): boolean {
     if (token === undefined || remainingMs <= 0) return false;
     const { processes } = this.#settings;
     if (host !== processes.host) return true;
@@ -99,48 +99,48 @@ export class SqliteOutboxStore implements OutboxStore<SqliteDatabase> {
     this.#notifyScheduled = true;
     this.#settings.clock.nextTurn(() => {
       this.#notifyScheduled = false;
-      this.#lead?.notify();
+      this.#leader?.notify();
     });
   }
 
   #write<T>(act: (statements: SqliteOutboxStatements) => T): Promise<T> {
-    return this.#file.write(() => act(this.#opened as SqliteOutboxStatements));
+    return this.#file.write(() => act(this.#cachedStatements as SqliteOutboxStatements));
   }
 
   #read<T>(act: (statements: SqliteOutboxStatements) => T): Promise<T> {
-    return this.#file.read(() => act(this.#opened as SqliteOutboxStatements));
+    return this.#file.read(() => act(this.#cachedStatements as SqliteOutboxStatements));
   }
 }
 
-interface LeadParts {
+interface LeaderDependencies {
   readonly name: string;
   readonly write: <T>(act: (statements: SqliteOutboxStatements) => T) => Promise<T>;
   readonly read: <T>(act: (statements: SqliteOutboxStatements) => T) => Promise<T>;
 }
 
-class SqliteLead implements OutboxLead {
+class SqliteOutboxLeader implements OutboxLead {
   readonly outboxId: string;
   readonly #token: string;
-  readonly #parts: LeadParts;
-  #report: () => void = () => undefined;
+  readonly #deps: LeaderDependencies;
+  #onNewRows: () => void = () => undefined;
 
-  constructor(outboxId: string, token: string, parts: LeadParts) {
+  constructor(outboxId: string, token: string, deps: LeaderDependencies) {
     this.outboxId = outboxId;
     this.#token = token;
-    this.#parts = parts;
+    this.#deps = deps;
   }
 
   notify(): void {
-    this.#report();
+    this.#onNewRows();
   }
 
   claimed(): Promise<readonly ClaimedRow[]> {
-    return this.#writeAsLeader((statements) => statements.claimed());
+    return this.#writeAsLeader((statements) => statements.listClaimed());
   }
 
   async claim(options: Parameters<OutboxLead['claim']>[0]): Promise<readonly ClaimedRow[]> {
-    const mayHaveSome = await this.#parts.read((statements) => {
-      this.#check(statements);
+    const mayHaveSome = await this.#deps.read((statements) => {
+      this.#checkLeadership(statements);
       return statements.hasWaiting();
     });
     return mayHaveSome ? this.#writeAsLeader((statements) => statements.claim(options)) : [];
@@ -151,43 +151,43 @@ class SqliteLead implements OutboxLead {
   }
 
   refuse(id: number, { reason }: { readonly reason: string }): Promise<void> {
-    return this.#writeAsLeader((statements) => statements.refuse(id, storedText(reason)));
+    return this.#writeAsLeader((statements) => statements.refuse(id, toStorableText(reason)));
   }
 
   async summary(): Promise<OutboxSummary> {
-    const { summary, remainingMs } = await this.#parts.read((statements) => ({
+    const { summary, remainingMs } = await this.#deps.read((statements) => ({
       summary: statements.summary(),
-      remainingMs: this.#check(statements),
+      remainingMs: this.#checkLeadership(statements),
     }));
     if (remainingMs < RENEW_BELOW_MS) await this.#writeAsLeader(() => undefined);
     return summary;
   }
 
   onNews(report: () => void): void {
-    this.#report = report;
+    this.#onNewRows = report;
   }
 
   async end(): Promise<void> {
-    this.#report = () => undefined;
+    this.#onNewRows = () => undefined;
     localLeaderTokens.delete(this.#token);
     // If this write fails, the lease expires by itself.
-    await this.#parts.write((statements) => statements.releaseLeadership(this.#token)).catch(() => undefined);
+    await this.#deps.write((statements) => statements.releaseLeadership(this.#token)).catch(() => undefined);
   }
 
   #writeAsLeader<T>(act: (statements: SqliteOutboxStatements) => T): Promise<T> {
-    return this.#parts.write((statements) => {
-      if (this.#check(statements) < RENEW_BELOW_MS) statements.renew(LEASE_MS);
+    return this.#deps.write((statements) => {
+      if (this.#checkLeadership(statements) < RENEW_BELOW_MS) statements.renew(LEASE_MS);
       return act(statements);
     });
   }
 
   /** Verifies leadership. An expired lease is valid until another process takes it. @returns the milliseconds left */
-  #check(statements: SqliteOutboxStatements): number {
+  #checkLeadership(statements: SqliteOutboxStatements): number {
     const { token, remainingMs } = statements.leader();
     if (token === this.#token) return remainingMs;
     throw new PulseworkError(
       'OUTBOX_LEAD_LOST',
-      `outbox "${this.#parts.name}": another process has taken over as relay leader`,
+      `outbox "${this.#deps.name}": another process has taken over as relay leader`,
     );
   }
 }

@@ -64,7 +64,7 @@ export interface SqliteUserDatabaseOptions {
   readonly clock?: Clock | undefined;
 }
 
-const KNOWN = ['path', 'driver', 'database', 'busyTimeoutMs', 'clock'];
+const OPTION_NAMES = ['path', 'driver', 'database', 'busyTimeoutMs', 'clock'];
 const DEFAULT_MAX_RECORDS = 100_000;
 
 /** @throws ConfigurationError listing every problem */
@@ -75,7 +75,7 @@ export function resolveSqliteTableOptions(
 ): SqliteFileOptions {
   const check = new OptionChecker(subject);
   if (check.object('options', options, pathHint(options))) {
-    check.unknownOptions(options, KNOWN);
+    check.unknownOptions(options, OPTION_NAMES);
     checkCommonOptions(check, options);
   }
   check.throwIfAny();
@@ -118,7 +118,7 @@ export function resolveSqliteAttemptOptions(
 }
 
 function checkAttemptOptions(check: OptionChecker, options: SqliteAttemptOptions): void {
-  check.unknownOptions(options, [...KNOWN, 'maxRecords', 'takeOverFromOtherHosts']);
+  check.unknownOptions(options, [...OPTION_NAMES, 'maxRecords', 'takeOverFromOtherHosts']);
   checkCommonOptions(check, options);
   check.positiveInteger('maxRecords', options.maxRecords);
   check.boolean('takeOverFromOtherHosts', options.takeOverFromOtherHosts);

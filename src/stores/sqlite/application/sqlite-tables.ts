@@ -2,9 +2,9 @@
 // `user_version` belongs to the database's owner.
 import { PulseworkError } from '../../../core/base/errors.js';
 import type { SqliteConnection } from '../database/sqlite-driver.js';
-import { applyAdditions, type Additions, type SqliteFormat } from '../database/sqlite-format.js';
+import { applyAdditiveMigrations, type AdditiveMigrations, type SqliteFormat } from '../database/sqlite-format.js';
 
-/** Migration n upgrades version n to n + 1. Never edit a released migration, and prefer `TABLE_ADDITIONS` to a new one. */
+/** Migration n upgrades version n to n + 1. Never edit a released migration, and prefer `ADDITIVE_TABLE_MIGRATIONS` to a new one. */
 export const TABLE_MIGRATIONS: readonly string[] = [
   `CREATE TABLE pulsework_idempotency (
      key TEXT NOT NULL PRIMARY KEY,
@@ -109,7 +109,7 @@ export const TABLE_MIGRATIONS: readonly string[] = [
    CREATE INDEX pulsework_workflow_outgoing_key ON pulsework_workflow_outgoing (key, seq);`,
 ];
 
-const TABLE_ADDITIONS: Additions = {
+const ADDITIVE_TABLE_MIGRATIONS: AdditiveMigrations = {
   pulsework_outbox_topic:
     'CREATE INDEX pulsework_outbox_topic ON pulsework_outbox (topic, id) WHERE number IS NULL AND refused_ms IS NULL',
   // The highest epoch of any deleted workflow. New workflows start from it, so that a reused id never repeats an epoch.
@@ -123,24 +123,24 @@ const TABLE_ADDITIONS: Additions = {
 /** Leaves all other tables untouched. */
 export function tablesFormat(
   migrations: readonly string[] = TABLE_MIGRATIONS,
-  additions: Additions = TABLE_ADDITIONS,
+  additions: AdditiveMigrations = ADDITIVE_TABLE_MIGRATIONS,
 ): SqliteFormat {
   return {
-    check: (connection, name) => void checkedVersion(connection, name, migrations.length),
+    check: (connection, name) => void readSchemaVersion(connection, name, migrations.length),
     migrate: (connection, name) => {
-      const version = checkedVersion(connection, name, migrations.length);
+      const version = readSchemaVersion(connection, name, migrations.length);
       if (version < migrations.length) {
         if (version === 0) connection.exec('CREATE TABLE pulsework_format (version INTEGER NOT NULL)');
         for (const migration of migrations.slice(version)) connection.exec(migration);
         connection.exec(`DELETE FROM pulsework_format; INSERT INTO pulsework_format VALUES (${migrations.length})`);
       }
-      applyAdditions(connection, additions);
+      applyAdditiveMigrations(connection, additions);
     },
   };
 }
 
 /** Returns 0 if the tables do not exist. @throws PulseworkError STORE_FORMAT_UNKNOWN */
-function checkedVersion(connection: SqliteConnection, name: string, newest: number): number {
+function readSchemaVersion(connection: SqliteConnection, name: string, newest: number): number {
   const version = versionOf(connection);
   if (version <= newest) return version;
   const rule = `its tables have format version ${version}, but this Pulsework release supports up to version ${newest}`;

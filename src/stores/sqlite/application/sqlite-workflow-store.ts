@@ -2,11 +2,11 @@
 // file itself, commits are synced to disk.
 import { hasEnded } from '../../../core/records/workflow-journal.js';
 import {
-  CONSUMED_IDS_KEPT,
+  MAX_CONSUMED_EVENT_IDS,
   changedState,
   endsLease,
   hasVersion,
-  isRejected,
+  isWriteRejected,
   isCacheCurrent,
   mayRestore,
   newState,
@@ -49,27 +49,27 @@ export class SqliteWorkflowStore implements WorkflowStore {
   readonly changes: WorkflowChanges;
   readonly #file: SqliteFile;
   readonly #clock: SqliteFileOptions['clock'];
-  #opened: WorkflowStatements | undefined;
-  #openings = 0;
+  #cachedStatements: WorkflowStatements | undefined;
+  #openCount = 0;
 
   constructor(options: SqliteFileOptions) {
     this.name = options.name;
     this.#clock = options.clock;
     this.#file = new SqliteFile(options);
     this.changes = new PolledWorkflowChanges(options.clock, (keys) =>
-      this.#read((statements) => keys.map((key) => statements.news(key))),
+      this.#read((statements) => keys.map((key) => statements.readUpdates(key))),
     );
   }
 
   async open(): Promise<void> {
     const connection = await this.#file.open();
-    this.#opened ??= new WorkflowStatements(connection);
-    this.#openings += 1;
+    this.#cachedStatements ??= new WorkflowStatements(connection);
+    this.#openCount += 1;
   }
 
   async close(): Promise<void> {
-    this.#openings -= 1;
-    if (this.#openings === 0) await this.#file.close();
+    this.#openCount -= 1;
+    if (this.#openCount === 0) await this.#file.close();
   }
 
   start(key: WorkflowKey, workflow: NewWorkflow, nowMs: number): Promise<boolean> {
@@ -91,7 +91,7 @@ export class SqliteWorkflowStore implements WorkflowStore {
       const row = statements.find(key);
       if (row === undefined) {
         if (event.kind !== 'signal') return 'unknown';
-        return statements.keepSignal(key, arrived, nowMs + keepMs) ? 'added' : 'known';
+        return statements.bufferSignal(key, arrived, nowMs + keepMs) ? 'added' : 'known';
       }
       if (statements.hasEvent(row.number, event.eventId)) return 'known';
       if (hasEnded(row.state.status)) return 'ended';
@@ -110,7 +110,7 @@ export class SqliteWorkflowStore implements WorkflowStore {
       if (row === undefined || hasEnded(row.state.status) || row.untilMs > nowMs) return undefined;
       if (!hasVersion(row.state, versions)) return undefined;
       const held = { ...row, epoch: row.epoch + 1, wakeMs: nowMs + leaseMs };
-      statements.hold(row.number, held.epoch, owner, held.wakeMs);
+      statements.setLease(row.number, held.epoch, owner, held.wakeMs);
       const { epoch, writeVersion } = held;
       const isKnown = isCacheCurrent(known, { ...row.state, writeVersion });
       return { ...snapshotOf(statements, held, !isKnown), epoch, writeVersion };
@@ -125,7 +125,7 @@ export class SqliteWorkflowStore implements WorkflowStore {
     return this.#write((statements) => {
       const row = statements.find(key);
       if (row === undefined || row.epoch !== epoch || row.owner === undefined) return undefined;
-      statements.hold(row.number, epoch, undefined, nowMs + leaseMs);
+      statements.setLease(row.number, epoch, undefined, nowMs + leaseMs);
       return { inboxSeq: statements.newestEvent(row.number) };
     });
   }
@@ -148,13 +148,13 @@ export class SqliteWorkflowStore implements WorkflowStore {
       if (row.writeVersion === write.expectedVersion + 1 && row.lastEpoch === write.epoch)
         return report({ writeVersion: row.writeVersion, released: row.wasReleased });
       if (row.writeVersion !== write.expectedVersion || hasEnded(row.state.status)) throw leaseLost(key);
-      if (isRejected(write, newestSeq)) return { writeVersion: row.writeVersion, released: false };
-      return report(written(statements, row, key, write));
+      if (isWriteRejected(write, newestSeq)) return { writeVersion: row.writeVersion, released: false };
+      return report(applyWrite(statements, row, key, write));
     });
   }
 
   due(question: DueQuestion): Promise<readonly DueWorkflow[]> {
-    return this.#read((statements) => statements.due(question));
+    return this.#read((statements) => statements.listDue(question));
   }
 
   async takeOutgoing(request: OutgoingRequest): Promise<readonly TakenOutgoing[]> {
@@ -217,7 +217,7 @@ export class SqliteWorkflowStore implements WorkflowStore {
         });
         statements.replaceAttributes(row.number, record.attributes);
         statements.removeEntries(row.number);
-        if (keepsEventIds === true) statements.keepEventIds(row.number, CONSUMED_IDS_KEPT, inbox);
+        if (keepsEventIds === true) statements.keepEventIds(row.number, MAX_CONSUMED_EVENT_IDS, inbox);
         else statements.removeEvents(row.number);
       }
       const number = row?.number ?? statements.insert(record, wakeMs);
@@ -237,11 +237,11 @@ export class SqliteWorkflowStore implements WorkflowStore {
   }
 
   async #write<T>(act: (statements: WorkflowStatements) => T): Promise<T> {
-    return this.#file.write(() => act(this.#opened as WorkflowStatements));
+    return this.#file.write(() => act(this.#cachedStatements as WorkflowStatements));
   }
 
   #read<T>(act: (statements: WorkflowStatements) => T): Promise<T> {
-    return this.#file.read(() => act(this.#opened as WorkflowStatements));
+    return this.#file.read(() => act(this.#cachedStatements as WorkflowStatements));
   }
 }
 
@@ -252,7 +252,7 @@ function snapshotOf(statements: WorkflowStatements, row: WorkflowRow, withJourna
 }
 
 /** Applies an accepted write. */
-function written(
+function applyWrite(
   statements: WorkflowStatements,
   row: WorkflowRow,
   key: WorkflowKey,
@@ -266,7 +266,7 @@ function written(
   statements.consume(number, write.consumed);
   if (change.status === 'continued') {
     statements.removeEntries(number);
-    statements.forgetConsumed(number, CONSUMED_IDS_KEPT);
+    statements.trimConsumedEventIds(number, MAX_CONSUMED_EVENT_IDS);
   } else statements.addEntries(number, write.entries);
   if (isOver && write.keepsInbox !== true) statements.removeEvents(number);
   statements.addOutgoing(key, write.outgoing);

@@ -1,19 +1,19 @@
 // SQL that lists workflows. Queries block the event loop, so each one names its index and reads a bounded range of it.
-import { storedText } from '../../../core/records/stored-text.js';
+import { toStorableText } from '../../../core/records/stored-text.js';
 import type { WorkflowFilter } from '../../../ports/workflow-store.js';
 import type { SqliteRow, SqliteStatement, SqliteValue } from '../database/sqlite-driver.js';
 
 /** The most workflows that one query checks for attributes. */
-const WINDOW = 1_000;
+const SEARCH_WINDOW_SIZE = 1_000;
 const WITH_ATTRIBUTE = 'SELECT workflow FROM pulsework_workflow_attribute WHERE key = ? AND value = ?';
 
 type Condition = readonly [sql: string, ...values: SqliteValue[]];
-type Place = NonNullable<WorkflowFilter['after']>;
+type ListCursor = NonNullable<WorkflowFilter['after']>;
 
 export interface SearchWindow<Row> {
   readonly rows: readonly Row[];
   /** Where the search continues. Undefined if it is complete. */
-  readonly next?: Place | undefined;
+  readonly next?: ListCursor | undefined;
 }
 
 export function searchWindow(sql: (text: string) => SqliteStatement, filter: WorkflowFilter): SearchWindow<SqliteRow> {
@@ -26,17 +26,19 @@ export function searchWindow(sql: (text: string) => SqliteStatement, filter: Wor
        ORDER BY +created_ms ${direction}, name ${direction}, id ${direction}`,
     ).all(...where.flatMap(([, ...values]) => values), limit, offset);
   const index = `INDEXED BY pulsework_workflow_${indexOf(filter)}`;
-  const attributes = Object.entries(filter.attributes ?? {}).map((pair) => pair.map(storedText));
+  const attributes = Object.entries(filter.attributes ?? {}).map((pair) => pair.map(toStorableText));
   if (attributes.length === 0) return { rows: select(index, rangeOf(filter)) };
 
   const checks = attributes.map((pair): Condition => [`EXISTS (${WITH_ATTRIBUTE} AND workflow = number)`, ...pair]);
-  const rare = attributes.find((pair) => sql(`${WITH_ATTRIBUTE} LIMIT 1 OFFSET ${WINDOW}`).get(...pair) === undefined);
+  const rare = attributes.find(
+    (pair) => sql(`${WITH_ATTRIBUTE} LIMIT 1 OFFSET ${SEARCH_WINDOW_SIZE}`).get(...pair) === undefined,
+  );
   if (rare !== undefined)
     return { rows: select('NOT INDEXED', [[`number IN (${WITH_ATTRIBUTE})`, ...rare], ...rangeOf(filter), ...checks]) };
 
-  const [last] = select(index, rangeOf(filter), 1, WINDOW - 1);
-  const end = last && (JSON.parse(String(last['state'])) as Place);
-  const rows = select(index, [...rangeOf(filter, end), ...(end ? [placed(upTo, end)] : []), ...checks]);
+  const [last] = select(index, rangeOf(filter), 1, SEARCH_WINDOW_SIZE - 1);
+  const end = last && (JSON.parse(String(last['state'])) as ListCursor);
+  const rows = select(index, [...rangeOf(filter, end), ...(end ? [cursorCondition(upTo, end)] : []), ...checks]);
   return { rows, next: rows.length < filter.limit ? end : undefined };
 }
 
@@ -46,21 +48,21 @@ function indexOf({ name, status }: WorkflowFilter): string {
 }
 
 /** SQLite seeks by only one bound on each side, so the time limits are merged and the others are hidden with `+`. */
-function rangeOf(filter: WorkflowFilter, end?: Place): Condition[] {
+function rangeOf(filter: WorkflowFilter, end?: ListCursor): Condition[] {
   const { name, status, createdFromMs, createdBeforeMs, after, order } = filter;
   const [oldest, newest] = order === 'newest' ? [end, after] : [after, end];
   const fromMs = Math.max(createdFromMs ?? -Infinity, oldest?.createdMs ?? -Infinity);
   const toMs = Math.min(createdBeforeMs ?? Infinity, newest?.createdMs ?? Infinity);
   const conditions: (Condition | false)[] = [
-    name !== undefined && ['name = ?', storedText(name)],
+    name !== undefined && ['name = ?', toStorableText(name)],
     status !== undefined && ['status = ?', status],
     fromMs > -Infinity && ['created_ms >= ?', fromMs],
     toMs < Infinity && [toMs === createdBeforeMs ? 'created_ms < ?' : 'created_ms <= ?', toMs],
-    after !== undefined && placed(order === 'newest' ? '<' : '>', after),
+    after !== undefined && cursorCondition(order === 'newest' ? '<' : '>', after),
   ];
   return conditions.filter((condition) => condition !== false);
 }
 
-function placed(operator: string, { createdMs, name, id }: Place): Condition {
-  return [`(+created_ms, name, id) ${operator} (?, ?, ?)`, createdMs, storedText(name), storedText(id)];
+function cursorCondition(operator: string, { createdMs, name, id }: ListCursor): Condition {
+  return [`(+created_ms, name, id) ${operator} (?, ?, ?)`, createdMs, toStorableText(name), toStorableText(id)];
 }

@@ -1,6 +1,6 @@
 // SQL for the workflow tables. Call each method in a transaction. Values are stored as JSON, with separate columns for
 // searchable fields.
-import { storedText } from '../../../core/records/stored-text.js';
+import { toStorableText } from '../../../core/records/stored-text.js';
 import type { JournalEntry, WorkflowStatus } from '../../../core/records/workflow-journal.js';
 import type { WorkflowCount } from '../../../ports/workflow-progress.js';
 import type {
@@ -43,13 +43,13 @@ export class WorkflowStatements {
 
   find({ name, id }: WorkflowKey): WorkflowRow | undefined {
     const sql = `SELECT ${COLUMNS} FROM pulsework_workflow WHERE name = ? AND id = ?`;
-    const row = this.#sql(sql).get(storedText(name), storedText(id));
+    const row = this.#sql(sql).get(toStorableText(name), toStorableText(id));
     return row && workflowRow(row);
   }
 
-  news({ name, id }: WorkflowKey): WorkflowNews | undefined {
+  readUpdates({ name, id }: WorkflowKey): WorkflowNews | undefined {
     const sql = 'SELECT number, ended_ms FROM pulsework_workflow WHERE name = ? AND id = ?';
-    const row = this.#sql(sql).get(storedText(name), storedText(id));
+    const row = this.#sql(sql).get(toStorableText(name), toStorableText(id));
     return row && { ended: row['ended_ms'] !== null, inboxSeq: this.newestEvent(Number(row['number'])) };
   }
 
@@ -59,7 +59,7 @@ export class WorkflowStatements {
     this.#sql(
       `INSERT INTO pulsework_workflow (name, id, status, state, created_ms, wake_ms, epoch, until_ms, write_version, last_epoch, was_released)
        VALUES (?, ?, ?, ?, ?, ?, (SELECT coalesce(max(epoch), 0) FROM pulsework_workflow_epoch), 0, 0, 0, 0)`,
-    ).run(storedText(name), storedText(id), status, JSON.stringify(state), createdMs, wakeMs);
+    ).run(toStorableText(name), toStorableText(id), status, JSON.stringify(state), createdMs, wakeMs);
     const number = this.find(state)?.number ?? 0;
     this.replaceAttributes(number, attributes);
     return number;
@@ -70,8 +70,8 @@ export class WorkflowStatements {
     for (const [key, value] of Object.entries(attributes))
       this.#sql('INSERT INTO pulsework_workflow_attribute VALUES (?, ?, ?)').run(
         number,
-        storedText(key),
-        storedText(value),
+        toStorableText(key),
+        toStorableText(value),
       );
   }
 
@@ -96,7 +96,7 @@ export class WorkflowStatements {
   }
 
   /** Acquires or renews the lease. */
-  hold(number: number, epoch: number, owner: string | undefined, untilMs: number): void {
+  setLease(number: number, epoch: number, owner: string | undefined, untilMs: number): void {
     const sql =
       'UPDATE pulsework_workflow SET epoch = ?, owner = coalesce(?, owner), until_ms = ?, wake_ms = ? WHERE number = ?';
     this.#sql(sql).run(epoch, owner ?? null, untilMs, untilMs, number);
@@ -124,12 +124,12 @@ export class WorkflowStatements {
 
   hasEvent(number: number, eventId: string): boolean {
     const sql = 'SELECT 1 FROM pulsework_workflow_event WHERE workflow = ? AND event_id = ?';
-    return this.#sql(sql).get(number, storedText(eventId)) !== undefined;
+    return this.#sql(sql).get(number, toStorableText(eventId)) !== undefined;
   }
 
   addEvent(number: number, event: Omit<InboxEvent, 'seq'>): void {
     const sql = 'INSERT INTO pulsework_workflow_event (workflow, event_id, event) VALUES (?, ?, ?)';
-    this.#sql(sql).run(number, storedText(event.eventId), JSON.stringify(event));
+    this.#sql(sql).run(number, toStorableText(event.eventId), JSON.stringify(event));
   }
 
   events(number: number, afterSeq: number): readonly InboxEvent[] {
@@ -152,7 +152,7 @@ export class WorkflowStatements {
   }
 
   /** Deletes the ids of consumed events, except the newest `kept`. */
-  forgetConsumed(number: number, kept: number): void {
+  trimConsumedEventIds(number: number, kept: number): void {
     const consumed = 'FROM pulsework_workflow_event WHERE workflow = ? AND event IS NULL';
     const sql = `DELETE ${consumed} AND seq <= (SELECT seq ${consumed} ORDER BY seq DESC LIMIT 1 OFFSET ?)`;
     this.#sql(sql).run(number, number, kept);
@@ -161,9 +161,9 @@ export class WorkflowStatements {
   /** Empties the inbox, and keeps the newest `kept` ids, apart from those of `except`. */
   keepEventIds(number: number, kept: number, except: readonly Pick<InboxEvent, 'eventId'>[]): void {
     this.#sql('UPDATE pulsework_workflow_event SET event = NULL WHERE workflow = ? AND event IS NOT NULL').run(number);
-    this.forgetConsumed(number, kept);
+    this.trimConsumedEventIds(number, kept);
     const remove = this.#sql('DELETE FROM pulsework_workflow_event WHERE workflow = ? AND event_id = ?');
-    for (const { eventId } of except) remove.run(number, storedText(eventId));
+    for (const { eventId } of except) remove.run(number, toStorableText(eventId));
   }
 
   removeEvents(number: number): void {
@@ -171,30 +171,30 @@ export class WorkflowStatements {
   }
 
   /** @returns false if a signal with this id is already buffered */
-  keepSignal({ name, id }: WorkflowKey, event: Omit<InboxEvent, 'seq'>, untilMs: number): boolean {
-    const key = [storedText(name), storedText(id)] as const;
+  bufferSignal({ name, id }: WorkflowKey, event: Omit<InboxEvent, 'seq'>, untilMs: number): boolean {
+    const key = [toStorableText(name), toStorableText(id)] as const;
     const known = 'SELECT 1 FROM pulsework_workflow_signal WHERE name = ? AND id = ? AND event_id = ? AND until_ms > ?';
-    if (this.#sql(known).get(...key, storedText(event.eventId), event.atMs) !== undefined) return false;
+    if (this.#sql(known).get(...key, toStorableText(event.eventId), event.atMs) !== undefined) return false;
     const sql = 'INSERT INTO pulsework_workflow_signal (name, id, event_id, event, until_ms) VALUES (?, ?, ?, ?, ?)';
-    this.#sql(sql).run(...key, storedText(event.eventId), JSON.stringify(event), untilMs);
+    this.#sql(sql).run(...key, toStorableText(event.eventId), JSON.stringify(event), untilMs);
     return true;
   }
 
   /** Removes the buffered signals and returns those that have not expired. */
   takeSignals({ name, id }: WorkflowKey, nowMs: number): readonly Omit<InboxEvent, 'seq'>[] {
-    const key = [storedText(name), storedText(id)] as const;
+    const key = [toStorableText(name), toStorableText(id)] as const;
     const sql = 'SELECT event FROM pulsework_workflow_signal WHERE name = ? AND id = ? AND until_ms > ? ORDER BY seq';
     const rows = this.#sql(sql).all(...key, nowMs);
     this.#sql('DELETE FROM pulsework_workflow_signal WHERE name = ? AND id = ?').run(...key);
     return rows.map((row) => JSON.parse(String(row['event'])) as Omit<InboxEvent, 'seq'>);
   }
 
-  due({ names, versions, beforeMs, limit }: DueQuestion): readonly DueWorkflow[] {
+  listDue({ names, versions, beforeMs, limit }: DueQuestion): readonly DueWorkflow[] {
     const marks = names.map(() => '?').join(', ');
     const wanted =
       versions === undefined
         ? null
-        : JSON.stringify(versions.map(({ name, version }) => `${version}/${storedText(name)}`));
+        : JSON.stringify(versions.map(({ name, version }) => `${version}/${toStorableText(name)}`));
     // SQLite cannot parse a deeply nested state. Such a row is returned, and `acquire` checks its version.
     const sql = `SELECT state, wake_ms FROM pulsework_workflow
       WHERE wake_ms IS NOT NULL AND wake_ms <= ? AND name IN (${marks})
@@ -202,7 +202,7 @@ export class WorkflowStatements {
           ELSE json_extract(state, '$.version') || '/' || name IN (SELECT value FROM json_each(?)) END
       ORDER BY wake_ms, name, id LIMIT ?`;
     return this.#sql(sql)
-      .all(beforeMs, ...names.map(storedText), wanted, wanted, limit)
+      .all(beforeMs, ...names.map(toStorableText), wanted, wanted, limit)
       .map((row) => {
         const { name, id } = JSON.parse(String(row['state'])) as WorkflowKey;
         return { name, id, wakeMs: Number(row['wake_ms']) };
@@ -213,7 +213,7 @@ export class WorkflowStatements {
     const sql = `INSERT INTO pulsework_workflow_outgoing (message_id, key, message, until_ms) VALUES (?, ?, ?, 0)
       ON CONFLICT (message_id) DO NOTHING`;
     for (const { messageId, message } of rows)
-      this.#sql(sql).run(storedText(messageId), outgoingKey(key), JSON.stringify({ messageId, message }));
+      this.#sql(sql).run(toStorableText(messageId), outgoingKey(key), JSON.stringify({ messageId, message }));
   }
 
   takeOutgoing({ owner, nowMs, leaseMs, limit, exceptWorkflows = [] }: OutgoingRequest): readonly TakenOutgoing[] {
@@ -242,7 +242,7 @@ export class WorkflowStatements {
 
   removeOutgoing(messageIds: readonly string[]): void {
     for (const id of messageIds)
-      this.#sql('DELETE FROM pulsework_workflow_outgoing WHERE message_id = ?').run(storedText(id));
+      this.#sql('DELETE FROM pulsework_workflow_outgoing WHERE message_id = ?').run(toStorableText(id));
   }
 
   list(filter: WorkflowFilter): SearchWindow<WorkflowRecord> {
@@ -254,7 +254,7 @@ export class WorkflowStatements {
   count(names: readonly string[]): readonly WorkflowCount[] {
     const sql = `SELECT name, status, count(*) AS count FROM pulsework_workflow
       WHERE status IN ('running', 'blocked', 'stuck') GROUP BY status, name`;
-    const byText = new Map(names.map((name) => [storedText(name), name]));
+    const byText = new Map(names.map((name) => [toStorableText(name), name]));
     return this.#sql(sql)
       .all()
       .flatMap((row) => {

@@ -1,7 +1,7 @@
 // The broker store's in-memory index of topics, row ids and cursors, and the code that loads the file on open.
 import type { StoredBroker, StoredEntry, StoredLedger, StoredTopic } from '../../../ports/broker-store.js';
 import { PulseworkError } from '../../../core/base/errors.js';
-import { fromText, type BrokerStatements, type LedgerRow } from './broker-statements.js';
+import { decodeName, type BrokerStatements, type LedgerRow } from './broker-statements.js';
 import { StringPool, entriesOf } from './entry-bytes.js';
 import { CursorState } from './cursor-state.js';
 
@@ -64,11 +64,11 @@ function readCursors(sql: BrokerStatements, topics: ReadonlyMap<number, TopicSta
   const cursors = new Map<number, CursorState>();
   for (const row of sql.cursors()) {
     const place = { ledgerId: Number(row['ledger']), entryId: Number(row['entry']) };
-    const cursor = new CursorState(Number(row['id']), fromText(row['name']), place);
+    const cursor = new CursorState(Number(row['id']), decodeName(row['name']), place);
     cursors.set(cursor.id, cursor);
     topics.get(Number(row['topic']))?.cursors.set(cursor.name, cursor);
   }
-  for (const [kind, rows] of [['page', sql.acked()] as const, ['part', sql.ackedParts()] as const])
+  for (const [kind, rows] of [['page', sql.readAckPages()] as const, ['part', sql.readBatchAcks()] as const])
     for (const row of rows)
       cursors
         .get(Number(row['cursor']))
@@ -81,7 +81,7 @@ function storedBroker({ topics }: BrokerState, sql: BrokerStatements): StoredBro
   for (const row of sql.sequences()) {
     const topic = Number(row['topic']);
     const own = sequences.get(topic) ?? new Map<string, number>();
-    sequences.set(topic, own.set(fromText(row['producer']), Number(row['sequence'])));
+    sequences.set(topic, own.set(decodeName(row['producer']), Number(row['sequence'])));
   }
   const names = new StringPool();
   return {
@@ -104,8 +104,8 @@ function storedTopic(
       name: cursor.name,
       ledgerId: cursor.ledgerId,
       entryId: cursor.entryId,
-      acknowledged: cursor.acknowledged(),
-      parts: cursor.parts(),
+      acknowledged: cursor.ackedPositions(),
+      parts: cursor.batchAcks(),
     })),
   };
 }

@@ -1,6 +1,6 @@
 // SQL for the durable broker's tables. Every change is idempotent.
 import { preparedStatements } from '../database/prepared-statements.js';
-import type { AckedBits, CursorState } from './cursor-state.js';
+import type { AckBitmap, CursorState } from './cursor-state.js';
 import type { SqliteConnection, SqliteRow, SqliteStatement, SqliteValue } from '../database/sqlite-driver.js';
 
 /** The ledger number and entry id are packed into one 53-bit integer. */
@@ -8,7 +8,7 @@ export const MAX_LEDGER_ENTRIES = 2 ** 24;
 /** Page size when loading. This many blocks are in memory twice. */
 const ROWS_PER_READ = 256;
 /** Do not shrink a file with fewer free 4 KiB pages, because they will be reused. */
-const FREE_PAGES = 1_024;
+const MIN_FREE_PAGES_TO_SHRINK = 1_024;
 
 export interface LedgerRow {
   /** A small number local to this file. */
@@ -61,11 +61,11 @@ export class BrokerStatements {
   }
 
   putSequence(topic: number, producer: string, sequenceId: number): void {
-    this.#run('INSERT OR REPLACE INTO broker_sequence VALUES (?, ?, ?)', topic, asText(producer), sequenceId);
+    this.#run('INSERT OR REPLACE INTO broker_sequence VALUES (?, ?, ?)', topic, encodeName(producer), sequenceId);
   }
 
   deleteSequence(topic: number, producer: string): void {
-    this.#run('DELETE FROM broker_sequence WHERE topic = ? AND producer = ?', topic, asText(producer));
+    this.#run('DELETE FROM broker_sequence WHERE topic = ? AND producer = ?', topic, encodeName(producer));
   }
 
   putCursor(topic: number, { id, name, ledgerId, entryId }: CursorState): void {
@@ -73,7 +73,7 @@ export class BrokerStatements {
       'INSERT OR REPLACE INTO broker_cursor VALUES (?, ?, ?, ?, ?)',
       id,
       topic,
-      asText(name),
+      encodeName(name),
       ledgerId,
       entryId,
     );
@@ -95,15 +95,15 @@ export class BrokerStatements {
     this.#run('DELETE FROM broker_cursor WHERE id = ?', id);
   }
 
-  putPage({ cursor, ledgerId, number, bytes }: AckedBits): void {
+  putAckPage({ cursor, ledgerId, number, bytes }: AckBitmap): void {
     this.#run('INSERT OR REPLACE INTO broker_acked VALUES (?, ?, ?, ?)', cursor.id, ledgerId, number, bytes);
   }
 
-  putPart({ cursor, ledgerId, number, bytes }: AckedBits): void {
+  putBatchAcks({ cursor, ledgerId, number, bytes }: AckBitmap): void {
     this.#run('INSERT OR REPLACE INTO broker_acked_part VALUES (?, ?, ?, ?)', cursor.id, ledgerId, number, bytes);
   }
 
-  deletePart({ cursor, ledgerId, number }: AckedBits): void {
+  deleteBatchAcks({ cursor, ledgerId, number }: AckBitmap): void {
     const row = 'cursor = ? AND ledger = ? AND entry = ?';
     this.#run(`DELETE FROM broker_acked_part WHERE ${row}`, cursor.id, ledgerId, number);
   }
@@ -111,8 +111,8 @@ export class BrokerStatements {
   /** Reclaims disk space incrementally when at least half of the file is free. */
   shrink(): void {
     const free = Number(this.#connection.pragma('freelist_count'));
-    if (free < FREE_PAGES || 2 * free < Number(this.#connection.pragma('page_count'))) return;
-    this.#connection.pragma(`incremental_vacuum(${FREE_PAGES})`);
+    if (free < MIN_FREE_PAGES_TO_SHRINK || 2 * free < Number(this.#connection.pragma('page_count'))) return;
+    this.#connection.pragma(`incremental_vacuum(${MIN_FREE_PAGES_TO_SHRINK})`);
   }
 
   lastLedgerId(): number {
@@ -136,11 +136,11 @@ export class BrokerStatements {
     return this.#all('SELECT id, topic, name, ledger, entry FROM broker_cursor ORDER BY id');
   }
 
-  acked(): readonly SqliteRow[] {
+  readAckPages(): readonly SqliteRow[] {
     return this.#all('SELECT cursor, ledger, page AS number, bits FROM broker_acked');
   }
 
-  ackedParts(): readonly SqliteRow[] {
+  readBatchAcks(): readonly SqliteRow[] {
     return this.#all('SELECT cursor, ledger, entry AS number, bits FROM broker_acked_part');
   }
 
@@ -173,10 +173,10 @@ export class BrokerStatements {
 }
 
 /** Encodes a subscription or producer name, because SQLite strings end at NUL. */
-function asText(name: string): string {
+function encodeName(name: string): string {
   return JSON.stringify(name);
 }
 
-export function fromText(text: SqliteValue | undefined): string {
+export function decodeName(text: SqliteValue | undefined): string {
   return JSON.parse(String(text)) as string;
 }

@@ -3,7 +3,7 @@ import { deferred, type Deferred } from '../../../core/base/waits.js';
 import type { StoredEntry } from '../../../ports/broker-store.js';
 import type { BrokerStatements, LedgerRow } from './broker-statements.js';
 import { EntryWriter } from './entry-bytes.js';
-import type { AckedBits, AckResult, CursorState } from './cursor-state.js';
+import type { AckBitmap, AckResult, CursorState } from './cursor-state.js';
 import type { TopicState } from './broker-state.js';
 
 /** Limits per commit, so that a burst of publishes does not block the event loop. */
@@ -26,9 +26,9 @@ export class CommitGroup {
   readonly receipt: Promise<void> = this.#commit.promise;
   readonly #blocks: Block[] = [];
   /** The latest block of each ledger. */
-  readonly #open = new Map<LedgerRow, Block>();
+  readonly #openBlocks = new Map<LedgerRow, Block>();
   readonly #sequences = new Map<TopicState, Map<string, number>>();
-  #entries = 0;
+  #entryCount = 0;
   #totalBytes = 0;
 
   constructor() {
@@ -37,24 +37,24 @@ export class CommitGroup {
   }
 
   get isFull(): boolean {
-    return this.#entries >= MAX_ENTRIES || this.#totalBytes >= MAX_BYTES;
+    return this.#entryCount >= MAX_ENTRIES || this.#totalBytes >= MAX_BYTES;
   }
 
   append(topic: TopicState, ledger: LedgerRow, entryId: number, entry: StoredEntry): void {
-    let block = this.#open.get(ledger);
+    let block = this.#openBlocks.get(ledger);
     if (block === undefined || block.nextEntryId !== entryId || block.writer.length >= MAX_BLOCK_BYTES) {
       block = { topic, ledger, firstEntryId: entryId, nextEntryId: entryId, writer: new EntryWriter() };
-      this.#open.set(ledger, block);
+      this.#openBlocks.set(ledger, block);
       this.#blocks.push(block);
     }
     const before = block.writer.length;
     block.writer.add(entry);
     block.nextEntryId += 1;
-    this.#entries += 1;
+    this.#entryCount += 1;
     this.#totalBytes += block.writer.length - before;
   }
 
-  sequence(topic: TopicState, producerName: string, sequenceId: number): void {
+  recordSequenceId(topic: TopicState, producerName: string, sequenceId: number): void {
     const own = this.#sequences.get(topic) ?? new Map<string, number>();
     this.#sequences.set(topic, own.set(producerName, sequenceId));
   }
@@ -66,11 +66,11 @@ export class CommitGroup {
       if (!topic.isDropped) for (const [producer, sequenceId] of own) sql.putSequence(topic.id, producer, sequenceId);
   }
 
-  stored(): void {
+  onCommitted(): void {
     this.#commit.resolve();
   }
 
-  failed(error: unknown): void {
+  onCommitFailed(error: unknown): void {
     this.#commit.reject(error);
   }
 }
@@ -80,8 +80,8 @@ export class PendingChanges {
   /** Idempotent changes, in arrival order. */
   readonly changes: ((sql: BrokerStatements) => void)[] = [];
   readonly cursors = new Set<CursorState>();
-  readonly pages = new Set<AckedBits>();
-  readonly parts = new Set<AckedBits>();
+  readonly pages = new Set<AckBitmap>();
+  readonly parts = new Set<AckBitmap>();
   /** Whether rows are deleted, so that the file may shrink. */
   freesPages = false;
 
@@ -102,10 +102,10 @@ export class PendingChanges {
   write(sql: BrokerStatements): void {
     for (const change of this.changes) change(sql);
     for (const cursor of this.cursors) if (!cursor.isDropped) sql.moveCursor(cursor);
-    for (const page of this.pages) if (!page.isDropped) sql.putPage(page);
+    for (const page of this.pages) if (!page.isDropped) sql.putAckPage(page);
     for (const part of this.parts) {
-      if (part.isDropped) sql.deletePart(part);
-      else sql.putPart(part);
+      if (part.isDropped) sql.deleteBatchAcks(part);
+      else sql.putBatchAcks(part);
     }
     if (this.freesPages) sql.shrink();
   }

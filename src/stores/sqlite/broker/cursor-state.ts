@@ -11,7 +11,7 @@ export interface EntryPosition {
 }
 
 /** A bitmap stored in one row. */
-export class AckedBits {
+export class AckBitmap {
   readonly cursor: CursorState;
   readonly ledgerId: number;
   /** The page number within the ledger, or the entry id of a batch. */
@@ -57,10 +57,10 @@ export class AckedBits {
 export type AckResult = {
   readonly isNew: boolean;
   /** The row to delete because its batch is now fully acknowledged. */
-  readonly completedBatch?: AckedBits | undefined;
+  readonly completedBatch?: AckBitmap | undefined;
 } & (
   | { readonly kind: 'cursor'; readonly row: CursorState }
-  | { readonly kind: 'page' | 'part'; readonly row: AckedBits }
+  | { readonly kind: 'page' | 'part'; readonly row: AckBitmap }
 );
 
 export class CursorState {
@@ -70,8 +70,8 @@ export class CursorState {
   isDropped = false;
   #ledgerId: number;
   #entryId: number;
-  readonly #pages = new BitmapsByLedger();
-  readonly #parts = new BitmapsByLedger();
+  readonly #ackPages = new BitmapsByLedger();
+  readonly #batchAcks = new BitmapsByLedger();
 
   constructor(id: number, name: string, place: EntryPosition) {
     this.id = id;
@@ -92,14 +92,15 @@ export class CursorState {
     if (cumulative || this.#isAtOrBeforeMarkDelete(ledgerId, entryId))
       return { kind: 'cursor', row: this, isNew: this.#moveTo(ledgerId, entryId) };
     const [number, index] = [Math.floor(entryId / PAGE_ENTRIES), entryId % PAGE_ENTRIES];
-    const page = this.#pages.get(ledgerId, number) ?? this.#pages.add(this.#row(ledgerId, number, PAGE_ENTRIES / 8));
-    const part = this.#parts.get(ledgerId, entryId);
+    const page =
+      this.#ackPages.get(ledgerId, number) ?? this.#ackPages.add(this.#row(ledgerId, number, PAGE_ENTRIES / 8));
+    const part = this.#batchAcks.get(ledgerId, entryId);
     if (batchIndex < 0) {
-      if (part !== undefined) this.#parts.drop(part);
+      if (part !== undefined) this.#batchAcks.drop(part);
       return { kind: 'page', row: page, isNew: page.add(index), completedBatch: part };
     }
     if (page.has(index)) return { kind: 'page', row: page, isNew: false };
-    const row = part ?? this.#parts.add(this.#row(ledgerId, entryId, 0));
+    const row = part ?? this.#batchAcks.add(this.#row(ledgerId, entryId, 0));
     return { kind: 'part', row, isNew: row.add(batchIndex) };
   }
 
@@ -121,17 +122,17 @@ export class CursorState {
 
   /** Adds a bitmap loaded from the file. */
   load(kind: 'page' | 'part', ledgerId: number, number: number, bits: Uint8Array): void {
-    const rows = kind === 'page' ? this.#pages : this.#parts;
-    rows.add(new AckedBits(this, ledgerId, number, bits));
+    const rows = kind === 'page' ? this.#ackPages : this.#batchAcks;
+    rows.add(new AckBitmap(this, ledgerId, number, bits));
   }
 
-  *acknowledged(): Generator<EntryPosition> {
-    for (const page of this.#pages)
+  *ackedPositions(): Generator<EntryPosition> {
+    for (const page of this.#ackPages)
       for (const index of page) yield { ledgerId: page.ledgerId, entryId: page.number * PAGE_ENTRIES + index };
   }
 
-  *parts(): Generator<EntryPosition & { readonly indexes: readonly number[] }> {
-    for (const part of this.#parts) yield { ledgerId: part.ledgerId, entryId: part.number, indexes: [...part] };
+  *batchAcks(): Generator<EntryPosition & { readonly indexes: readonly number[] }> {
+    for (const part of this.#batchAcks) yield { ledgerId: part.ledgerId, entryId: part.number, indexes: [...part] };
   }
 
   #isAtOrBeforeMarkDelete(ledgerId: number, entryId: number): boolean {
@@ -145,31 +146,31 @@ export class CursorState {
     return true;
   }
 
-  #row(ledgerId: number, number: number, size: number): AckedBits {
-    return new AckedBits(this, ledgerId, number, new Uint8Array(size));
+  #row(ledgerId: number, number: number, size: number): AckBitmap {
+    return new AckBitmap(this, ledgerId, number, new Uint8Array(size));
   }
 
   #dropBefore(ledgerId: number): void {
-    this.#pages.dropBefore(ledgerId);
-    this.#parts.dropBefore(ledgerId);
+    this.#ackPages.dropBefore(ledgerId);
+    this.#batchAcks.dropBefore(ledgerId);
   }
 }
 
 /** By ledger, then by number. */
 class BitmapsByLedger {
-  readonly #rows = new Map<number, Map<number, AckedBits>>();
+  readonly #rows = new Map<number, Map<number, AckBitmap>>();
 
-  get(ledgerId: number, number: number): AckedBits | undefined {
+  get(ledgerId: number, number: number): AckBitmap | undefined {
     return this.#rows.get(ledgerId)?.get(number);
   }
 
-  add(row: AckedBits): AckedBits {
-    const own = this.#rows.get(row.ledgerId) ?? new Map<number, AckedBits>();
+  add(row: AckBitmap): AckBitmap {
+    const own = this.#rows.get(row.ledgerId) ?? new Map<number, AckBitmap>();
     this.#rows.set(row.ledgerId, own.set(row.number, row));
     return row;
   }
 
-  drop(row: AckedBits): void {
+  drop(row: AckBitmap): void {
     row.isDropped = true;
     this.#rows.get(row.ledgerId)?.delete(row.number);
   }
@@ -183,7 +184,7 @@ class BitmapsByLedger {
     }
   }
 
-  *[Symbol.iterator](): Generator<AckedBits> {
+  *[Symbol.iterator](): Generator<AckBitmap> {
     for (const own of this.#rows.values()) yield* own.values();
   }
 }

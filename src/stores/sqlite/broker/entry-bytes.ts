@@ -5,19 +5,19 @@ import { NO_PROPERTIES, type MessageProperties } from '../../../core/message/pro
 import type { StoredEntry } from '../../../ports/broker-store.js';
 import type { SchemaInfo } from '../../../core/message/schema-info.js';
 
-const BATCH = 1;
-const CHUNK = 2;
-const TRANSACTION = 4;
+const BATCH_FLAG = 1;
+const CHUNK_FLAG = 2;
+const TRANSACTION_FLAG = 4;
 
-const NO_PAYLOAD = 1;
-const STRING_KEY = 2;
-const BYTES_KEY = 4;
-const ORDERING_KEY = 8;
-const PROPERTIES = 16;
-const EVENT_TIME = 32;
-const DELIVER_AT = 64;
+const NO_PAYLOAD_FLAG = 1;
+const STRING_KEY_FLAG = 2;
+const BYTES_KEY_FLAG = 4;
+const ORDERING_KEY_FLAG = 8;
+const PROPERTIES_FLAG = 16;
+const EVENT_TIME_FLAG = 32;
+const DELIVER_AT_FLAG = 64;
 /** JSON, or an empty string for the same schema as the last one in the block. */
-const SCHEMA = 128;
+const SCHEMA_FLAG = 128;
 
 const INITIAL_BUFFER_BYTES = 1_024;
 
@@ -39,65 +39,65 @@ export class EntryWriter {
   add(entry: StoredEntry): void {
     const { chunk, transaction, batchSize, messages } = entry;
     const [isBatch, isChunk, isInTransaction] = [batchSize > 0, chunk !== undefined, transaction !== undefined];
-    this.#byte((isBatch ? BATCH : 0) | (isChunk ? CHUNK : 0) | (isInTransaction ? TRANSACTION : 0));
-    this.#number(entry.publishTimeMs);
-    this.#number(entry.sequenceId);
-    this.#count(entry.bytes);
-    this.#text(entry.producerName);
+    this.#writeByte((isBatch ? BATCH_FLAG : 0) | (isChunk ? CHUNK_FLAG : 0) | (isInTransaction ? TRANSACTION_FLAG : 0));
+    this.#writeDouble(entry.publishTimeMs);
+    this.#writeDouble(entry.sequenceId);
+    this.#writeCount(entry.bytes);
+    this.#writeString(entry.producerName);
     if (chunk !== undefined) {
-      this.#text(chunk.uuid);
-      this.#count(chunk.index);
-      this.#count(chunk.count);
-      this.#number(chunk.totalBytes);
+      this.#writeString(chunk.uuid);
+      this.#writeCount(chunk.index);
+      this.#writeCount(chunk.count);
+      this.#writeDouble(chunk.totalBytes);
     }
-    if (transaction !== undefined) this.#text(transaction);
-    if (batchSize > 0) this.#count(batchSize);
-    for (const message of messages) this.#message(message);
+    if (transaction !== undefined) this.#writeString(transaction);
+    if (batchSize > 0) this.#writeCount(batchSize);
+    for (const message of messages) this.#writeMessage(message);
   }
 
-  #message(message: EncodedMessage): void {
+  #writeMessage(message: EncodedMessage): void {
     const { payload, key, orderingKey, properties, eventTimeMs, deliverAtMs } = message;
     const { schema } = message;
-    this.#byte(flagsOf(message) | (schema === undefined ? 0 : SCHEMA));
+    this.#writeByte(flagsOf(message) | (schema === undefined ? 0 : SCHEMA_FLAG));
     if (schema !== undefined) {
-      this.#text(schema === this.#lastSchema ? '' : JSON.stringify(schema));
+      this.#writeString(schema === this.#lastSchema ? '' : JSON.stringify(schema));
       this.#lastSchema = schema;
     }
-    if (eventTimeMs !== undefined) this.#number(eventTimeMs);
-    if (deliverAtMs !== undefined) this.#number(deliverAtMs);
-    if (typeof key === 'string') this.#text(key);
-    else if (key !== undefined) this.#array(key);
-    if (orderingKey !== undefined) this.#array(orderingKey);
-    if (properties !== NO_PROPERTIES) this.#properties(properties);
-    if (payload !== null) this.#array(payload);
+    if (eventTimeMs !== undefined) this.#writeDouble(eventTimeMs);
+    if (deliverAtMs !== undefined) this.#writeDouble(deliverAtMs);
+    if (typeof key === 'string') this.#writeString(key);
+    else if (key !== undefined) this.#writeBytes(key);
+    if (orderingKey !== undefined) this.#writeBytes(orderingKey);
+    if (properties !== NO_PROPERTIES) this.#writeProperties(properties);
+    if (payload !== null) this.#writeBytes(payload);
   }
 
-  #properties(properties: MessageProperties): void {
+  #writeProperties(properties: MessageProperties): void {
     const names = Object.keys(properties);
-    this.#count(names.length);
+    this.#writeCount(names.length);
     for (const name of names) {
-      this.#text(name);
-      this.#text(properties[name] ?? '');
+      this.#writeString(name);
+      this.#writeString(properties[name] ?? '');
     }
   }
 
-  #byte(value: number): void {
+  #writeByte(value: number): void {
     this.#reserve(1);
     this.#bytes[this.#length++] = value;
   }
 
-  #count(value: number): void {
+  #writeCount(value: number): void {
     this.#reserve(4);
     this.#length = this.#bytes.writeUInt32LE(value, this.#length);
   }
 
   /** Uses a double, because times may be fractional and sequence ids exceed 32 bits. */
-  #number(value: number): void {
+  #writeDouble(value: number): void {
     this.#reserve(8);
     this.#length = this.#bytes.writeDoubleLE(value, this.#length);
   }
 
-  #text(value: string): void {
+  #writeString(value: string): void {
     // A UTF-16 code unit needs at most three UTF-8 bytes.
     this.#reserve(4 + 3 * value.length);
     const written = this.#bytes.write(value, this.#length + 4);
@@ -105,8 +105,8 @@ export class EntryWriter {
     this.#length += 4 + written;
   }
 
-  #array(value: Uint8Array): void {
-    this.#count(value.length);
+  #writeBytes(value: Uint8Array): void {
+    this.#writeCount(value.length);
     this.#reserve(value.length);
     this.#bytes.set(value, this.#length);
     this.#length += value.length;
@@ -123,14 +123,14 @@ export class EntryWriter {
 
 /** Most messages have no properties and share `NO_PROPERTIES`. */
 function flagsOf({ payload, key, orderingKey, properties, eventTimeMs, deliverAtMs }: EncodedMessage): number {
-  const keyFlag = typeof key === 'string' ? STRING_KEY : BYTES_KEY;
+  const keyFlag = typeof key === 'string' ? STRING_KEY_FLAG : BYTES_KEY_FLAG;
   return (
-    (payload === null ? NO_PAYLOAD : 0) |
+    (payload === null ? NO_PAYLOAD_FLAG : 0) |
     (key === undefined ? 0 : keyFlag) |
-    (orderingKey === undefined ? 0 : ORDERING_KEY) |
-    (properties === NO_PROPERTIES ? 0 : PROPERTIES) |
-    (eventTimeMs === undefined ? 0 : EVENT_TIME) |
-    (deliverAtMs === undefined ? 0 : DELIVER_AT)
+    (orderingKey === undefined ? 0 : ORDERING_KEY_FLAG) |
+    (properties === NO_PROPERTIES ? 0 : PROPERTIES_FLAG) |
+    (eventTimeMs === undefined ? 0 : EVENT_TIME_FLAG) |
+    (deliverAtMs === undefined ? 0 : DELIVER_AT_FLAG)
   );
 }
 
@@ -172,27 +172,27 @@ class BlockMessage implements EncodedMessage {
   eventTimeMs: number | undefined;
   deliverAtMs: number | undefined;
   readonly #block: Uint8Array;
-  #from = -1;
-  #to = -1;
+  #payloadStart = -1;
+  #payloadEnd = -1;
 
   constructor(block: Uint8Array) {
     this.#block = block;
   }
 
   setPayloadRange(from: number, to: number): void {
-    this.#from = from;
-    this.#to = to;
+    this.#payloadStart = from;
+    this.#payloadEnd = to;
   }
 
   get payload(): Uint8Array | null {
-    return this.#from < 0 ? null : this.#block.subarray(this.#from, this.#to);
+    return this.#payloadStart < 0 ? null : this.#block.subarray(this.#payloadStart, this.#payloadEnd);
   }
 }
 
 class EntryReader {
   readonly #bytes: Buffer;
   readonly #names: StringPool;
-  #at = 0;
+  #offset = 0;
   #lastSchema: SchemaInfo | undefined;
 
   constructor(block: Uint8Array, names: StringPool) {
@@ -201,91 +201,96 @@ class EntryReader {
   }
 
   get isAtEnd(): boolean {
-    return this.#at === this.#bytes.length;
+    return this.#offset === this.#bytes.length;
   }
 
   next(): StoredEntry {
-    const flags = this.#byte(BATCH | CHUNK | TRANSACTION);
-    const publishTimeMs = this.#number();
-    const sequenceId = this.#number();
-    const bytes = this.#count();
-    const producerName = this.#names.intern(this.#text());
+    const flags = this.#readFlags(BATCH_FLAG | CHUNK_FLAG | TRANSACTION_FLAG);
+    const publishTimeMs = this.#readDouble();
+    const sequenceId = this.#readDouble();
+    const bytes = this.#readCount();
+    const producerName = this.#names.intern(this.#readString());
     const chunk =
-      (flags & CHUNK) === 0
+      (flags & CHUNK_FLAG) === 0
         ? undefined
-        : { uuid: this.#text(), index: this.#count(), count: this.#count(), totalBytes: this.#number() };
-    const transaction = (flags & TRANSACTION) === 0 ? undefined : this.#names.intern(this.#text());
-    const batchSize = (flags & BATCH) === 0 ? 0 : this.#count();
+        : {
+            uuid: this.#readString(),
+            index: this.#readCount(),
+            count: this.#readCount(),
+            totalBytes: this.#readDouble(),
+          };
+    const transaction = (flags & TRANSACTION_FLAG) === 0 ? undefined : this.#names.intern(this.#readString());
+    const batchSize = (flags & BATCH_FLAG) === 0 ? 0 : this.#readCount();
     const messages: EncodedMessage[] = [];
-    while (messages.length < Math.max(1, batchSize)) messages.push(this.#message());
+    while (messages.length < Math.max(1, batchSize)) messages.push(this.#readMessage());
     return { publishTimeMs, producerName, sequenceId, bytes, batchSize, messages, chunk, transaction };
   }
 
-  #message(): EncodedMessage {
-    const flags = this.#byte(255);
+  #readMessage(): EncodedMessage {
+    const flags = this.#readFlags(255);
     const message = new BlockMessage(this.#bytes);
-    if ((flags & SCHEMA) !== 0) {
-      const json = this.#text();
+    if ((flags & SCHEMA_FLAG) !== 0) {
+      const json = this.#readString();
       if (json !== '') this.#lastSchema = this.#names.schema(json);
       message.schema = this.#lastSchema;
     }
-    if ((flags & EVENT_TIME) !== 0) message.eventTimeMs = this.#number();
-    if ((flags & DELIVER_AT) !== 0) message.deliverAtMs = this.#number();
-    if ((flags & STRING_KEY) !== 0) message.key = this.#text();
-    if ((flags & BYTES_KEY) !== 0) message.key = this.#array();
-    if ((flags & ORDERING_KEY) !== 0) message.orderingKey = this.#array();
-    if ((flags & PROPERTIES) !== 0) message.properties = this.#properties();
-    if ((flags & NO_PAYLOAD) === 0) {
-      const from = this.#span();
-      message.setPayloadRange(from, this.#at);
+    if ((flags & EVENT_TIME_FLAG) !== 0) message.eventTimeMs = this.#readDouble();
+    if ((flags & DELIVER_AT_FLAG) !== 0) message.deliverAtMs = this.#readDouble();
+    if ((flags & STRING_KEY_FLAG) !== 0) message.key = this.#readString();
+    if ((flags & BYTES_KEY_FLAG) !== 0) message.key = this.#readBytes();
+    if ((flags & ORDERING_KEY_FLAG) !== 0) message.orderingKey = this.#readBytes();
+    if ((flags & PROPERTIES_FLAG) !== 0) message.properties = this.#readProperties();
+    if ((flags & NO_PAYLOAD_FLAG) === 0) {
+      const from = this.#skipLengthPrefixed();
+      message.setPayloadRange(from, this.#offset);
     }
     return message;
   }
 
-  #properties(): MessageProperties {
+  #readProperties(): MessageProperties {
     const properties = Object.create(null) as Record<string, string>;
-    for (let left = this.#count(); left > 0; left--) {
-      const name = this.#names.intern(this.#text());
-      properties[name] = this.#text();
+    for (let left = this.#readCount(); left > 0; left--) {
+      const name = this.#names.intern(this.#readString());
+      properties[name] = this.#readString();
     }
     return Object.freeze(properties);
   }
 
   /** @throws RangeError for a flag that this version does not know. */
-  #byte(known: number): number {
-    const value = this.#bytes.readUInt8(this.#at++);
-    if ((value & ~known) !== 0) throw new RangeError(`unknown flags ${value} at ${this.#at - 1}`);
+  #readFlags(known: number): number {
+    const value = this.#bytes.readUInt8(this.#offset++);
+    if ((value & ~known) !== 0) throw new RangeError(`unknown flags ${value} at ${this.#offset - 1}`);
     return value;
   }
 
-  #count(): number {
-    const value = this.#bytes.readUInt32LE(this.#at);
-    this.#at += 4;
+  #readCount(): number {
+    const value = this.#bytes.readUInt32LE(this.#offset);
+    this.#offset += 4;
     return value;
   }
 
-  #number(): number {
-    const value = this.#bytes.readDoubleLE(this.#at);
-    this.#at += 8;
+  #readDouble(): number {
+    const value = this.#bytes.readDoubleLE(this.#offset);
+    this.#offset += 8;
     return value;
   }
 
-  #text(): string {
-    const from = this.#span();
-    return this.#bytes.toString('utf8', from, this.#at);
+  #readString(): string {
+    const from = this.#skipLengthPrefixed();
+    return this.#bytes.toString('utf8', from, this.#offset);
   }
 
-  #array(): Uint8Array {
-    const from = this.#span();
-    return new Uint8Array(this.#bytes.buffer, this.#bytes.byteOffset + from, this.#at - from);
+  #readBytes(): Uint8Array {
+    const from = this.#skipLengthPrefixed();
+    return new Uint8Array(this.#bytes.buffer, this.#bytes.byteOffset + from, this.#offset - from);
   }
 
   /** Skips a length-prefixed field. @returns the offset of its data */
-  #span(): number {
-    const length = this.#count();
-    const from = this.#at;
+  #skipLengthPrefixed(): number {
+    const length = this.#readCount();
+    const from = this.#offset;
     if (from + length > this.#bytes.length) throw new RangeError(`${length} bytes at ${from} are truncated`);
-    this.#at += length;
+    this.#offset += length;
     return from;
   }
 }

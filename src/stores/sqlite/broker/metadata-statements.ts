@@ -1,14 +1,14 @@
 // SQL for the metadata store's tables.
 import type { IndexedEntry, IndexKey, IndexRange, MetadataEntry, PathRange } from '../../../ports/metadata-store.js';
-import { compareMetadataNames, nameBelow } from '../../../core/records/metadata-rules.js';
+import { compareMetadataNames, childNameOf } from '../../../core/records/metadata-rules.js';
 import { preparedStatements } from '../database/prepared-statements.js';
 import type { SqliteConnection, SqliteRow, SqliteStatement, SqliteValue } from '../database/sqlite-driver.js';
 
-const ENTRY = 'SELECT path, value, version FROM metadata_entry';
-const INDEXED = `SELECT key, path, value, version FROM metadata_index JOIN metadata_entry USING (path) WHERE name = ?`;
+const SELECT_ENTRY_SQL = 'SELECT path, value, version FROM metadata_entry';
+const SELECT_INDEXED_SQL = `SELECT key, path, value, version FROM metadata_index JOIN metadata_entry USING (path) WHERE name = ?`;
 const INDEX_ORDER = 'ORDER BY key, path LIMIT ?';
 /** SQLite treats a negative LIMIT as unlimited. */
-const ALL = -1;
+const NO_LIMIT = -1;
 
 export class MetadataStatements {
   readonly #connection: SqliteConnection;
@@ -20,7 +20,7 @@ export class MetadataStatements {
   }
 
   get(path: string): MetadataEntry | undefined {
-    const row = this.#sql(`${ENTRY} WHERE path = ?`).get(path);
+    const row = this.#sql(`${SELECT_ENTRY_SQL} WHERE path = ?`).get(path);
     return row === undefined ? undefined : entryOf(row);
   }
 
@@ -62,18 +62,18 @@ export class MetadataStatements {
     return this.#sql('SELECT 1 FROM metadata_entry WHERE path > ? AND path < ? LIMIT 1').get(after, to) !== undefined;
   }
 
-  scan({ from = '', after, to, limit = ALL }: PathRange): readonly MetadataEntry[] {
+  scan({ from = '', after, to, limit = NO_LIMIT }: PathRange): readonly MetadataEntry[] {
     const [bounds, values] = where([
       // Pass a single lower bound. Given two, SQLite may seek to the looser one.
       after !== undefined && compareMetadataNames(after, from) >= 0 ? ['path > ?', after] : ['path >= ?', from],
       ['path < ?', to],
     ]);
-    return this.#sql(`${ENTRY} WHERE ${bounds} ORDER BY path LIMIT ?`)
+    return this.#sql(`${SELECT_ENTRY_SQL} WHERE ${bounds} ORDER BY path LIMIT ?`)
       .all(...values, limit)
       .map(entryOf);
   }
 
-  scanIndex({ index, key, from = '', after, to, limit = ALL }: IndexRange): readonly IndexedEntry[] {
+  scanIndex({ index, key, from = '', after, to, limit = NO_LIMIT }: IndexRange): readonly IndexedEntry[] {
     const [bounds, values] = where([
       ['key = ?', key],
       ['key >= ?', key === undefined ? maxString(from, after?.key) : undefined],
@@ -81,7 +81,7 @@ export class MetadataStatements {
       // Within one key, compare only the path, or SQLite scans all earlier rows.
       after?.key === key ? ['path > ?', after?.path] : ['(key, path) > (?, ?)', after && [after.key, after.path]],
     ]);
-    return this.#sql(`${INDEXED} AND ${bounds} ${INDEX_ORDER}`)
+    return this.#sql(`${SELECT_INDEXED_SQL} AND ${bounds} ${INDEX_ORDER}`)
       .all(index, ...values, limit)
       .map((row) => ({ key: String(row['key']), ...entryOf(row) }));
   }
@@ -93,7 +93,7 @@ export class MetadataStatements {
     const seek = this.#sql('SELECT path FROM metadata_entry WHERE path >= ? AND path < ? ORDER BY path LIMIT 1');
     for (let row = seek.get(above, end); row !== undefined;) {
       const path = String(row['path']);
-      const name = nameBelow(above, path);
+      const name = childNameOf(above, path);
       names.add(name);
       // Siblings such as `name-2` sort between `name` and its descendants. Paths never contain NUL.
       const reached = path.length === above.length + name.length ? `${path}\u0001` : `${above}${name}0`;

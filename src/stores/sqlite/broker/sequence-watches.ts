@@ -53,8 +53,8 @@ export class SequenceWatches {
   }
 
   /** Called after this store commits an append. */
-  appended(prefix: string): void {
-    for (const watch of this.#watches) if (watch.prefix === prefix) this.#call(watch);
+  onAppended(prefix: string): void {
+    for (const watch of this.#watches) if (watch.prefix === prefix) this.#notify(watch);
   }
 
   close(): void {
@@ -77,15 +77,15 @@ export class SequenceWatches {
   async #poll(): Promise<void> {
     this.#timer = undefined;
     try {
-      const newer = await this.#options.read(() => this.#newer());
-      for (const watch of newer) this.#call(watch);
+      const newer = await this.#options.read(() => this.#watchesWithNewEntries());
+      for (const watch of newer) this.#notify(watch);
     } catch {
       // The next poll catches up. Regular store calls report file errors.
     }
     this.#schedulePoll();
   }
 
-  #newer(): readonly Watch[] {
+  #watchesWithNewEntries(): readonly Watch[] {
     const before = this.#lastVersion;
     const statements = this.#options.statements();
     if (before === undefined || statements.dataVersion() === before.dataVersion) return [];
@@ -103,7 +103,7 @@ export class SequenceWatches {
   }
 
   /** Notifies asynchronously, coalescing appends into one call. */
-  #call(watch: Watch): void {
+  #notify(watch: Watch): void {
     if (watch.isCalling) return;
     watch.isCalling = true;
     inMicrotask(() => {

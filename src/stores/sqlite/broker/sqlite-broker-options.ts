@@ -24,14 +24,14 @@ export interface SqliteStoreOptions {
 }
 
 const FILE_NAME = 'broker.db';
-const KNOWN = ['dir', 'driver', 'busyTimeoutMs', 'clock'];
+const OPTION_NAMES = ['dir', 'driver', 'busyTimeoutMs', 'clock'];
 
 /** @throws ConfigurationError listing every problem */
 export function resolveSqliteStoreOptions(options: SqliteStoreOptions, systemClock: Clock): SqliteBrokerStoreSettings {
   const check = new OptionChecker('sqliteStore');
   const hint = typeof options === 'string' ? `{ dir: ${JSON.stringify(options)} }` : '{ dir }';
   if (check.object('options', options, hint)) {
-    check.unknownOptions(options, KNOWN);
+    check.unknownOptions(options, OPTION_NAMES);
     check.required(options, { dir: 'a folder' });
     check.nonEmptyString('dir', options.dir);
     check.function('driver', options.driver, 'Database from better-sqlite3');

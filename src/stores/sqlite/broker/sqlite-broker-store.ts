@@ -2,7 +2,7 @@
 // next commit and its fsync. Entries are stored in blocks and acknowledgements in bitmaps. Receipts follow the commit.
 import { mkdir, open } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import { PulseworkError, TransportError, isClosed } from '../../../core/base/errors.js';
+import { PulseworkError, TransportError, isClosedError } from '../../../core/base/errors.js';
 import type {
   AcknowledgementRecord,
   BrokerChange,
@@ -37,7 +37,7 @@ export class SqliteBrokerStore implements DurableBrokerStore {
   #state: BrokerState = { topics: new Map(), lastTopic: 0, lastCursor: 0, lastLedgerNumber: 0 };
   #pendingChanges = new PendingChanges();
   /** The changes in the current commit. */
-  #writing: PendingChanges | undefined;
+  #changesInCommit: PendingChanges | undefined;
   /** Groups waiting to be committed. */
   readonly #groups: CommitGroup[] = [];
   #committing: Promise<void> | undefined;
@@ -82,7 +82,7 @@ export class SqliteBrokerStore implements DurableBrokerStore {
     // Happens only before `open` or after `close`, when the commit fails anyway.
     if (topic === undefined) return group.receipt;
     group.append(topic, this.#ledger(topic, ledgerId), entryId, entry);
-    if (highest !== undefined) group.sequence(topic, entry.producerName, highest);
+    if (highest !== undefined) group.recordSequenceId(topic, entry.producerName, highest);
     return group.receipt;
   }
 
@@ -91,7 +91,8 @@ export class SqliteBrokerStore implements DurableBrokerStore {
     if (cursor === undefined) return undefined;
     const acked = cursor.acknowledge(record);
     if (acked.completedBatch !== undefined) this.#pendingChanges.parts.add(acked.completedBatch);
-    if (!acked.isNew && !this.#pendingChanges.has(acked) && this.#writing?.has(acked) !== true) return undefined;
+    if (!acked.isNew && !this.#pendingChanges.has(acked) && this.#changesInCommit?.has(acked) !== true)
+      return undefined;
     this.#pendingChanges.add(acked);
     return this.#currentGroup().receipt;
   }
@@ -146,34 +147,34 @@ export class SqliteBrokerStore implements DurableBrokerStore {
         group ??= this.#groups.shift() as CommitGroup;
         this.#write(group);
       });
-      this.#writing = undefined;
-      group?.stored();
+      this.#changesInCommit = undefined;
+      group?.onCommitted();
     } catch (error) {
       this.#requeueChanges();
       // If the file is unusable, the callback never ran and the group is still queued.
       group ??= this.#groups.shift();
       // Fail later groups too. Their sequence ids would make deduplication drop a retry of the failed entry.
       const later = this.#groups.splice(0);
-      for (const failed of [group, ...later]) failed?.failed(failedWrite(error));
+      for (const failed of [group, ...later]) failed?.onCommitFailed(failedWrite(error));
     }
   }
 
   #write(group: CommitGroup): void {
-    if (this.#writing === undefined) {
-      this.#writing = this.#pendingChanges;
+    if (this.#changesInCommit === undefined) {
+      this.#changesInCommit = this.#pendingChanges;
       this.#pendingChanges = new PendingChanges();
     }
     const sql = this.#sql as BrokerStatements;
-    this.#writing.write(sql);
+    this.#changesInCommit.write(sql);
     group.write(sql);
   }
 
   /** Requeues the changes of a failed commit. Its entries are discarded. */
   #requeueChanges(): void {
-    if (this.#writing === undefined) return;
-    this.#writing.appendAll(this.#pendingChanges);
-    this.#pendingChanges = this.#writing;
-    this.#writing = undefined;
+    if (this.#changesInCommit === undefined) return;
+    this.#changesInCommit.appendAll(this.#pendingChanges);
+    this.#pendingChanges = this.#changesInCommit;
+    this.#changesInCommit = undefined;
   }
 
   async #close(): Promise<void> {
@@ -209,7 +210,7 @@ async function syncDirectory(path: string): Promise<void> {
 /** A failed write is retriable unless the store is closed. */
 function failedWrite(error: unknown): TransportError {
   const cause = error instanceof PulseworkError ? error : sqliteError('broker', 'writing', error);
-  return new TransportError(cause.code, cause.message, { retriable: !isClosed(cause), cause });
+  return new TransportError(cause.code, cause.message, { retriable: !isClosedError(cause), cause });
 }
 
 function inUseError(name: string): PulseworkError {

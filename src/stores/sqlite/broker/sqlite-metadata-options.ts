@@ -29,7 +29,7 @@ export interface SqliteMetadataStoreOptions {
 /** A poll takes a few microseconds. */
 const DEFAULT_POLL_INTERVAL_MS = 100;
 
-const KNOWN = ['path', 'driver', 'database', 'exclusive', 'busyTimeoutMs', 'pollIntervalMs', 'clock'];
+const OPTION_NAMES = ['path', 'driver', 'database', 'exclusive', 'busyTimeoutMs', 'pollIntervalMs', 'clock'];
 
 /** @throws ConfigurationError listing every problem */
 export function resolveSqliteMetadataStoreOptions(
@@ -51,7 +51,7 @@ export function resolveSqliteMetadataStoreOptions(
 }
 
 function checkOptions(check: OptionChecker, options: SqliteMetadataStoreOptions): void {
-  check.unknownOptions(options, KNOWN);
+  check.unknownOptions(options, OPTION_NAMES);
   checkCommonOptions(check, options);
   check.boolean('exclusive', options.exclusive);
   check.durationMs('pollIntervalMs', options.pollIntervalMs, { minMs: 1 });

@@ -30,7 +30,7 @@ export class SqliteMetadataStore implements MetadataStore {
   readonly name: string;
   readonly #file: SqliteFileView;
   readonly #watches: SequenceWatches;
-  #opened: MetadataStatements | undefined;
+  #cachedStatements: MetadataStatements | undefined;
 
   /** Expects validated settings. @param file a shared file; by default the store opens its own */
   constructor(settings: SqliteMetadataStoreSettings, file: SqliteFileView = new SqliteFile(settings)) {
@@ -47,7 +47,7 @@ export class SqliteMetadataStore implements MetadataStore {
 
   async open(): Promise<void> {
     const connection = await this.#file.open();
-    this.#opened ??= new MetadataStatements(connection);
+    this.#cachedStatements ??= new MetadataStatements(connection);
   }
 
   async get(path: string): Promise<MetadataEntry | undefined> {
@@ -96,7 +96,7 @@ export class SqliteMetadataStore implements MetadataStore {
       this.#statements.put({ path, value: bytes, version }, indexes, true);
       return { path, version };
     });
-    this.#watches.appended(prefix);
+    this.#watches.onAppended(prefix);
     return appended;
   }
 
@@ -129,7 +129,7 @@ export class SqliteMetadataStore implements MetadataStore {
   async close(): Promise<void> {
     this.#watches.close();
     await this.#file.close();
-    this.#opened = undefined;
+    this.#cachedStatements = undefined;
   }
 
   /** Skips sequence numbers whose path was already written with `put`. */
@@ -141,6 +141,6 @@ export class SqliteMetadataStore implements MetadataStore {
   }
 
   get #statements(): MetadataStatements {
-    return this.#opened as MetadataStatements;
+    return this.#cachedStatements as MetadataStatements;
   }
 }

@@ -3,20 +3,20 @@
 import { PulseworkError, toError } from '../../../core/base/errors.js';
 import type { SqliteDatabaseClass } from './sqlite-driver.js';
 
-interface Candidate {
+interface DriverCandidate {
   readonly name: string;
   /** The export that holds the database class. */
-  readonly exported: 'default' | 'DatabaseSync';
+  readonly exportName: 'default' | 'DatabaseSync';
 }
 
 /** `node:sqlite` is last, because some Node versions print an experimental warning for it. */
-const CANDIDATES: readonly Candidate[] = [
-  { name: 'better-sqlite3', exported: 'default' },
-  { name: 'libsql', exported: 'default' },
-  { name: 'node:sqlite', exported: 'DatabaseSync' },
+const DRIVER_CANDIDATES: readonly DriverCandidate[] = [
+  { name: 'better-sqlite3', exportName: 'default' },
+  { name: 'libsql', exportName: 'default' },
+  { name: 'node:sqlite', exportName: 'DatabaseSync' },
 ];
 
-const REMEDY =
+const INSTALL_HINT =
   'npm install libsql (no install script), or better-sqlite3 (with its install script allowed), or use Node 22.13 or newer, which has node:sqlite';
 
 /**
@@ -28,10 +28,10 @@ export async function findSqliteDriver(
   load: (name: string) => Promise<unknown> = importByName,
 ): Promise<SqliteDatabaseClass> {
   const broken: { readonly name: string; readonly cause: Error }[] = [];
-  for (const { name, exported } of CANDIDATES) {
+  for (const { name, exportName } of DRIVER_CANDIDATES) {
     try {
       const module = (await load(name)) as Readonly<Record<string, SqliteDatabaseClass>>;
-      const found = module[exported] as SqliteDatabaseClass;
+      const found = module[exportName] as SqliteDatabaseClass;
       // Some drivers load their native addon only on first use.
       new found(':memory:').close();
       return found;
@@ -42,10 +42,10 @@ export async function findSqliteDriver(
   }
   const [first] = broken;
   if (first === undefined)
-    throw new PulseworkError('PEER_NOT_INSTALLED', `"pulsework/sqlite" needs a SQLite driver: ${REMEDY}`);
+    throw new PulseworkError('PEER_NOT_INSTALLED', `"pulsework/sqlite" needs a SQLite driver: ${INSTALL_HINT}`);
   throw new PulseworkError(
     'PEER_NOT_LOADABLE',
-    `${JSON.stringify(first.name)} is installed but could not be loaded; install it again with its install script allowed, or use another driver: ${REMEDY}`,
+    `${JSON.stringify(first.name)} is installed but could not be loaded; install it again with its install script allowed, or use another driver: ${INSTALL_HINT}`,
     { cause: first.cause },
   );
 }

@@ -4,7 +4,7 @@ import { PulseworkError, toError, type ErrorCode } from '../../../core/base/erro
 import { FILE_SYSTEM_CODES, FILE_SYSTEM_REMEDIES } from '../../../core/records/file-system-codes.js';
 
 /** The relevant primary result codes. An extended code has its primary code in the low byte. */
-const NAMES: Readonly<Record<number, string>> = {
+const RESULT_CODE_NAMES: Readonly<Record<number, string>> = {
   3: 'PERM',
   5: 'BUSY',
   6: 'LOCKED',
@@ -16,7 +16,7 @@ const NAMES: Readonly<Record<number, string>> = {
   26: 'NOTADB',
 };
 
-const CODES: Readonly<Record<string, ErrorCode>> = {
+const ERROR_CODE_BY_RESULT: Readonly<Record<string, ErrorCode>> = {
   ...FILE_SYSTEM_CODES,
   BUSY: 'STORE_LOCKED',
   IN_TRANSACTION: 'STORE_LOCKED',
@@ -39,7 +39,7 @@ const REMEDIES: Readonly<Partial<Record<ErrorCode, string>>> = {
 /** Converts an error from the operation `doing`. @param name the store name, for example `sqlite /var/lib/broker.db` */
 export function sqliteError(name: string, doing: string, cause: unknown): PulseworkError {
   if (cause instanceof PulseworkError) return cause;
-  const code = CODES[resultName(cause) ?? ''] ?? 'STORE_FAILED';
+  const code = ERROR_CODE_BY_RESULT[resultName(cause) ?? ''] ?? 'STORE_FAILED';
   const remedy = REMEDIES[code];
   const message = `store "${name}": ${doing} failed with ${toError(cause).message}`;
   return new PulseworkError(code, remedy === undefined ? message : `${message}; ${remedy}`, { cause });
@@ -47,7 +47,7 @@ export function sqliteError(name: string, doing: string, cause: unknown): Pulsew
 
 /** Whether the database is locked, or the connection already has an open transaction. */
 export function isBusy(error: unknown): boolean {
-  return CODES[resultName(error) ?? ''] === 'STORE_LOCKED';
+  return ERROR_CODE_BY_RESULT[resultName(error) ?? ''] === 'STORE_LOCKED';
 }
 
 /** After an I/O error the last write may be lost, and the page cache cannot be trusted. */
@@ -60,7 +60,7 @@ function resultName(error: unknown): string | undefined {
   const { code, rawCode, errcode, message } = toError(error) as Error & Readonly<Record<string, unknown>>;
   if (/(?:within|inside) a transaction/.test(message)) return 'IN_TRANSACTION';
   const number = [errcode, rawCode, Number(/: (\d+)"?\)$/.exec(message)?.[1])].find(isResultCode);
-  if (number !== undefined) return NAMES[number & 0xff];
+  if (number !== undefined) return RESULT_CODE_NAMES[number & 0xff];
   if (typeof code !== 'string') return undefined;
   return /^SQLITE_([A-Z]+)/.exec(code)?.[1] ?? code;
 }

@@ -22,9 +22,9 @@ const BLOCKING_WAIT_MS = 20;
 /** Retry delay while the file is locked. */
 const RETRY_MS = 10;
 /** Maximum writes per transaction, so that a burst does not block the event loop. */
-const MAX_GROUP = 500;
+const MAX_WRITES_PER_TRANSACTION = 500;
 /** The WAL is truncated to this size after a large transaction. */
-const MAX_LOG_BYTES = 16 * 1024 * 1024;
+const MAX_WAL_BYTES = 16 * 1024 * 1024;
 
 export interface SqliteFileOptions {
   /** Names the store in errors. */
@@ -58,11 +58,11 @@ export class SqliteFile {
   #opening: Promise<SqliteConnection> | undefined;
   #closing: Promise<void> | undefined;
   /** Set after a disk error, when the connection's view of the file may be wrong. */
-  #fault: PulseworkError | undefined;
+  #diskError: PulseworkError | undefined;
   #files: readonly FileIdentity[] = [];
   #path = '';
-  #queued: Write[] = [];
-  #writing: Promise<void> | undefined;
+  #queuedWrites: Write[] = [];
+  #activeWrite: Promise<void> | undefined;
 
   constructor(options: SqliteFileOptions) {
     this.#options = options;
@@ -71,7 +71,7 @@ export class SqliteFile {
 
   /** Can be retried after a failure. @throws the same errors as `MetadataStore.open` */
   async open(): Promise<SqliteConnection> {
-    if (this.#closing !== undefined) throw this.#notOpen();
+    if (this.#closing !== undefined) throw this.#notOpenError();
     this.#opening ??= this.#open();
     try {
       return await this.#opening;
@@ -83,8 +83,8 @@ export class SqliteFile {
 
   /** @throws PulseworkError ILLEGAL_STATE, ALREADY_CLOSED or STORE_FAILED if the file is unusable */
   checkOpen(): void {
-    if (this.#fault !== undefined && this.#closing === undefined) throw this.#fault;
-    if (this.#connection === undefined || this.#closing !== undefined) throw this.#notOpen();
+    if (this.#diskError !== undefined && this.#closing === undefined) throw this.#diskError;
+    if (this.#connection === undefined || this.#closing !== undefined) throw this.#notOpenError();
   }
 
   /** @throws PulseworkError STORE_NOT_WRITABLE if a restart would not find what is committed now. */
@@ -93,7 +93,7 @@ export class SqliteFile {
   }
 
   /** Call after ending a transaction that was held open across event loop turns. */
-  lockReleased(): void {
+  onLockReleased(): void {
     if (this.#path !== '') wakeLockWaiters(this.#path);
   }
 
@@ -102,10 +102,10 @@ export class SqliteFile {
     try {
       return await this.#retryWhileBusy(() => {
         this.checkOpen();
-        return this.#withShortWait(this.#connection as SqliteConnection, act);
+        return this.#withShortBusyTimeout(this.#connection as SqliteConnection, act);
       });
     } catch (error) {
-      throw this.#failed('reading', error);
+      throw this.#toStoreError('reading', error);
     }
   }
 
@@ -120,8 +120,8 @@ export class SqliteFile {
         const result = act();
         return () => resolve(result);
       };
-      this.#queued.push({ run, reject });
-      this.#writing ??= this.#writeAll();
+      this.#queuedWrites.push({ run, reject });
+      this.#activeWrite ??= this.#writeAll();
     });
   }
 
@@ -137,7 +137,7 @@ export class SqliteFile {
     if (!isGiven) await createFile(place.path);
     const connection = sqliteConnection(isGiven ? place : await openDatabase(place.path, place.driver));
     try {
-      await this.#retryWhileBusy(() => this.#withShortWait(connection, () => this.#prepare(connection)));
+      await this.#retryWhileBusy(() => this.#withShortBusyTimeout(connection, () => this.#prepare(connection)));
     } catch (error) {
       if (this.#options.keepsSettings !== true) ignoreErrors(() => unlock(connection));
       if (!isGiven) connection.close();
@@ -175,25 +175,25 @@ export class SqliteFile {
     // FULL syncs the WAL on every commit. macOS also needs `fullfsync`.
     connection.pragma(survives === 'process' ? 'synchronous = NORMAL' : 'synchronous = FULL');
     connection.pragma('fullfsync = ON');
-    connection.pragma(`journal_size_limit = ${MAX_LOG_BYTES}`);
+    connection.pragma(`journal_size_limit = ${MAX_WAL_BYTES}`);
   }
 
   async #writeAll(): Promise<void> {
     do {
       // Let other writes from this turn join the group, including those triggered by the previous group.
       await this.#nextTurn();
-      const group = this.#queued.splice(0, MAX_GROUP);
+      const group = this.#queuedWrites.splice(0, MAX_WRITES_PER_TRANSACTION);
       try {
         const settled = await this.#retryWhileBusy(() =>
-          this.#withShortWait(this.#connection as SqliteConnection, () => this.#writeGroup(group)),
+          this.#withShortBusyTimeout(this.#connection as SqliteConnection, () => this.#writeGroup(group)),
         );
         for (const settle of settled) settle();
       } catch (error) {
-        const failed = this.#failed('writing', error);
+        const failed = this.#toStoreError('writing', error);
         for (const write of group) write.reject(failed);
       }
-    } while (this.#queued.length > 0);
-    this.#writing = undefined;
+    } while (this.#queuedWrites.length > 0);
+    this.#activeWrite = undefined;
   }
 
   #nextTurn(): Promise<void> {
@@ -201,7 +201,7 @@ export class SqliteFile {
   }
 
   #writeGroup(group: readonly Write[]): (() => void)[] {
-    if (this.#fault !== undefined) throw this.#fault;
+    if (this.#diskError !== undefined) throw this.#diskError;
     this.checkNotMoved();
     const connection = this.#connection as SqliteConnection;
     const restore = this.#options.forcesFsync === true ? enableDurableCommits(connection) : () => undefined;
@@ -222,7 +222,7 @@ export class SqliteFile {
   }
 
   /** The user's busy timeout would block the event loop, and with it a lock holder in this process. */
-  #withShortWait<T>(connection: SqliteConnection, act: () => T): T {
+  #withShortBusyTimeout<T>(connection: SqliteConnection, act: () => T): T {
     return this.#options.keepsSettings === true ? withBusyTimeout(connection, 0, act) : act();
   }
 
@@ -240,15 +240,15 @@ export class SqliteFile {
     }
   }
 
-  #failed(doing: string, cause: unknown): PulseworkError {
+  #toStoreError(doing: string, cause: unknown): PulseworkError {
     const error = sqliteError(this.#options.name, doing, cause);
-    if (isDiskFault(cause)) this.#fault ??= error;
+    if (isDiskFault(cause)) this.#diskError ??= error;
     return error;
   }
 
   async #close(): Promise<void> {
     await this.#opening?.catch(() => undefined);
-    await this.#writing;
+    await this.#activeWrite;
     const connection = this.#connection;
     this.#connection = undefined;
     if (connection === undefined) return;
@@ -257,7 +257,7 @@ export class SqliteFile {
     if (isOurs) connection.close();
   }
 
-  #notOpen(): PulseworkError {
+  #notOpenError(): PulseworkError {
     const { name } = this.#options;
     return this.#closing === undefined
       ? new PulseworkError('ILLEGAL_STATE', `store "${name}" is not open yet; call open() first`)

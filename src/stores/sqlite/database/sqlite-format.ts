@@ -7,7 +7,7 @@ const APPLICATION_ID = 0x50756c73;
 
 /**
  * Migration n upgrades version n to n + 1; version 0 is an empty file. Never edit a released migration. A new one
- * locks older releases out, so prefer `ADDITIONS`.
+ * locks older releases out, so prefer `ADDITIVE_MIGRATIONS`.
  */
 export const MIGRATIONS: readonly string[] = [
   `CREATE TABLE metadata_entry (
@@ -63,12 +63,12 @@ export const MIGRATIONS: readonly string[] = [
  * Changes that older releases can ignore, such as a table or an index, by unique name. They are recorded apart from the
  * format version, which allows a rolling deploy and a rollback. They run in order, after all migrations.
  */
-export type Additions = Readonly<Record<string, string>>;
+export type AdditiveMigrations = Readonly<Record<string, string>>;
 
-const ADDITIONS: Additions = {};
+const ADDITIVE_MIGRATIONS: AdditiveMigrations = {};
 
 /** Applies the additions that the database lacks. Call it in a transaction. */
-export function applyAdditions(connection: SqliteConnection, additions: Additions): void {
+export function applyAdditiveMigrations(connection: SqliteConnection, additions: AdditiveMigrations): void {
   for (const [name, sql] of Object.entries(additions)) {
     connection.exec('CREATE TABLE IF NOT EXISTS pulsework_addition (name TEXT NOT NULL PRIMARY KEY) WITHOUT ROWID');
     if (connection.prepare('SELECT 1 FROM pulsework_addition WHERE name = ?').get(name) !== undefined) continue;
@@ -89,12 +89,15 @@ export interface SqliteFormat {
 }
 
 /** The format of a dedicated Pulsework file. */
-export function fileFormat(migrations: readonly string[] = MIGRATIONS, additions: Additions = ADDITIONS): SqliteFormat {
+export function fileFormat(
+  migrations: readonly string[] = MIGRATIONS,
+  additions: AdditiveMigrations = ADDITIVE_MIGRATIONS,
+): SqliteFormat {
   return {
     check: (connection, name) => checkFormat(connection, name, migrations),
     migrate: (connection, name) => {
       migrate(connection, name, migrations);
-      applyAdditions(connection, additions);
+      applyAdditiveMigrations(connection, additions);
     },
   };
 }

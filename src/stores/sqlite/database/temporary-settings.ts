@@ -6,7 +6,7 @@ import type { SqliteConnection } from './sqlite-driver.js';
  * EXTRA also syncs the removal of a rollback journal; in WAL mode it equals FULL. macOS needs `fullfsync` to flush the
  * drive cache.
  */
-const DURABLE = { synchronous: 3, fullfsync: 1 } as const;
+const DURABLE_PRAGMAS = { synchronous: 3, fullfsync: 1 } as const;
 
 /** In these modes a crash during a transaction can corrupt the file. `OFF` also cannot roll back. */
 const UNSAFE_JOURNALS: readonly unknown[] = ['off', 'memory'];
@@ -17,7 +17,7 @@ const UNSAFE_JOURNALS: readonly unknown[] = ['off', 'memory'];
  * @returns a function that restores the settings, also to be called outside a transaction
  */
 export function enableDurableCommits(connection: SqliteConnection): () => void {
-  const changed = Object.entries(DURABLE).flatMap(([name, needed]) => {
+  const changed = Object.entries(DURABLE_PRAGMAS).flatMap(([name, needed]) => {
     // Skip pragmas that the driver does not support.
     const was = Number(connection.pragma(name) ?? needed);
     return was >= needed ? [] : [{ name, needed, was }];

@@ -1,23 +1,23 @@
 // The `checkPlugin` cases. The environment detects general violations, so each case checks only its own scenario.
 import type { Delivery } from '../../../core/handler/delivery.js';
 import { defer, poison, retry, skip, success, type Outcome } from '../../../core/outcome/outcome.js';
-import { outbox, type PluginWorld } from './plugin-world.js';
+import { outbox, type PluginTestEnvironment } from './plugin-world.js';
 
 export interface PluginCase {
   /** A unique description of the scenario, used as the prefix of problem messages. */
   readonly title: string;
   /** Rejects, or reports a problem to the world, if the plugin fails the case. */
-  readonly run: (world: PluginWorld) => Promise<void>;
+  readonly run: (world: PluginTestEnvironment) => Promise<void>;
 }
 
-type Behaviour = (delivery: Delivery<string>, world: PluginWorld) => Outcome | Promise<Outcome>;
-const isFirst = ({ attempt }: Delivery): boolean => attempt === 1;
+type Behaviour = (delivery: Delivery<string>, world: PluginTestEnvironment) => Outcome | Promise<Outcome>;
+const isFirstAttempt = ({ attempt }: Delivery): boolean => attempt === 1;
 
 const OUTCOMES: Readonly<Record<string, Behaviour>> = {
   succeeds: () => success(),
-  'succeeds later': (_, world) => world.pass(5).then(() => success()),
+  'succeeds later': (_, world) => world.advanceTime(5).then(() => success()),
   skips: () => skip('not mine'),
-  'fails once': (delivery) => (isFirst(delivery) ? retry('busy') : success()),
+  'fails once': (delivery) => (isFirstAttempt(delivery) ? retry('busy') : success()),
   'gives up': () => poison('broken'),
   'gives up in the end': () => retry('always busy'),
   'is too early': ({ publishTimeMs }, world) => (world.clock.now() > publishTimeMs + 50 ? success() : defer(100)),
@@ -25,11 +25,13 @@ const OUTCOMES: Readonly<Record<string, Behaviour>> = {
 
 const ERRORS: Readonly<Record<string, Behaviour>> = {
   throws: (delivery) => {
-    if (isFirst(delivery)) throw new Error('thrown by the handler');
+    if (isFirstAttempt(delivery)) throw new Error('thrown by the handler');
     return success();
   },
   rejects: (delivery, world) =>
-    isFirst(delivery) ? world.pass(5).then(() => Promise.reject(new Error('rejected by the handler'))) : success(),
+    isFirstAttempt(delivery)
+      ? world.advanceTime(5).then(() => Promise.reject(new Error('rejected by the handler')))
+      : success(),
 };
 
 export const pluginCases: readonly PluginCase[] = [
@@ -70,7 +72,7 @@ export const pluginCases: readonly PluginCase[] = [
       let [inside, most] = [0, 0];
       const handle = async (): Promise<Outcome> => {
         most = Math.max(most, (inside += 1));
-        for (let waited = 0; waited < 20 && most < 4; waited += 1) await world.pass(1_000);
+        for (let waited = 0; waited < 20 && most < 4; waited += 1) await world.advanceTime(1_000);
         inside -= 1;
         return success();
       };
@@ -78,7 +80,7 @@ export const pluginCases: readonly PluginCase[] = [
       await world.publish('a', 'b', 'c', 'd');
       await world.allSettled(4);
       if (most < 4 && world.options.holdsBack !== true && world.options.replaces !== true)
-        world.problem(`the plugin allows only ${most} of 4 concurrent handler runs`);
+        world.reportProblem(`the plugin allows only ${most} of 4 concurrent handler runs`);
     },
   },
   {
@@ -87,7 +89,7 @@ export const pluginCases: readonly PluginCase[] = [
       const outcomeFor = (delivery: Delivery<string>): Outcome =>
         delivery.payload === 'bad'
           ? poison('broken')
-          : delivery.payload === 'busy' && isFirst(delivery)
+          : delivery.payload === 'busy' && isFirstAttempt(delivery)
             ? retry()
             : success();
       await world.start({ handleBatch: (deliveries) => deliveries.map(outcomeFor) });
@@ -113,12 +115,12 @@ export const pluginCases: readonly PluginCase[] = [
     title: 'a graceful shutdown waits for a handler',
     async run(world) {
       let begun = false;
-      const handle = (): Promise<Outcome> => ((begun = true), world.pass(5_000).then(() => success()));
+      const handle = (): Promise<Outcome> => ((begun = true), world.advanceTime(5_000).then(() => success()));
       const runtime = await world.start({ handle });
       await world.publish('a');
       await world.eventually(() => begun || world.options.replaces === true, 'the start of a run');
       const report = await world.until(runtime.drain(), 'the drain');
-      if (!report.complete) world.problem('graceful shutdown did not finish before its deadline');
+      if (!report.complete) world.reportProblem('graceful shutdown did not finish before its deadline');
     },
   },
   {
@@ -137,7 +139,7 @@ export const pluginCases: readonly PluginCase[] = [
       await world.eventually(() => begun || world.options.replaces === true, 'the start of a run');
       const report = await world.until(runtime.drain({ deadlineMs: 1_000 }), 'the drain');
       if (report.stillRunning.length > 0)
-        world.problem("a run does not end although its delivery's signal has aborted");
+        world.reportProblem("a run does not end although its delivery's signal has aborted");
     },
   },
   {
@@ -157,7 +159,10 @@ export const pluginCases: readonly PluginCase[] = [
 ];
 
 /** Handles one message for each behaviour. */
-async function runBehaviours(world: PluginWorld, behaviours: Readonly<Record<string, Behaviour>>): Promise<void> {
+async function runBehaviours(
+  world: PluginTestEnvironment,
+  behaviours: Readonly<Record<string, Behaviour>>,
+): Promise<void> {
   await world.start({ handle: (delivery) => behaviours[delivery.payload]?.(delivery, world) ?? success() });
   await world.publish(...Object.keys(behaviours));
   await world.allSettled(Object.keys(behaviours).length);

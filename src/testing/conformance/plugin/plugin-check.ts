@@ -6,7 +6,7 @@ import { orderPlugins } from '../../../runtime/plan/plugin-order.js';
 import { processActivity } from '../../../system/process-activity.js';
 import { settlePromises } from '../../faults/fake-clock.js';
 import { pluginCases, type PluginCase } from './plugin-cases.js';
-import { OperationHung, PluginWorld, type PluginCheckOptions } from './plugin-world.js';
+import { OperationHung, PluginTestEnvironment, type PluginCheckOptions } from './plugin-world.js';
 
 /** A real leak shows on every run. Repeating filters out unrelated activity in the process. */
 const LEAK_ROUNDS = 3;
@@ -45,7 +45,7 @@ async function runCase(
   problems: Set<string>,
 ): Promise<boolean> {
   const problem = (sentence: string): void => void problems.add(`${title}: ${sentence}`);
-  const world = new PluginWorld(plugin, options, problem);
+  const world = new PluginTestEnvironment(plugin, options, problem);
   let ended = true;
   for (const step of [() => run(world), () => world.end()]) {
     try {
@@ -89,7 +89,7 @@ function createCheckedPlugin(
 async function leakedResources(newPlugin: () => Plugin, options: PluginCheckOptions): Promise<readonly string[]> {
   const before = processActivity();
   for (let round = 0; round < LEAK_ROUNDS; round += 1) {
-    const world = new PluginWorld(newPlugin(), options, () => undefined);
+    const world = new PluginTestEnvironment(newPlugin(), options, () => undefined);
     // The cases have already reported this error.
     await world.start().catch(() => undefined);
     await world.end().catch(() => undefined);

@@ -48,25 +48,25 @@ export class OperationHung extends Error {
   override readonly name = 'NeverEnded';
 }
 
-export class PluginWorld {
+export class PluginTestEnvironment {
   readonly clock = new FakeClock();
   readonly options: PluginCheckOptions;
   readonly reports: SettlementReport[] = [];
   /** While set, publishes fail with this error. */
   publishFailure: Error | undefined;
-  readonly problem: (sentence: string) => void;
+  readonly reportProblem: (sentence: string) => void;
   readonly #broker = new EmbeddedBroker({ clock: this.clock, transactions: { store: memoryMetadataStore() } });
   readonly #plugin: Plugin;
-  readonly #watched: WatchedPlugin;
+  readonly #watchedPlugin: WatchedPlugin;
   #runtime: Runtime | undefined;
 
   constructor(plugin: Plugin, options: PluginCheckOptions, problem: (sentence: string) => void) {
     this.#plugin = plugin;
     this.options = options;
-    this.problem = problem;
-    this.#watched = new WatchedPlugin(plugin, {
+    this.reportProblem = problem;
+    this.#watchedPlugin = new WatchedPlugin(plugin, {
       problem,
-      replaces: options.replaces ?? false,
+      mayReplaceResults: options.replaces ?? false,
       publishFailure: () => this.publishFailure,
     });
   }
@@ -89,7 +89,7 @@ export class PluginWorld {
       transport: embedded({ broker: this.#broker }),
       clock: this.clock,
       handlers: [definition],
-      plugins: [...before, this.#watched.watched, ...others],
+      plugins: [...before, this.#watchedPlugin.wrapperPlugin, ...others],
       logger: { debug: ignore, info: ignore, warn: ignore, error: ignore },
       telemetry: { onSettled: (report) => void this.reports.push(report) },
       drainDeadlineMs: 60_000,
@@ -109,7 +109,7 @@ export class PluginWorld {
   }
 
   /** Resolves after `ms` of virtual time. */
-  pass(ms: number): Promise<void> {
+  advanceTime(ms: number): Promise<void> {
     return sleep(this.clock, ms);
   }
 
@@ -131,7 +131,7 @@ export class PluginWorld {
     await this.clock.advanceBy(0);
     for (let step = 0; !look(); step += 1) {
       if (step * STEP_MS >= TIMEOUT_MS && systemClock.now() - begunMs >= REAL_TIMEOUT_MS) {
-        const open = this.#watched.pendingHooks;
+        const open = this.#watchedPlugin.pendingHooks;
         throw new OperationHung(`${what} never ended${open.length === 0 ? '' : `; ${open.join(', ')} had not ended`}`);
       }
       if (step >= STEPS_WITHOUT_REAL_TIME) await sleep(systemClock, 1);
@@ -158,8 +158,8 @@ export class PluginWorld {
     if (runtime?.state === 'running') await this.until(runtime.close(), 'closing');
     await this.clock.advanceBy(0);
     const timers = this.clock.pendingTimers.length;
-    if (timers > 0) this.problem(`after onClose, timers are left on the runtime's clock: ${timers}`);
-    const open = this.#watched.pendingHooks;
+    if (timers > 0) this.reportProblem(`after onClose, timers are left on the runtime's clock: ${timers}`);
+    const open = this.#watchedPlugin.pendingHooks;
     if (open.length > 0) throw new OperationHung(`${open.join(', ')} had not ended when the runtime had closed`);
   }
 }

@@ -7,21 +7,21 @@ export type CallResult = { readonly value: unknown } | { readonly error: unknown
 
 export class WatchedCall {
   readonly #hook: string;
-  readonly #problem: (sentence: string) => void;
-  #calls = 0;
+  readonly #reportProblem: (sentence: string) => void;
+  #nextCallCount = 0;
   #nextResult: CallResult | undefined;
   #hookEnded = false;
 
-  constructor(hook: string, problem: (sentence: string) => void) {
+  constructor(hook: string, reportProblem: (sentence: string) => void) {
     this.#hook = hook;
-    this.#problem = problem;
+    this.#reportProblem = reportProblem;
   }
 
   /** The `next` function passed to the hook. */
   next<T>(call: () => T): T {
-    if (this.#hookEnded) this.#problem(`${this.#hook} calls next() after the hook has returned`);
-    else if (this.#calls > 0) this.#problem(`${this.#hook} calls next() more than once`);
-    this.#calls += 1;
+    if (this.#hookEnded) this.#reportProblem(`${this.#hook} calls next() after the hook has returned`);
+    else if (this.#nextCallCount > 0) this.#reportProblem(`${this.#hook} calls next() more than once`);
+    this.#nextCallCount += 1;
     try {
       const result = call();
       if (!(result instanceof Promise)) {
@@ -42,29 +42,29 @@ export class WatchedCall {
    * Checks the hook's result.
    * @param excused Whether the hook may skip `next`, because its signal was aborted or it replaces results by design.
    */
-  ended(returned: CallResult, excused: boolean): void {
+  checkHookResult(returned: CallResult, excused: boolean): void {
     this.#hookEnded = true;
     const given = this.#nextResult;
-    if (this.#calls === 0 && excused) return;
-    if (this.#calls === 0) {
+    if (this.#nextCallCount === 0 && excused) return;
+    if (this.#nextCallCount === 0) {
       const how = 'error' in returned ? `, by throwing ${describeResult(returned.error)}` : '';
-      return this.#problem(`${this.#hook} ends without calling next()${how}`);
+      return this.#reportProblem(`${this.#hook} ends without calling next()${how}`);
     }
-    if (given === undefined) return this.#problem(`${this.#hook} does not await next()`);
+    if (given === undefined) return this.#reportProblem(`${this.#hook} does not await next()`);
     if (excused) return;
     if ('error' in given) return this.#compareError(given.error, returned);
     if ('error' in returned)
-      this.#problem(`${this.#hook} throws although next() succeeded: ${describeResult(returned.error)}`);
+      this.#reportProblem(`${this.#hook} throws although next() succeeded: ${describeResult(returned.error)}`);
     else if (returned.value !== given.value)
-      this.#problem(
+      this.#reportProblem(
         `${this.#hook} does not return the result of next(): got ${describeResult(returned.value)}, expected ${describeResult(given.value)}`,
       );
   }
 
   #compareError(error: unknown, returned: CallResult): void {
-    if (!('error' in returned)) this.#problem(`${this.#hook} swallows the error of next()`);
+    if (!('error' in returned)) this.#reportProblem(`${this.#hook} swallows the error of next()`);
     else if (returned.error !== error)
-      this.#problem(
+      this.#reportProblem(
         `${this.#hook} replaces the error from next() with a different one: ${describeResult(returned.error)}`,
       );
   }

@@ -4,22 +4,22 @@ import { isOutcome, type Outcome } from '../../../core/outcome/outcome.js';
 import type { Plugin, PublishRequest } from '../../../ports/plugin.js';
 import { WatchedCall, describeResult, type CallResult } from './watched-call.js';
 
-export interface Watch {
+export interface WatchOptions {
   /** Reports a problem. May be called repeatedly with the same message. */
   readonly problem: (sentence: string) => void;
   /** Whether the plugin may replace the results of `next`. */
-  readonly replaces: boolean;
+  readonly mayReplaceResults: boolean;
   /** The error with which the current publish fails instead of reaching the broker. */
   readonly publishFailure: () => Error | undefined;
 }
 
 export class WatchedPlugin {
   readonly #plugin: Plugin;
-  readonly #watch: Watch;
+  readonly #watch: WatchOptions;
   /** Hooks whose calls have not ended. */
   readonly #pendingHooks: string[] = [];
 
-  constructor(plugin: Plugin, watch: Watch) {
+  constructor(plugin: Plugin, watch: WatchOptions) {
     this.#plugin = plugin;
     this.#watch = watch;
   }
@@ -29,7 +29,7 @@ export class WatchedPlugin {
   }
 
   /** The wrapper passed to the runtime. It defines only the plugin's own hooks, because each hook adds work. */
-  get watched(): Plugin {
+  get wrapperPlugin(): Plugin {
     const plugin = this.#plugin;
     const { name, after } = plugin;
     return {
@@ -52,12 +52,12 @@ export class WatchedPlugin {
   }
 
   async #aroundHandler(delivery: Delivery, next: () => Outcome | Promise<Outcome>): Promise<Outcome> {
-    const { problem, replaces } = this.#watch;
+    const { problem, mayReplaceResults } = this.#watch;
     const call = new WatchedCall('aroundHandler', problem);
     const returned = await this.#runHook('aroundHandler', () =>
       this.#plugin.aroundHandler?.(delivery, () => call.next(next)),
     );
-    call.ended(returned, replaces || ('error' in returned && delivery.signal.aborted));
+    call.checkHookResult(returned, mayReplaceResults || ('error' in returned && delivery.signal.aborted));
     if ('error' in returned) throw returned.error;
     if (!isOutcome(returned.value))
       problem(`aroundHandler must return an outcome, got ${describeResult(returned.value)}`);
@@ -65,7 +65,7 @@ export class WatchedPlugin {
   }
 
   async #aroundPublish(request: PublishRequest, next: (request: PublishRequest) => Promise<void>): Promise<void> {
-    const { problem, replaces, publishFailure } = this.#watch;
+    const { problem, mayReplaceResults, publishFailure } = this.#watch;
     const call = new WatchedCall('aroundPublish', problem);
     const pass = (passed: PublishRequest): Promise<void> => {
       if (!isPublishRequest(passed))
@@ -76,7 +76,7 @@ export class WatchedPlugin {
     const returned = await this.#runHook('aroundPublish', () =>
       this.#plugin.aroundPublish?.(request, (passed) => call.next(() => pass(passed))),
     );
-    call.ended(returned, replaces);
+    call.checkHookResult(returned, mayReplaceResults);
     if ('error' in returned) throw returned.error;
   }
 

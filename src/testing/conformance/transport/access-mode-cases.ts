@@ -203,7 +203,7 @@ const waitingCases: readonly TransportCase[] = [
   },
 ];
 
-const fencing: readonly TransportCase[] = [
+const fencingCases: readonly TransportCase[] = [
   {
     description: 'a fencing publisher permanently fences the exclusive publisher and those waiting',
     releasedTitle: 'fencing shuts out the owner and who waits in line, for good',
@@ -265,4 +265,4 @@ const fencing: readonly TransportCase[] = [
   },
 ];
 
-export const accessModeCases: readonly TransportCase[] = [...exclusiveCases, ...waitingCases, ...fencing];
+export const accessModeCases: readonly TransportCase[] = [...exclusiveCases, ...waitingCases, ...fencingCases];

@@ -13,11 +13,11 @@ const SHARED_TYPES = ['shared', 'key-shared'] as const;
 /** The minimum ack timeout. */
 const TIMEOUT_MS = 1_000;
 /** Enough messages to overfill a client with a concurrency of 1 and a prefetch of 1. */
-const FILLERS = ['0', '1', '2', '3', '4'].map((text) => `filler${text}-`);
+const FILLER_PAYLOADS = ['0', '1', '2', '3', '4'].map((text) => `filler${text}-`);
 
-interface Redelivered {
+interface RedeliveryResult {
   /** The messages that the other consumer received. The redelivered message is last. */
-  readonly taken: readonly ReceivedMessage[];
+  readonly receivedMessages: readonly ReceivedMessage[];
   /** Milliseconds from the start of the run to the redelivery. */
   readonly afterMs: number;
 }
@@ -30,7 +30,7 @@ async function awaitRedelivery(
   world: ConformanceWorld,
   options: WatchedHandlerOptions,
   publish: (topic: string) => Promise<unknown>,
-): Promise<Redelivered> {
+): Promise<RedeliveryResult> {
   const topic = await world.newTopic();
   const end = deferred();
   const hang = async ({ payload }: Delivery): Promise<Outcome> => {
@@ -39,14 +39,14 @@ async function awaitRedelivery(
   };
   // Publish first, so that the client is full before the ack timeout however long publishing takes.
   await publish(topic);
-  await world.publish(topic, ...FILLERS.map((text) => json(text)));
+  await world.publish(topic, ...FILLER_PAYLOADS.map((text) => json(text)));
   const handler = await WatchedHandler.start(
     world,
     topic,
     { concurrency: 1, prefetch: 1, redelivery: { maxDeliveries: 100 }, ...options },
     hang,
   );
-  await handler.until('slow1');
+  await handler.waitForRuns('slow1');
   await world.elapse(100);
   const other = await world.subscribe(topic, { subscription: SUBSCRIPTION });
   const taken = await other.takeThrough('"slow"');
@@ -55,12 +55,12 @@ async function awaitRedelivery(
   end.resolve();
   await other.close();
   const isDone = (text: string): boolean =>
-    handler.names.includes(`${text}1`) || payloadTexts(taken).includes(`"${text}"`);
-  await world.eventually(() => FILLERS.every(isDone), 'the remaining messages are handled');
+    handler.runNames.includes(`${text}1`) || payloadTexts(taken).includes(`"${text}"`);
+  await world.eventually(() => FILLER_PAYLOADS.every(isDone), 'the remaining messages are handled');
   await handler.drain();
-  expectEqual(handler.names.length, new Set(handler.names).size, 'the number of runs and of distinct runs');
+  expectEqual(handler.runNames.length, new Set(handler.runNames).size, 'the number of runs and of distinct runs');
   await expectSettled(world, topic);
-  return { taken, afterMs };
+  return { receivedMessages: taken, afterMs };
 }
 
 const redeliveredCases: readonly TransportCase[] = [
@@ -74,14 +74,14 @@ const redeliveredCases: readonly TransportCase[] = [
     ],
     needs: ['redelivery-count'],
     async run(world) {
-      const { taken, afterMs } = await awaitRedelivery(world, { ackTimeoutMs: TIMEOUT_MS }, (topic) =>
+      const { receivedMessages, afterMs } = await awaitRedelivery(world, { ackTimeoutMs: TIMEOUT_MS }, (topic) =>
         world.publish(topic, json('slow')),
       );
       expectTrue(
         afterMs >= TIMEOUT_MS,
         `the message was redelivered after ${afterMs} ms, expected at least ${TIMEOUT_MS} ms`,
       );
-      expectEqual(taken.at(-1)?.redeliveryCount, 1, 'the redelivery count');
+      expectEqual(receivedMessages.at(-1)?.redeliveryCount, 1, 'the redelivery count');
     },
   },
   {
@@ -128,7 +128,7 @@ const notRedeliveredCases: readonly TransportCase[] = forTypes(
     run: onNewTopic(async (world, topic) => {
       const handler = await WatchedHandler.start(world, topic, { type, ackTimeoutMs: TIMEOUT_MS });
       await world.publish(topic, json('a'), json('b'));
-      await handler.until('a1', 'b1');
+      await handler.waitForRuns('a1', 'b1');
       await world.elapse(TIMEOUT_MS + 200);
       handler.expectRuns('a1', 'b1');
       await handler.drain();
@@ -137,7 +137,7 @@ const notRedeliveredCases: readonly TransportCase[] = forTypes(
   }),
 );
 
-const batches: readonly TransportCase[] = [
+const batchCases: readonly TransportCase[] = [
   {
     description: 'runtime, shared: a hanging message of a producer batch is dead-lettered without repeating the others',
     rules: ["A-07: a batch's ack timeout is cancelled when its last message is acknowledged"],
@@ -148,7 +148,7 @@ const batches: readonly TransportCase[] = [
         payload === 'quick' ? success() : new Promise<Outcome>(() => undefined),
       );
       await world.publishBatch(topic, json('quick'), json('slow'));
-      await handler.until('slow2');
+      await handler.waitForRuns('slow2');
       await world.eventually(() => handler.runs.at(-1)?.delivery.signal.aborted === true, 'the last run is abandoned');
       await handler.drain();
       handler.expectRuns('quick1', 'slow1', 'slow2');
@@ -157,4 +157,4 @@ const batches: readonly TransportCase[] = [
   },
 ];
 
-export const ackTimeoutCases: readonly TransportCase[] = [...redeliveredCases, ...notRedeliveredCases, ...batches];
+export const ackTimeoutCases: readonly TransportCase[] = [...redeliveredCases, ...notRedeliveredCases, ...batchCases];

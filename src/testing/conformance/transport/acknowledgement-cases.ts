@@ -5,10 +5,10 @@ import { expectEqual, expectRefused, payloadTexts } from './expectations.js';
 import { expectOnly, expectRemaining } from './subscription-expectations.js';
 import { takeFromAny } from './test-subscription.js';
 
-const SINGLE_ACTIVE = ['exclusive', 'failover'] as const;
+const SINGLE_ACTIVE_TYPES = ['exclusive', 'failover'] as const;
 const SHARED_TYPES = ['shared', 'key-shared'] as const;
 
-const forEachType: readonly TransportCase[] = forTypes(
+const perTypeCases: readonly TransportCase[] = forTypes(
   SUBSCRIPTION_TYPES,
   (type) => ({
     description: `${type}: an acknowledged message is not redelivered`,
@@ -50,8 +50,8 @@ const forEachType: readonly TransportCase[] = forTypes(
   }),
 );
 
-const cumulative: readonly TransportCase[] = forTypes(
-  SINGLE_ACTIVE,
+const cumulativeAckCases: readonly TransportCase[] = forTypes(
+  SINGLE_ACTIVE_TYPES,
   (type) => ({
     description: `${type}: a cumulative acknowledgement covers everything up to its message`,
     rules: ['S-25: a cumulative acknowledgement moves the mark-delete position'],
@@ -145,7 +145,7 @@ const sharedCases: readonly TransportCase[] = forTypes(
   }),
 );
 
-const others: readonly TransportCase[] = [
+const otherCases: readonly TransportCase[] = [
   {
     description: 'a message id can be acknowledged after the subscription is reopened',
     releasedTitle: 'an id acknowledges its message also after the subscription was opened again',
@@ -239,8 +239,8 @@ const others: readonly TransportCase[] = [
 ];
 
 export const acknowledgementCases: readonly TransportCase[] = [
-  ...forEachType,
-  ...cumulative,
+  ...perTypeCases,
+  ...cumulativeAckCases,
   ...sharedCases,
-  ...others,
+  ...otherCases,
 ];

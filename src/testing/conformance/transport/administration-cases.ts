@@ -12,7 +12,7 @@ const PARTITION_DISCOVERY_MS = 70_000;
 const encoder = new TextEncoder();
 const message = (text: string): EncodedMessage => ({ payload: encoder.encode(text), properties: {} });
 
-const termination: readonly TransportCase[] = [
+const terminationCases: readonly TransportCase[] = [
   {
     description: 'a terminated topic rejects publishes permanently, and terminating it again returns the same last id',
     releasedTitle: 'a terminated topic takes nothing more, for good, and says its last id however often it is asked',
@@ -55,7 +55,7 @@ const termination: readonly TransportCase[] = [
   },
 ];
 
-const growth: readonly TransportCase[] = [
+const partitionGrowthCases: readonly TransportCase[] = [
   {
     description: 'added partitions are consumed from their first message',
     releasedTitle: 'messages of partitions that a topic gets later arrive, from the first one on',
@@ -89,7 +89,7 @@ const growth: readonly TransportCase[] = [
 const TIME_TO_LIVE_MS = 1_000;
 const EXPIRED_MS = 1_200;
 
-const expiry: readonly TransportCase[] = [
+const expiryCases: readonly TransportCase[] = [
   {
     description: "expired messages leave the subscription's backlog and cannot be redelivered",
     releasedTitle: 'what has expired is gone for the subscription, held or not, and cannot be asked back',
@@ -154,7 +154,7 @@ const expiry: readonly TransportCase[] = [
   },
 ];
 
-async function publishWith(
+async function publishWithSequenceIds(
   world: ConformanceWorld,
   topic: string,
   sequenceIds: readonly number[],
@@ -165,7 +165,7 @@ async function publishWith(
 }
 
 /** Returns a topic with deduplication, a subscription to its new messages, and the publisher's first sequence id. */
-async function deduplicating(
+async function createDeduplicatedTopic(
   world: ConformanceWorld,
 ): Promise<{ topic: string; subscription: TestSubscription; start: number }> {
   const topic = await world.newTopic();
@@ -180,14 +180,14 @@ async function deduplicating(
   return { topic, subscription, start };
 }
 
-const deduplication: readonly TransportCase[] = [
+const deduplicationCases: readonly TransportCase[] = [
   {
     description: 'a topic that does not deduplicate stores a repeated sequence id again',
     rules: ['S-45: without deduplication a repeated sequence id is stored twice'],
     run: onNewTopic(async (world, topic) => {
       const start = (await world.publisher(topic)).nextSequenceId();
-      const [first] = await publishWith(world, topic, [start]);
-      const [second] = await publishWith(world, topic, [start]);
+      const [first] = await publishWithSequenceIds(world, topic, [start]);
+      const [second] = await publishWithSequenceIds(world, topic, [start]);
       const text = String(start);
       await (await world.subscribe(topic)).expectTexts(text, text);
       expectTrue(
@@ -204,10 +204,10 @@ const deduplication: readonly TransportCase[] = [
     ],
     needs: ['deduplicate'],
     async run(world) {
-      const { topic, subscription, start } = await deduplicating(world);
+      const { topic, subscription, start } = await createDeduplicatedTopic(world);
       const stored: string[] = [];
       for (const offset of [0, 1, 1, 0, 5, 3, 5, 6]) {
-        const [receipt] = await publishWith(world, topic, [start + offset]);
+        const [receipt] = await publishWithSequenceIds(world, topic, [start + offset]);
         if (receipt?.ledgerId !== -1) stored.push(String(start + offset));
         else expectEqual(receipt.entryId, -1, 'the entry id in the receipt of a duplicate');
       }
@@ -225,16 +225,16 @@ const deduplication: readonly TransportCase[] = [
     ],
     needs: ['deduplicate'],
     async run(world) {
-      const { topic, subscription, start } = await deduplicating(world);
+      const { topic, subscription, start } = await createDeduplicatedTopic(world);
       const sequenceIds = (offsets: readonly number[]): number[] => offsets.map((offset) => start + offset);
-      await publishWith(world, topic, sequenceIds([0, 1, 2]));
-      await publishWith(world, topic, sequenceIds([2, 3, 1, 4, 5]));
+      await publishWithSequenceIds(world, topic, sequenceIds([0, 1, 2]));
+      await publishWithSequenceIds(world, topic, sequenceIds([2, 3, 1, 4, 5]));
       await expectOnly(subscription, ...sequenceIds([0, 1, 2, 3, 4, 5]).map(String));
     },
   },
 ];
 
-const deletion: readonly TransportCase[] = [
+const deletionCases: readonly TransportCase[] = [
   {
     description: 'a subscription can be deleted only without consumers, and then starts afresh',
     releasedTitle: 'a subscription with a consumer is not deleted; without one it is, and begins anew',
@@ -268,7 +268,10 @@ const deletion: readonly TransportCase[] = [
       await world.publish(topic, 'a', 'b');
       await subscription.expectTexts('a', 'b');
       await world.deleteTopic(topic);
-      await world.eventually(() => subscription.port.acknowledge([]).then(...isConnected), 'the next connection');
+      await world.eventually(
+        () => subscription.port.acknowledge([]).then(...TO_BOOLEAN_HANDLERS),
+        'the next connection',
+      );
       await world.publish(topic, 'c');
       await expectOnly(subscription, 'c');
     }),
@@ -276,12 +279,12 @@ const deletion: readonly TransportCase[] = [
 ];
 
 /** Promise handlers for a call that fails while the client is disconnected. */
-const isConnected = [() => true, () => false] as const;
+const TO_BOOLEAN_HANDLERS = [() => true, () => false] as const;
 
 export const administrationCases: readonly TransportCase[] = [
-  ...termination,
-  ...growth,
-  ...expiry,
-  ...deduplication,
-  ...deletion,
+  ...terminationCases,
+  ...partitionGrowthCases,
+  ...expiryCases,
+  ...deduplicationCases,
+  ...deletionCases,
 ];

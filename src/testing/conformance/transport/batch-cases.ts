@@ -6,7 +6,7 @@ import { expectRemaining } from './subscription-expectations.js';
 
 const TEXTS = ['0', '1', '2', '3', '4', '5', '6', '7', '8', '9'] as const;
 
-const forEachType: readonly TransportCase[] = forTypes(
+const perTypeCases: readonly TransportCase[] = forTypes(
   SUBSCRIPTION_TYPES,
   (type) => ({
     description: `${type}: acknowledged messages of a batch are not redelivered if the broker tracks batch indexes`,
@@ -47,7 +47,7 @@ const forEachType: readonly TransportCase[] = forTypes(
   }),
 );
 
-const cumulative: readonly TransportCase[] = forTypes(['exclusive', 'failover'], (type) => ({
+const cumulativeAckCases: readonly TransportCase[] = forTypes(['exclusive', 'failover'], (type) => ({
   description: `${type}: a cumulative acknowledgement inside a batch covers its messages up to that one`,
   rules: [
     'A-11: the broker combines ack sets with bitwise AND',
@@ -65,7 +65,7 @@ const cumulative: readonly TransportCase[] = forTypes(['exclusive', 'failover'],
   }),
 }));
 
-const redelivery: readonly TransportCase[] = forTypes(
+const redeliveryCases: readonly TransportCase[] = forTypes(
   ['shared', 'key-shared'],
   (type) => ({
     description: `${type}: nacking one message of a batch redelivers all its unacknowledged messages`,
@@ -111,7 +111,7 @@ const redelivery: readonly TransportCase[] = forTypes(
   }),
 );
 
-const others: readonly TransportCase[] = [
+const otherCases: readonly TransportCase[] = [
   {
     description: 'messages of a batch have distinct ids with consecutive batch indexes',
     releasedTitle: 'messages of a batch have ids of their own, in order',
@@ -227,4 +227,9 @@ const others: readonly TransportCase[] = [
   },
 ];
 
-export const batchCases: readonly TransportCase[] = [...forEachType, ...cumulative, ...redelivery, ...others];
+export const batchCases: readonly TransportCase[] = [
+  ...perTypeCases,
+  ...cumulativeAckCases,
+  ...redeliveryCases,
+  ...otherCases,
+];

@@ -19,8 +19,8 @@ function largeText(seed: number): string {
   return numbers.join('');
 }
 
-const LARGE = largeText(1);
-const CHUNKS = Math.ceil(LARGE.length / MAX_CHUNK_BYTES);
+const LARGE_PAYLOAD = largeText(1);
+const CHUNK_COUNT = Math.ceil(LARGE_PAYLOAD.length / MAX_CHUNK_BYTES);
 
 function publishChunked(
   world: ConformanceWorld,
@@ -31,12 +31,12 @@ function publishChunked(
   return world.publishChunked(topic, { payload: new TextEncoder().encode(text), ...more }, MAX_CHUNK_BYTES);
 }
 
-async function backlogIs(world: ConformanceWorld, topic: string, entries: number, subscription?: string) {
+async function expectBacklog(world: ConformanceWorld, topic: string, entries: number, subscription?: string) {
   const isSo = async (): Promise<boolean> => (await world.figures(topic, subscription)).backlog === entries;
   await world.eventually(isSo, `the backlog is ${entries}`);
 }
 
-const forEachType: readonly TransportCase[] = forTypes(
+const perTypeCases: readonly TransportCase[] = forTypes(
   SUBSCRIPTION_TYPES,
   (type) => ({
     description: `${type}: a chunked message arrives as one message with the id of its last chunk`,
@@ -46,9 +46,9 @@ const forEachType: readonly TransportCase[] = forTypes(
     run: onNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic, { type });
       const content = { key: 'k', properties: { a: 'b' }, eventTimeMs: 5 };
-      const id = await publishChunked(world, topic, LARGE, content);
+      const id = await publishChunked(world, topic, LARGE_PAYLOAD, content);
       await world.publish(topic, 'next');
-      const [large] = await subscription.expectTexts(LARGE, 'next');
+      const [large] = await subscription.expectTexts(LARGE_PAYLOAD, 'next');
       expectTrue(
         large !== undefined && sameMessageId(large.id, id),
         'the message id differs from the id in the receipt',
@@ -58,7 +58,7 @@ const forEachType: readonly TransportCase[] = forTypes(
         Object.values(content),
         'the metadata of the chunked message',
       );
-      await backlogIs(world, topic, CHUNKS + 1);
+      await expectBacklog(world, topic, CHUNK_COUNT + 1);
     }),
   }),
   (type) => ({
@@ -68,11 +68,11 @@ const forEachType: readonly TransportCase[] = forTypes(
     needs: ['producer-chunks', 'statistics'],
     run: onNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic, { type });
-      await publishChunked(world, topic, LARGE);
+      await publishChunked(world, topic, LARGE_PAYLOAD);
       await world.publish(topic, 'next');
-      const [large] = await subscription.expectTexts(LARGE, 'next');
+      const [large] = await subscription.expectTexts(LARGE_PAYLOAD, 'next');
       await subscription.acknowledge(large);
-      await backlogIs(world, topic, 1);
+      await expectBacklog(world, topic, 1);
       await subscription.close();
       await expectRemaining(world, topic, ['next'], { type });
     }),
@@ -84,14 +84,14 @@ const forEachType: readonly TransportCase[] = forTypes(
     needs: ['producer-chunks', 'unload', 'statistics'],
     run: onNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic, { type });
-      await publishChunked(world, topic, LARGE);
+      await publishChunked(world, topic, LARGE_PAYLOAD);
       const first = await subscription.takeOne();
       await world.unload(topic);
-      const again = await subscription.expectTexts(LARGE);
+      const again = await subscription.expectTexts(LARGE_PAYLOAD);
       expectEqual(redeliveryCounts(again), [0], 'redelivery counts');
       expectEqual(again[0]?.id, first.id, 'the message id');
       await subscription.acknowledge(...again);
-      await backlogIs(world, topic, 0);
+      await expectBacklog(world, topic, 0);
     }),
   }),
   (type) => ({
@@ -102,16 +102,16 @@ const forEachType: readonly TransportCase[] = forTypes(
     run: onNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic, { type });
       await world.publish(topic, 'before');
-      const id = await publishChunked(world, topic, LARGE);
+      const id = await publishChunked(world, topic, LARGE_PAYLOAD);
       await world.publish(topic, 'after');
-      await subscription.acknowledge(...(await subscription.expectTexts('before', LARGE, 'after')));
+      await subscription.acknowledge(...(await subscription.expectTexts('before', LARGE_PAYLOAD, 'after')));
       await subscription.seek(id);
-      await expectOnly(subscription, LARGE, 'after');
+      await expectOnly(subscription, LARGE_PAYLOAD, 'after');
     }),
   }),
 );
 
-const redelivery: readonly TransportCase[] = [
+const redeliveryCases: readonly TransportCase[] = [
   ...forTypes(['shared', 'key-shared'], (type) => ({
     description: `${type}: a nacked chunked message is redelivered whole and counts as one redelivery`,
     releasedTitle: `${type}: a message in chunks is asked back as one, and counts one redelivery`,
@@ -119,13 +119,13 @@ const redelivery: readonly TransportCase[] = [
     needs: ['producer-chunks', 'redelivery-count', 'statistics'],
     run: onNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic, { type });
-      await publishChunked(world, topic, LARGE);
+      await publishChunked(world, topic, LARGE_PAYLOAD);
       await subscription.redeliver(await subscription.takeOne());
-      const again = await subscription.expectTexts(LARGE);
+      const again = await subscription.expectTexts(LARGE_PAYLOAD);
       expectEqual(redeliveryCounts(again), [1], 'redelivery counts');
       await subscription.expectQuiet();
       await subscription.acknowledge(...again);
-      await backlogIs(world, topic, 0);
+      await expectBacklog(world, topic, 0);
     }),
   })),
   ...forTypes(['exclusive', 'failover'], (type) => ({
@@ -135,11 +135,11 @@ const redelivery: readonly TransportCase[] = [
     needs: ['producer-chunks'],
     run: onNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic, { type });
-      await publishChunked(world, topic, LARGE);
+      await publishChunked(world, topic, LARGE_PAYLOAD);
       await world.publish(topic, 'next');
-      const [large] = await subscription.expectTexts(LARGE, 'next');
+      const [large] = await subscription.expectTexts(LARGE_PAYLOAD, 'next');
       await subscription.redeliver(large);
-      await expectOnly(subscription, LARGE, 'next');
+      await expectOnly(subscription, LARGE_PAYLOAD, 'next');
     }),
   })),
   ...forTypes(['exclusive', 'failover'], (type) => ({
@@ -150,25 +150,25 @@ const redelivery: readonly TransportCase[] = [
     run: onNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic, { type });
       await world.publish(topic, 'before');
-      await publishChunked(world, topic, LARGE);
+      await publishChunked(world, topic, LARGE_PAYLOAD);
       await world.publish(topic, 'after');
       const [, large] = await subscription.take(3);
       await subscription.acknowledgeCumulative(large);
-      await backlogIs(world, topic, 1);
+      await expectBacklog(world, topic, 1);
     }),
   })),
 ];
 
-const shared: readonly TransportCase[] = [
+const sharedCases: readonly TransportCase[] = [
   {
     description: 'the id and the receipt of a chunked message include its first chunk',
     releasedTitle: 'the id of a message in chunks says where it begins, and so does its receipt',
     rules: [],
     needs: ['producer-chunks'],
     run: onNewTopic(async (world, topic) => {
-      const id = await publishChunked(world, topic, LARGE);
+      const id = await publishChunked(world, topic, LARGE_PAYLOAD);
       const { firstChunk, ledgerId, entryId, partition } = (await (await world.subscribe(topic)).takeOne()).id;
-      expectEqual(firstChunk, { ledgerId, partition, entryId: entryId - CHUNKS + 1 }, 'the first chunk');
+      expectEqual(firstChunk, { ledgerId, partition, entryId: entryId - CHUNK_COUNT + 1 }, 'the first chunk');
       expectEqual(id.firstChunk, firstChunk, 'the first chunk of the receipt');
     }),
   },
@@ -184,7 +184,7 @@ const shared: readonly TransportCase[] = [
       const taken = await takeFromAny(world, consumers, texts.length);
       expectEqual(payloadTexts(taken.flat()).sort(), [...texts].sort(), 'the received messages');
       for (const [index, consumer] of consumers.entries()) await consumer.acknowledge(...(taken[index] ?? []));
-      await backlogIs(world, topic, 0);
+      await expectBacklog(world, topic, 0);
     }),
   })),
   {
@@ -196,7 +196,7 @@ const shared: readonly TransportCase[] = [
     ],
     needs: ['producer-chunks', 'flow-pause', 'statistics'],
     run: onNewTopic(async (world, topic) => {
-      const first = await withTwoChunks(world, topic, 'shared');
+      const first = await openConsumerWithTwoChunks(world, topic, 'shared');
       const second = await world.subscribe(topic, { consumerName: 'second' });
       // The new permits make the broker read the last chunk. A message in the same read would not wait behind it.
       await world.eventually(
@@ -208,7 +208,7 @@ const shared: readonly TransportCase[] = [
       await second.expectQuiet();
       first.port.resume();
       const [toFirst = []] = await takeFromAny(world, [first, second], 2);
-      expectTrue(payloadTexts(toFirst).includes(LARGE), 'the consumer did not receive the chunked message');
+      expectTrue(payloadTexts(toFirst).includes(LARGE_PAYLOAD), 'the consumer did not receive the chunked message');
     }),
   },
   {
@@ -218,13 +218,13 @@ const shared: readonly TransportCase[] = [
     rules: ['K-10: new messages for a reassigned hash wait until it has drained'],
     needs: ['producer-chunks', 'flow-pause', 'statistics'],
     run: onNewTopic(async (world, topic) => {
-      const first = await withTwoChunks(world, topic, 'key-shared');
+      const first = await openConsumerWithTwoChunks(world, topic, 'key-shared');
       const others = await Promise.all(Array.from({ length: 6 }, () => world.subscribe(topic, { type: 'key-shared' })));
       first.port.resume();
       await Promise.all([first, ...others].map((consumer) => consumer.expectQuiet()));
       await first.close();
       const taken = await takeFromAny(world, others, 1);
-      expectEqual(payloadTexts(taken.flat()), [LARGE], 'the messages received after the consumer closed');
+      expectEqual(payloadTexts(taken.flat()), [LARGE_PAYLOAD], 'the messages received after the consumer closed');
     }),
   },
   {
@@ -234,28 +234,28 @@ const shared: readonly TransportCase[] = [
     needs: ['producer-chunks'],
     run: onNewTopic(async (world, topic) => {
       const first = await world.subscribe(topic);
-      await publishChunked(world, topic, LARGE);
+      await publishChunked(world, topic, LARGE_PAYLOAD);
       await first.takeOne();
       const second = await world.subscribe(topic);
       await first.close();
-      expectEqual(redeliveryCounts(await second.expectTexts(LARGE)), [0], 'redelivery counts');
+      expectEqual(redeliveryCounts(await second.expectTexts(LARGE_PAYLOAD)), [0], 'redelivery counts');
     }),
   },
 ];
 
 /** Opens a consumer that holds the first two chunks of a message with key `k` and has no permits until resumed. */
-async function withTwoChunks(world: ConformanceWorld, topic: string, type: SubscriptionType) {
+async function openConsumerWithTwoChunks(world: ConformanceWorld, topic: string, type: SubscriptionType) {
   const first = await world.subscribe(topic, { type, prefetch: 2, consumerName: 'first' });
   const permitsAre = (count: number) => async (): Promise<boolean> =>
     (await world.figures(topic)).permits['first'] === count;
   await world.eventually(permitsAre(2), 'the first consumer has two permits');
   first.port.pause();
-  await publishChunked(world, topic, LARGE, { key: 'k' });
+  await publishChunked(world, topic, LARGE_PAYLOAD, { key: 'k' });
   await world.eventually(permitsAre(0), 'two chunks have arrived');
   return first;
 }
 
-const runtimes: readonly TransportCase[] = [
+const runtimeCases: readonly TransportCase[] = [
   ...forTypes(SUBSCRIPTION_TYPES, (type) => ({
     description: `${type}: runtime: a chunked message is handled, retried and acknowledged as one delivery`,
     releasedTitle: `${type}: runtime: a message in chunks is one delivery, run again as one, and settled with all of them`,
@@ -268,11 +268,11 @@ const runtimes: readonly TransportCase[] = [
         { type, redelivery: { maxDeliveries: 3, backoff: fixedBackoff(50) } },
         ({ attempt }) => (attempt < 3 ? retry('again') : success()),
       );
-      await publishChunked(world, topic, JSON.stringify(LARGE));
-      await handler.until(`${LARGE}3`);
-      await backlogIs(world, topic, 0, SUBSCRIPTION);
+      await publishChunked(world, topic, JSON.stringify(LARGE_PAYLOAD));
+      await handler.waitForRuns(`${LARGE_PAYLOAD}3`);
+      await expectBacklog(world, topic, 0, SUBSCRIPTION);
       await handler.drain();
-      handler.expectRuns(`${LARGE}1`, `${LARGE}2`, `${LARGE}3`);
+      handler.expectRuns(`${LARGE_PAYLOAD}1`, `${LARGE_PAYLOAD}2`, `${LARGE_PAYLOAD}3`);
       await expectSettled(world, topic, { type });
     }),
   })),
@@ -283,15 +283,20 @@ const runtimes: readonly TransportCase[] = [
     needs: ['producer-chunks', 'statistics'],
     run: onNewTopic(async (world, topic) => {
       const handler = await WatchedHandler.start(world, topic, {}, () => poison('burnt'));
-      await publishChunked(world, topic, JSON.stringify(LARGE));
-      await handler.until(`${LARGE}1`);
-      await backlogIs(world, topic, 0, SUBSCRIPTION);
+      await publishChunked(world, topic, JSON.stringify(LARGE_PAYLOAD));
+      await handler.waitForRuns(`${LARGE_PAYLOAD}1`);
+      await expectBacklog(world, topic, 0, SUBSCRIPTION);
       await handler.drain();
       const letters = await world.readDeadLetters(topic, SUBSCRIPTION);
-      expectEqual(letters.map(payloadText), [JSON.stringify(LARGE)], 'the dead letters');
+      expectEqual(letters.map(payloadText), [JSON.stringify(LARGE_PAYLOAD)], 'the dead letters');
       expectEqual(letters[0]?.id.firstChunk, undefined, 'the first chunk of the dead letter');
     }),
   },
 ];
 
-export const chunkCases: readonly TransportCase[] = [...forEachType, ...redelivery, ...shared, ...runtimes];
+export const chunkCases: readonly TransportCase[] = [
+  ...perTypeCases,
+  ...redeliveryCases,
+  ...sharedCases,
+  ...runtimeCases,
+];

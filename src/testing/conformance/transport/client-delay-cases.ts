@@ -12,7 +12,7 @@ const DELAY_MS = 1_500;
 const FOREVER_MS = 600_000;
 
 /** Creates a message with its due time in a property, so that the client delays it instead of the broker. */
-function delayed(text: string, deliverAtMs: number, key = text): Partial<EncodedMessage> {
+function delayedMessage(text: string, deliverAtMs: number, key = text): Partial<EncodedMessage> {
   return json(text, { key, properties: { 'pulsework-deliver-at': String(deliverAtMs) } });
 }
 
@@ -22,7 +22,7 @@ function expectNotEarly(ranAtMs: number, deliverAtMs: number): void {
 
 const options = (type: SubscriptionType) => ({ type, delayedDelivery: 'client', concurrency: 4 }) as const;
 
-const forEachType: readonly TransportCase[] = forTypes(
+const perTypeCases: readonly TransportCase[] = forTypes(
   SUBSCRIPTION_TYPES,
   (type) => ({
     description: `runtime, ${type}: a client-side delay holds a message until it is due and does not count as an attempt`,
@@ -35,7 +35,7 @@ const forEachType: readonly TransportCase[] = forTypes(
       const limited = { ...options(type), redelivery: { maxDeliveries: 1 } };
       const handler = await WatchedHandler.start(world, topic, limited);
       const deliverAtMs = world.clock.now() + DELAY_MS;
-      await world.publish(topic, delayed('late', deliverAtMs));
+      await world.publish(topic, delayedMessage('late', deliverAtMs));
       await handler.drainAfter('late1');
       handler.expectRuns('late1');
       expectNotEarly(handler.atMs('late1'), deliverAtMs);
@@ -51,7 +51,7 @@ const forEachType: readonly TransportCase[] = forTypes(
       const handler = await WatchedHandler.start(world, topic, options(type), ({ attempt }) =>
         attempt === 1 ? retry() : success(),
       );
-      await world.publish(topic, delayed('late', world.clock.now() + 500));
+      await world.publish(topic, delayedMessage('late', world.clock.now() + 500));
       await handler.drainAfter('late2');
       handler.expectRuns('late1', 'late2');
     }),
@@ -68,12 +68,12 @@ const forEachType: readonly TransportCase[] = forTypes(
       const now = world.clock.now();
       await world.publish(
         topic,
-        delayed('never', now + FOREVER_MS, 'same'),
+        delayedMessage('never', now + FOREVER_MS, 'same'),
         json('now', { key: 'same' }),
-        delayed('soon', now + DELAY_MS, 'same'),
+        delayedMessage('soon', now + DELAY_MS, 'same'),
       );
       await handler.drainAfter('now1', 'soon1');
-      expectEqual(handler.names, ['now1', 'soon1'], 'the order of the runs');
+      expectEqual(handler.runNames, ['now1', 'soon1'], 'the order of the runs');
       await expectRemaining(world, topic, ['"never"'], { type, subscription: SUBSCRIPTION });
     }),
   }),
@@ -84,10 +84,10 @@ const forEachType: readonly TransportCase[] = forTypes(
     run: onNewTopic(async (world, topic) => {
       const first = await WatchedHandler.start(world, topic, options(type));
       await world.publish(topic, json('ready'));
-      await first.until('ready1');
+      await first.waitForRuns('ready1');
       const deliverAtMs = world.clock.now() + 15_000;
-      await world.publish(topic, delayed('late', deliverAtMs));
-      await world.eventually(() => first.waiting === 1, 'the message is waiting for its delay');
+      await world.publish(topic, delayedMessage('late', deliverAtMs));
+      await world.eventually(() => first.waitingCount === 1, 'the message is waiting for its delay');
       await first.drain();
       const second = await WatchedHandler.start(world, topic, options(type));
       await second.drainAfter('late1');
@@ -116,7 +116,7 @@ const singleActiveCases: readonly TransportCase[] = forTypes(['exclusive', 'fail
       json('late', { deliverAtMs }),
     );
     await handler.drainAfter('now1', 'late1');
-    expectEqual(handler.names, ['now1', 'late1'], 'the order of the runs');
+    expectEqual(handler.runNames, ['now1', 'late1'], 'the order of the runs');
     expectNotEarly(handler.atMs('late1'), deliverAtMs);
     expectEqual(handler.runs[1]?.delivery.redeliveryCount, 0, "the broker's redelivery count");
     await expectRemaining(world, topic, ['"never"'], { type, subscription: SUBSCRIPTION });
@@ -141,4 +141,4 @@ const sharedCases: readonly TransportCase[] = forTypes(['shared', 'key-shared'],
   }),
 }));
 
-export const clientDelayCases: readonly TransportCase[] = [...forEachType, ...singleActiveCases, ...sharedCases];
+export const clientDelayCases: readonly TransportCase[] = [...perTypeCases, ...singleActiveCases, ...sharedCases];

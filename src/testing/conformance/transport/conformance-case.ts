@@ -3,7 +3,12 @@ import type { SubscriptionType } from '../../../core/message/subscription-spec.j
 import type { Capability } from '../../../ports/transport.js';
 import type { CaseNames } from '../case-titles.js';
 import type { ConformanceWorld } from './conformance-world.js';
-import { MEMBER_OF, type ConformanceHarness, type HarnessAbility, type OptionalMember } from './conformance-harness.js';
+import {
+  MEMBER_BY_ABILITY,
+  type ConformanceHarness,
+  type HarnessAbility,
+  type OptionalMember,
+} from './conformance-harness.js';
 
 /** A rule from test/conformance/rules.md: its number, a colon and a sentence that states it. */
 export type ConformanceRule = `${'N' | 'A' | 'D' | 'K' | 'Y' | 'T' | 'S' | 'G'}-${number}: ${string}`;
@@ -48,9 +53,10 @@ export function missingFor(
   capabilities: ReadonlySet<Capability>,
   harness: Pick<ConformanceHarness, OptionalMember>,
 ): string | undefined {
-  const isAbility = (need: Capability | HarnessAbility): need is HarnessAbility => Object.hasOwn(MEMBER_OF, need);
+  const isAbility = (need: Capability | HarnessAbility): need is HarnessAbility =>
+    Object.hasOwn(MEMBER_BY_ABILITY, need);
   const missing = needs.filter((need) =>
-    isAbility(need) ? harness[MEMBER_OF[need]] === undefined : !capabilities.has(need),
+    isAbility(need) ? harness[MEMBER_BY_ABILITY[need]] === undefined : !capabilities.has(need),
   );
   return missing.length === 0 ? undefined : `the transport or its harness lacks ${missing.join(', ')}`;
 }

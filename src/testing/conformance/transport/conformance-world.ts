@@ -19,8 +19,8 @@ const DEFAULT_TIMEOUT_MS = 20_000;
 /** The timeout for a broker restart. */
 const RESTART_TIMEOUT_MS = 120_000;
 /** Polling intervals. The first polls are more frequent because most events happen immediately. */
-const FIRST_STEPS_MS = 1;
-const STEP_MS = 10;
+const INITIAL_POLL_INTERVAL_MS = 1;
+const POLL_INTERVAL_MS = 10;
 
 /** A string is shorthand for a message with only that payload. */
 export type TestMessage = string | Partial<EncodedMessage>;
@@ -37,7 +37,7 @@ export class ConformanceWorld {
   readonly #transports: Transport[] = [];
   readonly #publishers = new Map<string, Promise<Publisher>>();
   #defaultTransport: Promise<Transport> | undefined;
-  #consumers = 0;
+  #consumerCount = 0;
 
   constructor(harness: ConformanceHarness, broker: Partial<BrokerBehaviour> = {}) {
     const { batchIndexAck = true, earlyDeliveryMs = 0, rewindsOnAbort = false } = broker;
@@ -95,7 +95,7 @@ export class ConformanceWorld {
     const publisher = await this.publisher(topic);
     const ids: MessageId[] = [];
     for (const message of messages) {
-      const publishing = publisher.publish(encoded(message), publisher.nextSequenceId());
+      const publishing = publisher.publish(toEncodedMessage(message), publisher.nextSequenceId());
       ids.push(await this.until(publishing, 'the receipt of a publish'));
     }
     return ids;
@@ -118,7 +118,7 @@ export class ConformanceWorld {
     const publisher = await this.publisher(topic);
     const ids: MessageId[] = [];
     for (const message of messages) {
-      const publishing = publisher.publish(encoded(message), publisher.nextSequenceId(), { transaction });
+      const publishing = publisher.publish(toEncodedMessage(message), publisher.nextSequenceId(), { transaction });
       ids.push(await this.until(publishing, 'the receipt of a publish in a transaction'));
     }
     return ids;
@@ -150,12 +150,12 @@ export class ConformanceWorld {
 
   /** Publishes the messages as one entry. Only for cases that need 'producer-batches'. */
   publishBatch(topic: string, ...messages: readonly TestMessage[]): Promise<readonly MessageId[]> {
-    return this.#requireMethod('publishBatch')(topic, messages.map(encoded));
+    return this.#requireMethod('publishBatch')(topic, messages.map(toEncodedMessage));
   }
 
   /** Publishes the message in chunks. Only for cases that need 'producer-chunks'. */
   publishChunked(topic: string, message: TestMessage, maxChunkBytes: number): Promise<MessageId> {
-    const publishing = this.#requireMethod('publishChunked')(topic, encoded(message), maxChunkBytes);
+    const publishing = this.#requireMethod('publishChunked')(topic, toEncodedMessage(message), maxChunkBytes);
     return this.until(publishing, 'the receipt of a chunked message');
   }
 
@@ -226,7 +226,7 @@ export class ConformanceWorld {
       type: 'shared',
       initialPosition: 'earliest',
       prefetch: 100,
-      consumerName: `consumer-${(this.#consumers += 1)}`,
+      consumerName: `consumer-${(this.#consumerCount += 1)}`,
       ...rest,
     });
     return new TestSubscription(this, subscription);
@@ -246,7 +246,7 @@ export class ConformanceWorld {
     const isSettled = (): boolean => settled;
     await this.elapse(0);
     for (let waited = 0; waited < withinMs && !isSettled();) {
-      const step = waited < STEP_MS ? FIRST_STEPS_MS : STEP_MS;
+      const step = waited < POLL_INTERVAL_MS ? INITIAL_POLL_INTERVAL_MS : POLL_INTERVAL_MS;
       await this.elapse(step);
       waited += step;
     }
@@ -259,7 +259,7 @@ export class ConformanceWorld {
     while (!(await look())) {
       if (this.clock.now() - begunMs > this.timeoutMs)
         throw new ConformanceFailure(`${what}: condition not met within ${this.timeoutMs} ms`);
-      await this.elapse(STEP_MS);
+      await this.elapse(POLL_INTERVAL_MS);
     }
   }
 
@@ -280,7 +280,7 @@ export class ConformanceWorld {
 
 const encoder = new TextEncoder();
 
-function encoded(message: TestMessage): EncodedMessage {
+function toEncodedMessage(message: TestMessage): EncodedMessage {
   if (typeof message === 'string') return { payload: encoder.encode(message), properties: {} };
   return { payload: encoder.encode(''), properties: {}, ...message };
 }

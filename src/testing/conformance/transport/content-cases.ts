@@ -6,7 +6,7 @@ import { pluck, expectEqual, expectRefused, expectTrue } from './expectations.js
 const bytes = (...values: readonly number[]): Uint8Array => Uint8Array.from(values);
 const textBytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 
-const payloads: readonly TransportCase[] = [
+const payloadCases: readonly TransportCase[] = [
   {
     description: 'every byte value of a payload arrives',
     rules: [],
@@ -116,7 +116,7 @@ const payloads: readonly TransportCase[] = [
   },
 ];
 
-const properties: readonly TransportCase[] = [
+const propertyCases: readonly TransportCase[] = [
   {
     description: 'properties named like Object members, such as __proto__, arrive unchanged',
     releasedTitle: 'properties named like parts of an object are properties like any other',
@@ -211,7 +211,7 @@ const properties: readonly TransportCase[] = [
   },
 ];
 
-const receipts: readonly TransportCase[] = [
+const receiptCases: readonly TransportCase[] = [
   {
     description: 'a receipt has the id of the delivered message',
     releasedTitle: 'a receipt names the message that arrives',
@@ -270,4 +270,4 @@ const receipts: readonly TransportCase[] = [
   },
 ];
 
-export const contentCases: readonly TransportCase[] = [...payloads, ...properties, ...receipts];
+export const contentCases: readonly TransportCase[] = [...payloadCases, ...propertyCases, ...receiptCases];

@@ -10,7 +10,7 @@ import { SUBSCRIPTION, WatchedHandler, expectSettled, json } from './watched-han
 
 const encoder = new TextEncoder();
 
-const content: readonly TransportCase[] = [
+const contentCases: readonly TransportCase[] = [
   {
     description: "runtime: a dead letter keeps the original's binary key, ordering key, event time and properties",
     releasedTitle: 'runtime: a dead letter carries key bytes, ordering key, event time and properties of its original',
@@ -93,7 +93,7 @@ const content: readonly TransportCase[] = [
   })),
 ];
 
-const limits: readonly TransportCase[] = [
+const limitCases: readonly TransportCase[] = [
   ...forTypes(['shared', 'key-shared', 'exclusive', 'failover'], (type) => ({
     description: `runtime, ${type}: maxDeliveries of 1 runs the handler once before dead-lettering`,
     releasedTitle: `runtime, ${type}: a limit of 1 means one call, then the dead letter`,
@@ -140,7 +140,7 @@ const limits: readonly TransportCase[] = [
   })),
 ];
 
-const retention: readonly TransportCase[] = [
+const retentionCases: readonly TransportCase[] = [
   ...[0, 2].map((partitions): TransportCase => ({
     description: `a publisher's initial subscription retains its messages, with ${partitions} partitions`,
     releasedTitle: `what is published is kept for the initial subscription of its publisher, ${partitions} partitions`,
@@ -192,4 +192,4 @@ const retention: readonly TransportCase[] = [
   },
 ];
 
-export const deadLetterCases: readonly TransportCase[] = [...content, ...limits, ...retention];
+export const deadLetterCases: readonly TransportCase[] = [...contentCases, ...limitCases, ...retentionCases];

@@ -108,7 +108,7 @@ const sharedCases: readonly TransportCase[] = forTypes(
   }),
 );
 
-const onSingleActive: readonly TransportCase[] = forTypes(['exclusive', 'failover'], (type) => ({
+const singleActiveCases: readonly TransportCase[] = forTypes(['exclusive', 'failover'], (type) => ({
   description: `${type}: the broker ignores a delivery time`,
   releasedTitle: `${type}: a delivery time is not honoured`,
   rules: ['Y-02: only Shared and Key_Shared honour a delivery time'],
@@ -122,7 +122,7 @@ const onSingleActive: readonly TransportCase[] = forTypes(['exclusive', 'failove
   }),
 }));
 
-const others: readonly TransportCase[] = [
+const otherCases: readonly TransportCase[] = [
   ...forTypes(['shared', 'key-shared'], (type) => ({
     description: `${type}: messages that are due at the same time arrive in publish order`,
     releasedTitle: `${type}: messages that are due at the same time come in the order in which they were published`,
@@ -176,4 +176,4 @@ const others: readonly TransportCase[] = [
   },
 ];
 
-export const delayedDeliveryCases: readonly TransportCase[] = [...sharedCases, ...onSingleActive, ...others];
+export const delayedDeliveryCases: readonly TransportCase[] = [...sharedCases, ...singleActiveCases, ...otherCases];

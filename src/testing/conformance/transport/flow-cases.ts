@@ -5,7 +5,7 @@ import { takeFromAny } from './test-subscription.js';
 
 const numbers = (count: number): string[] => Array.from({ length: count }, (_, i) => String(i));
 
-const prefetchLimits: readonly TransportCase[] = [
+const prefetchLimitCases: readonly TransportCase[] = [
   {
     description: 'an idle consumer buffers at most its prefetch',
     releasedTitle: 'no more than the prefetch lies in a client that takes nothing',
@@ -98,7 +98,7 @@ const prefetchLimits: readonly TransportCase[] = [
   },
 ];
 
-const pauses: readonly TransportCase[] = [
+const pauseCases: readonly TransportCase[] = [
   {
     description: 'a paused subscription receives only the messages already requested, and continues on resume',
     releasedTitle: 'a paused subscription gets nothing beyond what it was granted, and goes on when resumed',
@@ -160,7 +160,7 @@ const pauses: readonly TransportCase[] = [
   },
 ];
 
-const endedReceives: readonly TransportCase[] = [
+const endedReceiveCases: readonly TransportCase[] = [
   {
     description: 'an aborted receive resolves to undefined and loses no message',
     releasedTitle: 'an aborted receive gives undefined and takes no message with it',
@@ -190,4 +190,4 @@ const endedReceives: readonly TransportCase[] = [
   },
 ];
 
-export const flowCases: readonly TransportCase[] = [...prefetchLimits, ...pauses, ...endedReceives];
+export const flowCases: readonly TransportCase[] = [...prefetchLimitCases, ...pauseCases, ...endedReceiveCases];

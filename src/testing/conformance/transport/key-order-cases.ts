@@ -5,7 +5,7 @@ import { expectOnly } from './subscription-expectations.js';
 import { openKeyShared, publishRounds } from './key-shared-cases.js';
 
 /** Exceeds the broker's look-ahead limit for two consumers, at 2,000 messages each. */
-const BEYOND_LOOK_AHEAD = 4_100;
+const MESSAGES_BEYOND_LOOK_AHEAD = 4_100;
 /** Keys that move to c2 when it joins c1. */
 const MOVING_KEYS = ['A', 'B', 'k1', 'k2', 'key2', 'key01'];
 
@@ -78,7 +78,7 @@ export const keyOrderCases: readonly TransportCase[] = [
       const aside = { key: 'C' };
       await world.publish(topic, ...new Array<typeof aside>(1_000).fill(aside), early);
       await free.takeOne();
-      await world.publish(topic, ...new Array<typeof aside>(BEYOND_LOOK_AHEAD - 1_000).fill(aside), late);
+      await world.publish(topic, ...new Array<typeof aside>(MESSAGES_BEYOND_LOOK_AHEAD - 1_000).fill(aside), late);
       await free.expectQuiet(1_000);
       expectEqual(payloadTexts(await full.take(1_000)).length, 1_000, 'messages for the consumer that had no permits');
       const passed = await free.takeOne();
@@ -103,7 +103,7 @@ export const keyOrderCases: readonly TransportCase[] = [
       await publishRounds(world, topic, MOVING_KEYS, [0]);
       const held = await c1.take(MOVING_KEYS.length);
       const c2 = await openKeyShared(world, topic, 'c2');
-      const [early, late] = [range(1, 150), range(151, Math.ceil(BEYOND_LOOK_AHEAD / MOVING_KEYS.length))];
+      const [early, late] = [range(1, 150), range(151, Math.ceil(MESSAGES_BEYOND_LOOK_AHEAD / MOVING_KEYS.length))];
 
       await publishRounds(world, topic, MOVING_KEYS, early);
       await publishRounds(world, topic, ['C'], [0]);

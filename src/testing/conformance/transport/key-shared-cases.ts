@@ -54,7 +54,7 @@ function expectInOrder(messages: readonly ReceivedMessage[]): void {
   }
 }
 
-const stableConsumers: readonly TransportCase[] = [
+const stableConsumerCases: readonly TransportCase[] = [
   {
     description: 'key-shared: each key goes to one consumer, in order, and every message arrives',
     rules: ['K-08: only one consumer at a time has unacknowledged messages for a key'],
@@ -185,7 +185,7 @@ const stableConsumers: readonly TransportCase[] = [
   },
 ];
 
-const changingConsumers: readonly TransportCase[] = [
+const changingConsumerCases: readonly TransportCase[] = [
   {
     description: 'key-shared: a key that moves waits until its old consumer has acknowledged its messages',
     releasedTitle: 'key-shared: a key that moves waits until its old consumer holds none of it',
@@ -302,4 +302,4 @@ const changingConsumers: readonly TransportCase[] = [
   },
 ];
 
-export const keySharedCases: readonly TransportCase[] = [...stableConsumers, ...changingConsumers];
+export const keySharedCases: readonly TransportCase[] = [...stableConsumerCases, ...changingConsumerCases];

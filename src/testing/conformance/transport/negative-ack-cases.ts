@@ -9,9 +9,9 @@ import { SUBSCRIPTION, WatchedHandler, expectSettled, json } from './watched-han
 /** Longer than any timeout in these cases. */
 const FOREVER_MS = 600_000;
 /** Just above the limit of one request. A larger replay can delay a real broker's other topics for many seconds. */
-const MANY = 1_050;
+const MESSAGES_OVER_REQUEST_LIMIT = 1_050;
 
-const forEachType: readonly TransportCase[] = forTypes(
+const perTypeCases: readonly TransportCase[] = forTypes(
   SUBSCRIPTION_TYPES,
   (type) => ({
     description: `runtime, ${type}: a steady stream of failures does not postpone retries that are due`,
@@ -23,7 +23,7 @@ const forEachType: readonly TransportCase[] = forTypes(
         attempt === 1 ? retry() : success(),
       );
       const names: string[] = [];
-      for (let i = 0; i < 40 || !handler.names.includes('0-2'); i++) {
+      for (let i = 0; i < 40 || !handler.runNames.includes('0-2'); i++) {
         expectTrue(i < 400, 'the first message was not retried while other messages kept failing');
         await world.publish(topic, json(`${i}-`, { key: `k${i}` }));
         names.push(`${i}-1`, `${i}-2`);
@@ -92,7 +92,7 @@ const forEachType: readonly TransportCase[] = forTypes(
         return retryAfter(payload === 'long' ? FOREVER_MS : 200);
       });
       await world.publish(topic, json('long', { key: 'a' }));
-      await handler.until('long1');
+      await handler.waitForRuns('long1');
       await world.publish(topic, json('short', { key: 'b' }));
       await handler.drainAfter('short2');
       handler.expectRuns('long1', 'short1', 'short2');
@@ -108,7 +108,7 @@ const forEachType: readonly TransportCase[] = forTypes(
     run: onNewTopic(async (world, topic) => {
       const handler = await WatchedHandler.start(world, topic, { type }, () => retryAfter(FOREVER_MS));
       await world.publish(topic, json('a'));
-      await world.eventually(() => handler.waiting === 1, 'the message is waiting for its delay');
+      await world.eventually(() => handler.waitingCount === 1, 'the message is waiting for its delay');
       await handler.drain();
       const next = await world.subscribe(topic, { type, subscription: SUBSCRIPTION });
       expectEqual(redeliveryCounts([await next.takeOne()]), [0], 'the redelivery count');
@@ -116,7 +116,7 @@ const forEachType: readonly TransportCase[] = forTypes(
   }),
 );
 
-const onMulti: readonly TransportCase[] = forTypes(
+const sharedTypeCases: readonly TransportCase[] = forTypes(
   ['shared', 'key-shared'],
   (type) => ({
     description: `runtime, ${type}: a backoff of 0 retries immediately`,
@@ -148,22 +148,22 @@ const onMulti: readonly TransportCase[] = forTypes(
     }),
   }),
   (type) => ({
-    description: `${type}: one call requests redelivery of ${MANY} ids`,
-    releasedTitle: `${type}: ${MANY} ids are asked back in one call`,
+    description: `${type}: one call requests redelivery of ${MESSAGES_OVER_REQUEST_LIMIT} ids`,
+    releasedTitle: `${type}: ${MESSAGES_OVER_REQUEST_LIMIT} ids are asked back in one call`,
     rules: ['N-21: one request carries at most 1,000 ids; a client splits longer lists'],
     needs: ['redelivery-count'],
     run: onNewTopic(async (world, topic) => {
       const publisher = await world.publisher(topic);
       const payload = new Uint8Array(8);
-      const publishing = Array.from({ length: MANY }, (_, i) =>
+      const publishing = Array.from({ length: MESSAGES_OVER_REQUEST_LIMIT }, (_, i) =>
         publisher.publish({ payload, key: `k${i}`, properties: {} }, publisher.nextSequenceId()),
       );
       const ids = await world.until(Promise.all(publishing), 'the receipts');
       const subscription = await world.subscribe(topic, { type, prefetch: 3_000 });
-      await subscription.take(MANY);
+      await subscription.take(MESSAGES_OVER_REQUEST_LIMIT);
       await world.until(subscription.port.redeliver(ids), 'the request');
       // The producer may batch. A batch without any acknowledgement is redelivered in full.
-      const again = await subscription.take(MANY);
+      const again = await subscription.take(MESSAGES_OVER_REQUEST_LIMIT);
       expectEqual([...new Set(redeliveryCounts(again))], [1], 'the redelivery counts');
       await subscription.acknowledge(...again);
       await subscription.expectQuiet();
@@ -171,4 +171,4 @@ const onMulti: readonly TransportCase[] = forTypes(
   }),
 );
 
-export const negativeAckCases: readonly TransportCase[] = [...forEachType, ...onMulti];
+export const negativeAckCases: readonly TransportCase[] = [...perTypeCases, ...sharedTypeCases];

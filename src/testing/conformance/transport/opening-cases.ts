@@ -4,7 +4,7 @@ import { forTypes, onNewTopic, type TransportCase } from './conformance-case.js'
 import { redeliveryCounts, expectRefused, expectTrue } from './expectations.js';
 import { expectOnly } from './subscription-expectations.js';
 
-const forEachType: readonly TransportCase[] = forTypes(
+const perTypeCases: readonly TransportCase[] = forTypes(
   SUBSCRIPTION_TYPES,
   (type) => ({
     description: `${type}: a new subscription at earliest receives earlier messages`,
@@ -49,7 +49,7 @@ const forEachType: readonly TransportCase[] = forTypes(
   }),
 );
 
-const forExclusive: readonly TransportCase[] = [
+const exclusiveCases: readonly TransportCase[] = [
   {
     description: 'exclusive: a second consumer is rejected, and the first keeps receiving',
     releasedTitle: 'exclusive: a second consumer is refused, the first goes on',
@@ -83,7 +83,7 @@ const forExclusive: readonly TransportCase[] = [
   },
 ];
 
-const forMixedTypes: readonly TransportCase[] = [
+const mixedTypeCases: readonly TransportCase[] = [
   ['shared', 'exclusive'] as const,
   ['exclusive', 'shared'] as const,
   ['failover', 'exclusive'] as const,
@@ -102,7 +102,7 @@ const forMixedTypes: readonly TransportCase[] = [
   }),
 }));
 
-const others: readonly TransportCase[] = [
+const otherCases: readonly TransportCase[] = [
   {
     description: 'the type of a subscription may change while no consumer is connected',
     releasedTitle: 'the type of a subscription may change while nobody is connected',
@@ -215,4 +215,9 @@ const others: readonly TransportCase[] = [
   },
 ];
 
-export const openingCases: readonly TransportCase[] = [...forEachType, ...forExclusive, ...forMixedTypes, ...others];
+export const openingCases: readonly TransportCase[] = [
+  ...perTypeCases,
+  ...exclusiveCases,
+  ...mixedTypeCases,
+  ...otherCases,
+];

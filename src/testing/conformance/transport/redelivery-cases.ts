@@ -4,7 +4,7 @@ import { redeliveryCounts, expectEqual, expectTrue, payloadText, payloadTexts } 
 import { expectOnly } from './subscription-expectations.js';
 import { takeFromAny } from './test-subscription.js';
 
-const forEachType: readonly TransportCase[] = forTypes(
+const perTypeCases: readonly TransportCase[] = forTypes(
   ['shared', 'key-shared'],
   (type) => ({
     description: `${type}: each redelivery request raises the redelivery count by one`,
@@ -258,7 +258,7 @@ const forEachType: readonly TransportCase[] = forTypes(
   }),
 );
 
-const others: readonly TransportCase[] = [
+const otherCases: readonly TransportCase[] = [
   {
     description: 'shared: a nacked message may be redelivered to another consumer',
     releasedTitle: 'shared: what one consumer gave back may go to another one',
@@ -304,4 +304,4 @@ const others: readonly TransportCase[] = [
   },
 ];
 
-export const redeliveryCases: readonly TransportCase[] = [...forEachType, ...others];
+export const redeliveryCases: readonly TransportCase[] = [...perTypeCases, ...otherCases];

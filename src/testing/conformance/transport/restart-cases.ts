@@ -5,9 +5,9 @@ import { redeliveryCounts, expectEqual, expectTrue, payloadTexts } from './expec
 
 const realTime: RealTimeLimit = { only: 'campaign', reason: 'restarts the broker that other cases share' };
 /** Longer than a broker takes to start. */
-const LATE_MS = 40_000;
+const DELAY_BEYOND_RESTART_MS = 40_000;
 
-const subscriptions: readonly TransportCase[] = forTypes(SUBSCRIPTION_TYPES, (type) => ({
+const subscriptionCases: readonly TransportCase[] = forTypes(SUBSCRIPTION_TYPES, (type) => ({
   description: `${type}: a broker restart redelivers each topic's unacknowledged messages with a redelivery count of 0`,
   releasedTitle: `${type}: after a restart of the broker what is unacknowledged comes again, uncounted, on each topic`,
   rules: ['A-18: a lost connection does not count as a redelivery', 'S-24: closing a consumer acknowledges nothing'],
@@ -33,7 +33,7 @@ const subscriptions: readonly TransportCase[] = forTypes(SUBSCRIPTION_TYPES, (ty
   },
 }));
 
-const others: readonly TransportCase[] = [
+const otherCases: readonly TransportCase[] = [
   {
     description: 'a broker restart resets redelivery counts',
     releasedTitle: 'a restart of the broker resets the counts',
@@ -81,7 +81,7 @@ const others: readonly TransportCase[] = [
     realTime,
     run: onNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic);
-      const deliverAtMs = world.clock.now() + LATE_MS;
+      const deliverAtMs = world.clock.now() + DELAY_BEYOND_RESTART_MS;
       await world.publish(topic, { deliverAtMs });
       await world.restart();
       await world.elapse(Math.max(0, deliverAtMs - world.clock.now() - 5_000));
@@ -105,4 +105,4 @@ const others: readonly TransportCase[] = [
   },
 ];
 
-export const restartCases: readonly TransportCase[] = [...subscriptions, ...others];
+export const restartCases: readonly TransportCase[] = [...subscriptionCases, ...otherCases];

@@ -9,7 +9,7 @@ import { forTypes, onNewTopic, type TransportCase } from './conformance-case.js'
 import { expectEqual, expectTrue, payloadTexts } from './expectations.js';
 import { drain, expectSettled, json, startHandler } from './watched-handler.js';
 
-const forEachType: readonly TransportCase[] = forTypes(
+const perTypeCases: readonly TransportCase[] = forTypes(
   SUBSCRIPTION_TYPES,
   (type) => ({
     description: `runtime, ${type}: a handler is retried until it succeeds, with correct attempt numbers`,
@@ -67,7 +67,7 @@ const forEachType: readonly TransportCase[] = forTypes(
   }),
 );
 
-const others: readonly TransportCase[] = [
+const otherCases: readonly TransportCase[] = [
   {
     description: 'runtime: the dead letter topic of a partitioned topic has no partition in its name',
     rules: [
@@ -256,4 +256,4 @@ const others: readonly TransportCase[] = [
   },
 ];
 
-export const runtimeCases: readonly TransportCase[] = [...forEachType, ...others];
+export const runtimeCases: readonly TransportCase[] = [...perTypeCases, ...otherCases];

@@ -5,7 +5,7 @@ import { pluck, redeliveryCounts, expectEqual, expectRefused, payloadTexts } fro
 import { expectOnly } from './subscription-expectations.js';
 import { takeFromAny } from './test-subscription.js';
 
-const forEachType: readonly TransportCase[] = forTypes(
+const perTypeCases: readonly TransportCase[] = forTypes(
   SUBSCRIPTION_TYPES,
   (type) => ({
     description: `${type}: a seek to earliest redelivers all messages, including acknowledged ones`,
@@ -49,7 +49,7 @@ const forEachType: readonly TransportCase[] = forTypes(
   }),
 );
 
-const targets: readonly TransportCase[] = [
+const targetCases: readonly TransportCase[] = [
   {
     description: 'a seek to a time starts at the first message published at or after it',
     releasedTitle: 'after a seek to a time the first message from then on comes first',
@@ -115,7 +115,7 @@ const targets: readonly TransportCase[] = [
   },
 ];
 
-const sideEffects: readonly TransportCase[] = [
+const sideEffectCases: readonly TransportCase[] = [
   {
     description: 'a seek resets redelivery counts',
     releasedTitle: 'a seek forgets redelivery counts',
@@ -252,4 +252,4 @@ const sideEffects: readonly TransportCase[] = [
   },
 ];
 
-export const seekCases: readonly TransportCase[] = [...forEachType, ...targets, ...sideEffects];
+export const seekCases: readonly TransportCase[] = [...perTypeCases, ...targetCases, ...sideEffectCases];

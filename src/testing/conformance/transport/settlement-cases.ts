@@ -14,7 +14,7 @@ import { SUBSCRIPTION, WatchedHandler, expectSettled, json, startHandler } from 
 
 const RETRY_DELAY_MS = 700;
 
-const handlerResults: readonly TransportCase[] = forTypes(
+const handlerResultCases: readonly TransportCase[] = forTypes(
   ['shared', 'exclusive'],
   (type) => ({
     description: `runtime, ${type}: a handler that throws, rejects, returns nothing or times out is retried`,
@@ -82,7 +82,7 @@ const handlerResults: readonly TransportCase[] = forTypes(
   }),
 );
 
-const idempotency: readonly TransportCase[] = [
+const idempotencyCases: readonly TransportCase[] = [
   {
     description: 'runtime: a dead letter topic has one producer, even while publishes fail',
     releasedTitle: 'runtime: dead letters of one topic have one producer, also while their publishes fail',
@@ -99,7 +99,7 @@ const idempotency: readonly TransportCase[] = [
       const published = (): number => watched.calls.filter((call) => call === 'published').length;
       await world.eventually(() => published() === 5, 'the dead letters');
       await handler.drain();
-      expectEqual(watched.publishers, 1, 'publishers of the dead letter topic');
+      expectEqual(watched.publisherCount, 1, 'publishers of the dead letter topic');
       const letters = await world.readDeadLetters(topic, SUBSCRIPTION);
       expectEqual(
         payloadTexts(letters).sort(),
@@ -145,7 +145,7 @@ const REJECTED_OPTIONS: readonly (readonly [
   ['G-19: Shared does not support key ordering', { type: 'shared', ordering: 'key' }, 'ordering'],
 ];
 
-const validation: readonly TransportCase[] = [
+const validationCases: readonly TransportCase[] = [
   {
     description: 'runtime: an unsupported option fails at start with its name, and opens no subscription',
     releasedTitle:
@@ -186,4 +186,8 @@ class RecordedKeys implements IdempotencyStore {
   async release(): Promise<void> {}
 }
 
-export const settlementCases: readonly TransportCase[] = [...handlerResults, ...idempotency, ...validation];
+export const settlementCases: readonly TransportCase[] = [
+  ...handlerResultCases,
+  ...idempotencyCases,
+  ...validationCases,
+];

@@ -6,7 +6,7 @@ import { redeliveryCounts, expectEqual, payloadTexts } from './expectations.js';
 import { expectOnly } from './subscription-expectations.js';
 import { takeFromAny, type TestSubscription } from './test-subscription.js';
 
-const rewinds: readonly TransportCase[] = forTypes(
+const rewindCases: readonly TransportCase[] = forTypes(
   ['exclusive', 'failover'],
   (type) => ({
     description: `${type}: one nack redelivers all unacknowledged messages in order, with a redelivery count of 0`,
@@ -131,7 +131,7 @@ async function failoverPair(
     : { active: two, standby: one };
 }
 
-const failover: readonly TransportCase[] = [
+const failoverCases: readonly TransportCase[] = [
   {
     description: 'failover: only the active consumer gets messages',
     rules: ['S-02: Failover chooses the active consumer, others stand by'],
@@ -241,4 +241,4 @@ const failover: readonly TransportCase[] = [
   },
 ];
 
-export const singleActiveCases: readonly TransportCase[] = [...rewinds, ...failover];
+export const singleActiveCases: readonly TransportCase[] = [...rewindCases, ...failoverCases];

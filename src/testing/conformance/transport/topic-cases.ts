@@ -7,15 +7,15 @@ import { takeFromAny } from './test-subscription.js';
 
 const textBytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 /** Creates a message whose payload is its key. Java's hash of a one-letter key is its character code. */
-const keyed = (key: string) => ({ key, payload: textBytes(key) });
+const keyedMessage = (key: string) => ({ key, payload: textBytes(key) });
 
-const partitioned: readonly TransportCase[] = [
+const partitionedTopicCases: readonly TransportCase[] = [
   {
     description: 'a key goes to the partition that Java’s clients choose',
     rules: ['S-40: partition N of a topic is the topic `<name>-partition-N`'],
     async run(world) {
       const topic = await world.newTopic(4);
-      await world.publish(topic, ...['a', 'b', 'c', 'd', 'ab', 'Grüße'].map(keyed));
+      await world.publish(topic, ...['a', 'b', 'c', 'd', 'ab', 'Grüße'].map(keyedMessage));
       const messages = await (await world.subscribe(topic)).take(6);
       const partitions = Object.fromEntries(messages.map(({ key, id }) => [String(key), id.partition]));
       // String.hashCode modulo 4: of 97, 98, 99, 100, 3105 and 69215351.
@@ -63,7 +63,7 @@ const partitioned: readonly TransportCase[] = [
     needs: ['redelivery-count'],
     async run(world) {
       const topic = await world.newTopic(3);
-      await world.publish(topic, ...['a', 'b', 'c', 'd'].map(keyed));
+      await world.publish(topic, ...['a', 'b', 'c', 'd'].map(keyedMessage));
       const first = await world.subscribe(topic);
       const messages = await first.take(4);
       const of = (key: string) => messages.find((message) => message.key === key);
@@ -83,7 +83,7 @@ const partitioned: readonly TransportCase[] = [
     needs: ['cumulative-ack'],
     async run(world) {
       const topic = await world.newTopic(2);
-      await world.publish(topic, ...['a', 'b', 'a', 'b'].map(keyed));
+      await world.publish(topic, ...['a', 'b', 'a', 'b'].map(keyedMessage));
       const first = await world.subscribe(topic, { type: 'exclusive' });
       const ofA = (await first.take(4)).filter(({ key }) => key === 'a');
       await first.acknowledgeCumulative(ofA[1]);
@@ -96,7 +96,7 @@ const partitioned: readonly TransportCase[] = [
     rules: ['N-31: on Exclusive and Failover, a redelivery request resends all unacknowledged messages'],
     async run(world) {
       const topic = await world.newTopic(2);
-      await world.publish(topic, ...['a', 'b', 'c', 'd'].map(keyed));
+      await world.publish(topic, ...['a', 'b', 'c', 'd'].map(keyedMessage));
       const subscription = await world.subscribe(topic, { type: 'exclusive' });
       const [message] = await subscription.take(4);
       await subscription.redeliver(message);
@@ -111,7 +111,7 @@ const partitioned: readonly TransportCase[] = [
     async run(world) {
       const topic = await world.newTopic(2);
       const subscription = await world.subscribe(`${topic}-partition-1`);
-      await world.publish(topic, ...['a', 'b', 'c'].map(keyed));
+      await world.publish(topic, ...['a', 'b', 'c'].map(keyedMessage));
       await expectOnly(subscription, 'a', 'c');
     },
   },
@@ -140,7 +140,7 @@ const partitioned: readonly TransportCase[] = [
   },
 ];
 
-const several: readonly TransportCase[] = [
+const multiTopicCases: readonly TransportCase[] = [
   {
     description: 'a subscription on several topics gets the messages of all, each with its topic',
     rules: ['S-42: order is kept per topic only'],
@@ -148,7 +148,7 @@ const several: readonly TransportCase[] = [
       const [one, two] = [await world.newTopic(), await world.newTopic(2)];
       const subscription = await world.subscribe([one, two]);
       await world.publish(one, 'one');
-      await world.publish(two, keyed('a'));
+      await world.publish(two, keyedMessage('a'));
       const messages = await subscription.take(2);
       const topics = Object.fromEntries(
         messages.map((message) => [payloadTexts([message])[0] ?? '', message.id.topic]),
@@ -206,14 +206,14 @@ const several: readonly TransportCase[] = [
       const shown = Object.fromEntries([...states].map(([name, { state }]) => [name, state]));
       const wanted = { [`${topic}-partition-0`]: 'connected', [`${topic}-partition-1`]: 'connected' };
       expectEqual(shown, wanted, 'the states');
-      await world.publish(topic, keyed('a'));
+      await world.publish(topic, keyedMessage('a'));
       const message = await subscription.takeOne();
       expectEqual(states.get(message.id.topic)?.connection, message.connection, 'the connection number');
     },
   },
 ];
 
-const closing: readonly TransportCase[] = [
+const closeCases: readonly TransportCase[] = [
   {
     description: 'a closed subscription rejects calls with ALREADY_CLOSED, and can be closed again',
     releasedTitle: 'a closed subscription says so, and may be closed again',
@@ -280,4 +280,4 @@ const closing: readonly TransportCase[] = [
   },
 ];
 
-export const topicCases: readonly TransportCase[] = [...partitioned, ...several, ...closing];
+export const topicCases: readonly TransportCase[] = [...partitionedTopicCases, ...multiTopicCases, ...closeCases];

@@ -4,15 +4,15 @@ import { forTypes, onNewTopic, type TransportCase } from './conformance-case.js'
 import { expectEqual, expectRefused, payloadTexts } from './expectations.js';
 import { expectOnly } from './subscription-expectations.js';
 
-const NEEDS = ['transactions'] as const;
+const REQUIRED_FEATURES = ['transactions'] as const;
 
-const forEachType: readonly TransportCase[] = forTypes(
+const perTypeCases: readonly TransportCase[] = forTypes(
   SUBSCRIPTION_TYPES,
   (type) => ({
     description: `${type}: messages published in a transaction are delivered only after the commit`,
     releasedTitle: `${type}: what is published in a transaction is shown once it is committed`,
     rules: ['T-07: consumers cannot read past the first message of an open transaction'],
-    needs: NEEDS,
+    needs: REQUIRED_FEATURES,
     run: onNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic, { type });
       const transaction = await world.begin();
@@ -27,7 +27,7 @@ const forEachType: readonly TransportCase[] = forTypes(
     description: `${type}: messages published in an aborted transaction are never delivered`,
     releasedTitle: `${type}: what is published in a transaction that is aborted is never shown`,
     rules: ['T-07: aborted messages are never delivered and count as acknowledged'],
-    needs: NEEDS,
+    needs: REQUIRED_FEATURES,
     run: onNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic, { type });
       const transaction = await world.begin();
@@ -44,7 +44,7 @@ const forEachType: readonly TransportCase[] = forTypes(
     description: `${type}: messages behind an open transaction wait until it ends, and keep their order`,
     releasedTitle: `${type}: what is published behind an open transaction waits for its end, and keeps its place`,
     rules: ['T-07: non-transactional messages also wait behind an open transaction'],
-    needs: NEEDS,
+    needs: REQUIRED_FEATURES,
     run: onNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic, { type });
       const transaction = await world.begin();
@@ -60,12 +60,12 @@ const forEachType: readonly TransportCase[] = forTypes(
   }),
 );
 
-const visibility: readonly TransportCase[] = [
+const visibilityCases: readonly TransportCase[] = [
   {
     description: "a committed transaction's messages wait for an earlier open transaction on the topic",
     releasedTitle: 'a transaction that is committed is not shown before an earlier one on the topic has ended',
     rules: ['T-07: the oldest open transaction on a topic limits what consumers can read'],
-    needs: NEEDS,
+    needs: REQUIRED_FEATURES,
     run: onNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic, { type: 'exclusive' });
       const [earlier, later] = [await world.begin(), await world.begin()];
@@ -80,7 +80,7 @@ const visibility: readonly TransportCase[] = [
   {
     description: 'one transaction covers several topics and partitions',
     rules: ['T-07: an open transaction holds back each topic separately'],
-    needs: NEEDS,
+    needs: REQUIRED_FEATURES,
     async run(world) {
       const [partitioned, single] = [await world.newTopic(3), await world.newTopic()];
       const subscription = await world.subscribe([partitioned, single]);
@@ -105,7 +105,7 @@ const visibility: readonly TransportCase[] = [
     description: "a publisher's transactional and plain messages arrive in call order",
     releasedTitle: 'what one publisher publishes in a transaction and outside of it keeps the order of the calls',
     rules: ['T-07: committed messages are delivered in topic order'],
-    needs: NEEDS,
+    needs: REQUIRED_FEATURES,
     realTime: {
       only: 'never',
       reason:
@@ -130,7 +130,7 @@ const visibility: readonly TransportCase[] = [
     releasedTitle:
       'a message with a delivery time that is published in a transaction comes once it is committed and due',
     rules: ['T-07: committed messages are dispatched like any others'],
-    needs: [...NEEDS, 'delayed-delivery'],
+    needs: [...REQUIRED_FEATURES, 'delayed-delivery'],
     run: onNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic);
       const transaction = await world.begin();
@@ -146,7 +146,7 @@ const visibility: readonly TransportCase[] = [
     description: "an open transaction's messages stay hidden across an unload",
     releasedTitle: 'an unload changes nothing about what an open transaction hides',
     rules: ['T-07: an open transaction still hides messages after its topic is reloaded'],
-    needs: [...NEEDS, 'unload'],
+    needs: [...REQUIRED_FEATURES, 'unload'],
     run: onNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic, { type: 'exclusive' });
       const later = await world.subscribe(topic, { subscription: 'later' });
@@ -169,7 +169,7 @@ const visibility: readonly TransportCase[] = [
   },
 ];
 
-const completion: readonly TransportCase[] = [
+const completionCases: readonly TransportCase[] = [
   {
     description: 'a timed-out transaction is aborted, and the messages behind it are delivered',
     releasedTitle: 'a transaction whose time is over is aborted by itself, and what is behind it is shown',
@@ -177,7 +177,7 @@ const completion: readonly TransportCase[] = [
       'T-02: a transaction times out in the client, and later operations fail',
       'T-07: later messages wait until the transaction ends',
     ],
-    needs: NEEDS,
+    needs: REQUIRED_FEATURES,
     run: onNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic);
       // The first transaction on a topic is slow, and the publish below has to be stored before the timeout.
@@ -201,7 +201,7 @@ const completion: readonly TransportCase[] = [
     description: 'an ended transaction rejects publishes, acknowledgements and another commit',
     releasedTitle: 'in a transaction that has ended nothing can be done, and it cannot be ended again',
     rules: ['T-02: only an open transaction accepts operations', 'T-03: only an open transaction can be committed'],
-    needs: NEEDS,
+    needs: REQUIRED_FEATURES,
     run: onNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic);
       const [committed, aborted] = [await world.begin(), await world.begin()];
@@ -222,7 +222,7 @@ const completion: readonly TransportCase[] = [
     description: 'a commit waits for pending publishes, and concurrent commit calls both succeed',
     releasedTitle: 'a commit waits for what is under way, and is one commit however often it is asked for meanwhile',
     rules: ["T-03: a commit waits for the transaction's pending publishes"],
-    needs: NEEDS,
+    needs: REQUIRED_FEATURES,
     run: onNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic, { type: 'exclusive' });
       const publisher = await world.publisher(topic);
@@ -241,7 +241,7 @@ const completion: readonly TransportCase[] = [
   {
     description: 'closing the transport aborts its open transactions',
     rules: ['T-02: a transaction is aborted when its client is gone'],
-    needs: NEEDS,
+    needs: REQUIRED_FEATURES,
     run: onNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic, { transport: await world.newTransport() });
       const transaction = await world.begin();
@@ -253,4 +253,4 @@ const completion: readonly TransportCase[] = [
   },
 ];
 
-export const transactionCases: readonly TransportCase[] = [...forEachType, ...visibility, ...completion];
+export const transactionCases: readonly TransportCase[] = [...perTypeCases, ...visibilityCases, ...completionCases];

@@ -5,19 +5,19 @@ import { forTypes, onNewTopic, type TransportCase } from './conformance-case.js'
 import { redeliveryCounts, expectEqual, expectRefused, payloadTexts } from './expectations.js';
 import { expectOnly, expectRemaining } from './subscription-expectations.js';
 
-const NEEDS = ['transactions'] as const;
+const REQUIRED_FEATURES = ['transactions'] as const;
 
 function expectConflict(acknowledging: Promise<void>, what: string): Promise<Error> {
   return expectRefused(acknowledging, 'TRANSACTION_CONFLICT', what);
 }
 
-const forEachType: readonly TransportCase[] = forTypes(
+const perTypeCases: readonly TransportCase[] = forTypes(
   SUBSCRIPTION_TYPES,
   (type) => ({
     description: `${type}: a message acknowledged in a committed transaction is not redelivered`,
     releasedTitle: `${type}: what is acknowledged in a transaction does not come again once it is committed`,
     rules: ["T-16: a commit applies the transaction's acknowledgements"],
-    needs: [...NEEDS, 'statistics'],
+    needs: [...REQUIRED_FEATURES, 'statistics'],
     run: onNewTopic(async (world, topic) => {
       await world.publish(topic, 'a', 'b', 'c');
       const first = await world.subscribe(topic, { type });
@@ -34,7 +34,7 @@ const forEachType: readonly TransportCase[] = forTypes(
     description: `${type}: a message acknowledged in an open transaction is not delivered to another consumer`,
     releasedTitle: `${type}: what is acknowledged in an open transaction goes to nobody else`,
     rules: ['T-15: a message with a pending acknowledgement is not delivered'],
-    needs: NEEDS,
+    needs: REQUIRED_FEATURES,
     run: onNewTopic(async (world, topic) => {
       await world.publish(topic, 'a', 'b');
       const first = await world.subscribe(topic, { type });
@@ -53,7 +53,7 @@ const sharedCases: readonly TransportCase[] = forTypes(['shared', 'key-shared'],
   description: `${type}: an abort redelivers only the transaction's acknowledged messages, with a higher redelivery count`,
   releasedTitle: `${type}: after an abort what was acknowledged comes again by itself, counted, and nothing else does`,
   rules: ['T-17: an abort redelivers acknowledged messages, with a higher redelivery count on Shared and Key_Shared'],
-  needs: NEEDS,
+  needs: REQUIRED_FEATURES,
   run: onNewTopic(async (world, topic) => {
     await world.publish(topic, 'a', 'b', 'c');
     const subscription = await world.subscribe(topic, { type });
@@ -70,10 +70,10 @@ const sharedCases: readonly TransportCase[] = forTypes(['shared', 'key-shared'],
   }),
 }));
 
-const single: readonly TransportCase[] = forTypes(['exclusive', 'failover'], (type) => ({
+const singleActiveCases: readonly TransportCase[] = forTypes(['exclusive', 'failover'], (type) => ({
   description: `${type}: after an abort every unacknowledged message is redelivered in order`,
   rules: ['T-17: on Exclusive and Failover, an abort resends all unacknowledged messages'],
-  needs: NEEDS,
+  needs: REQUIRED_FEATURES,
   run: onNewTopic(async (world, topic) => {
     await world.publish(topic, 'a', 'b', 'c');
     const subscription = await world.subscribe(topic, { type });
@@ -94,7 +94,7 @@ const single: readonly TransportCase[] = forTypes(['exclusive', 'failover'], (ty
   }),
 }));
 
-const atomicity: readonly TransportCase[] = [
+const atomicityCases: readonly TransportCase[] = [
   {
     description: "a transaction's publishes and acknowledgements take effect atomically",
     releasedTitle: 'what is published and acknowledged in one transaction counts together',
@@ -102,7 +102,7 @@ const atomicity: readonly TransportCase[] = [
       'T-07: transactional messages become visible after the commit',
       'T-16: transactional acknowledgements take effect after the commit',
     ],
-    needs: [...NEEDS, 'statistics'],
+    needs: [...REQUIRED_FEATURES, 'statistics'],
     async run(world) {
       const [input, output] = [await world.newTopic(), await world.newTopic()];
       await world.publish(input, 'order');
@@ -126,7 +126,7 @@ const atomicity: readonly TransportCase[] = [
   {
     description: 'one transaction acknowledges on several topics and subscriptions',
     rules: ['T-16: a commit applies acknowledgements on each subscription'],
-    needs: [...NEEDS, 'statistics'],
+    needs: [...REQUIRED_FEATURES, 'statistics'],
     async run(world) {
       const topics = [await world.newTopic(), await world.newTopic()];
       for (const topic of topics) await world.publish(topic, 'a');
@@ -142,7 +142,7 @@ const atomicity: readonly TransportCase[] = [
   },
 ];
 
-const conflicts: readonly TransportCase[] = [
+const conflictCases: readonly TransportCase[] = [
   {
     description: 'acknowledging a message in a second transaction conflicts, and that transaction cannot commit',
     releasedTitle: 'a message in two transactions is a conflict, and the one that was refused cannot be committed',
@@ -150,7 +150,7 @@ const conflicts: readonly TransportCase[] = [
       'T-10: acknowledging a message that is pending in any transaction is a conflict',
       'T-03: a commit aborts if any operation of the transaction failed',
     ],
-    needs: NEEDS,
+    needs: REQUIRED_FEATURES,
     run: onNewTopic(async (world, topic) => {
       await world.publish(topic, 'a', 'b');
       const subscription = await world.subscribe(topic);
@@ -170,7 +170,7 @@ const conflicts: readonly TransportCase[] = [
     description: 'a transactional acknowledgement conflicts if it is repeated or the message is already acknowledged',
     releasedTitle: 'a message twice in one transaction, or acknowledged before it, is a conflict',
     rules: ['T-10: a message also conflicts if it is pending in the same transaction or already acknowledged'],
-    needs: NEEDS,
+    needs: REQUIRED_FEATURES,
     run: onNewTopic(async (world, topic) => {
       await world.publish(topic, 'a', 'b');
       const subscription = await world.subscribe(topic);
@@ -189,7 +189,7 @@ const conflicts: readonly TransportCase[] = [
     description: 'a conflict on one id acknowledges none of the list',
     releasedTitle: 'of a list with a conflict nothing is acknowledged',
     rules: ['T-11: a transactional acknowledgement of several ids is all or nothing'],
-    needs: NEEDS,
+    needs: REQUIRED_FEATURES,
     run: onNewTopic(async (world, topic) => {
       await world.publish(topic, 'a', 'b');
       const subscription = await world.subscribe(topic);
@@ -208,7 +208,7 @@ const conflicts: readonly TransportCase[] = [
     description: 'a plain acknowledgement stands even if a transaction that acknowledged the message aborts',
     releasedTitle: 'what is acknowledged outside of its open transaction stays so after an abort',
     rules: ['T-14: an ordinary acknowledgement takes effect even if the message is pending in a transaction'],
-    needs: NEEDS,
+    needs: REQUIRED_FEATURES,
     run: onNewTopic(async (world, topic) => {
       await world.publish(topic, 'a', 'b');
       const subscription = await world.subscribe(topic);
@@ -227,7 +227,7 @@ const conflicts: readonly TransportCase[] = [
       'T-10: acknowledgements in one batch conflict only if they include the same message',
       'T-17: an abort redelivers the messages that the transaction acknowledged',
     ],
-    needs: [...NEEDS, 'producer-batches'],
+    needs: [...REQUIRED_FEATURES, 'producer-batches'],
     run: onNewTopic(async (world, topic) => {
       await world.publishBatch(topic, '0', '1', '2', '3');
       const subscription = await world.subscribe(topic);
@@ -248,7 +248,7 @@ const conflicts: readonly TransportCase[] = [
 
 const wasSent = (error: Error): boolean | undefined => (error instanceof TransportError ? error.sent : undefined);
 
-const rejections: readonly TransportCase[] = [
+const rejectionCases: readonly TransportCase[] = [
   {
     description: 'a rejected transactional acknowledgement reports whether it was sent to the broker',
     releasedTitle:
@@ -257,7 +257,7 @@ const rejections: readonly TransportCase[] = [
       'T-02: the client rejects operations on an ended transaction, and reports that nothing was sent',
       'T-10: the broker rejects a message that is pending in another transaction, and the error reports that it was sent',
     ],
-    needs: NEEDS,
+    needs: REQUIRED_FEATURES,
     run: onNewTopic(async (world, topic) => {
       await world.publish(topic, 'a', 'b');
       const subscription = await world.subscribe(topic);
@@ -288,14 +288,14 @@ const rejections: readonly TransportCase[] = [
   },
 ];
 
-const unloadsAndChunks: readonly TransportCase[] = [
+const unloadAndChunkCases: readonly TransportCase[] = [
   {
     description: "pending transactional acknowledgements survive an unload and follow their transaction's outcome",
     releasedTitle: 'what is pending when its topic is unloaded stays pending, and ends with its transaction',
     rules: [
       'G-15: pending acknowledgements survive an unload; committed ones conflict afterwards, aborted ones can be acknowledged',
     ],
-    needs: [...NEEDS, 'unload'],
+    needs: [...REQUIRED_FEATURES, 'unload'],
     run: onNewTopic(async (world, topic) => {
       await world.publish(topic, 'a', 'b', 'c');
       const subscription = await world.subscribe(topic);
@@ -331,7 +331,7 @@ const unloadsAndChunks: readonly TransportCase[] = [
       "T-16: a commit applies all of the transaction's acknowledgements",
       "T-17: an abort releases all of the transaction's acknowledgements",
     ],
-    needs: [...NEEDS, 'producer-chunks', 'statistics'],
+    needs: [...REQUIRED_FEATURES, 'producer-chunks', 'statistics'],
     run: onNewTopic(async (world, topic) => {
       const text = 'x'.repeat(4_000);
       await world.publishChunked(topic, text, 1_024);
@@ -350,11 +350,11 @@ const unloadsAndChunks: readonly TransportCase[] = [
 ];
 
 export const transactionalAckCases: readonly TransportCase[] = [
-  ...forEachType,
+  ...perTypeCases,
   ...sharedCases,
-  ...single,
-  ...atomicity,
-  ...conflicts,
-  ...rejections,
-  ...unloadsAndChunks,
+  ...singleActiveCases,
+  ...atomicityCases,
+  ...conflictCases,
+  ...rejectionCases,
+  ...unloadAndChunkCases,
 ];

@@ -3,15 +3,15 @@ import { forTypes, onNewTopic, type TransportCase } from './conformance-case.js'
 import { expectRefused } from './expectations.js';
 import { expectOnly, expectRemaining } from './subscription-expectations.js';
 
-const NEEDS = ['transactions', 'cumulative-ack', 'statistics'] as const;
+const REQUIRED_CAPABILITIES = ['transactions', 'cumulative-ack', 'statistics'] as const;
 
-const singleActive: readonly TransportCase[] = forTypes(['exclusive', 'failover'], (type) => ({
+const singleActiveConsumerCases: readonly TransportCase[] = forTypes(['exclusive', 'failover'], (type) => ({
   description: `${type}: a cumulative acknowledgement in a transaction takes effect on commit, and not after an abort`,
   rules: [
     "T-16: a commit applies the transaction's cumulative acknowledgement",
     'T-17: an aborted cumulative acknowledgement triggers no redelivery',
   ],
-  needs: NEEDS,
+  needs: REQUIRED_CAPABILITIES,
   run: onNewTopic(async (world, topic) => {
     await world.publish(topic, 'a', 'b', 'c');
     const subscription = await world.subscribe(topic, { type });
@@ -33,11 +33,11 @@ const singleActive: readonly TransportCase[] = forTypes(['exclusive', 'failover'
 }));
 
 export const transactionalCumulativeCases: readonly TransportCase[] = [
-  ...singleActive,
+  ...singleActiveConsumerCases,
   {
     description: 'a cumulative acknowledgement conflicts with that of another open transaction',
     rules: ['T-12: only one transaction at a time may have a pending cumulative acknowledgement'],
-    needs: NEEDS,
+    needs: REQUIRED_CAPABILITIES,
     run: onNewTopic(async (world, topic) => {
       await world.publish(topic, 'a', 'b');
       const subscription = await world.subscribe(topic, { type: 'exclusive' });
@@ -56,7 +56,7 @@ export const transactionalCumulativeCases: readonly TransportCase[] = [
     rules: [
       'A-12: a cumulative acknowledgement inside a batch covers earlier entries and the batch up to that message',
     ],
-    needs: [...NEEDS, 'producer-batches'],
+    needs: [...REQUIRED_CAPABILITIES, 'producer-batches'],
     run: onNewTopic(async (world, topic) => {
       await world.publish(topic, 'before');
       await world.publishBatch(topic, 'a', 'b', 'c');
@@ -76,7 +76,7 @@ export const transactionalCumulativeCases: readonly TransportCase[] = [
     description:
       'shared: a cumulative acknowledgement in a transaction is rejected, and the transaction can still commit',
     rules: ['T-19: a cumulative transactional acknowledgement is rejected on Shared'],
-    needs: NEEDS,
+    needs: REQUIRED_CAPABILITIES,
     run: onNewTopic(async (world, topic) => {
       await world.publish(topic, 'a');
       const subscription = await world.subscribe(topic, { type: 'shared' });

@@ -62,7 +62,7 @@ async function expectGroupResults(
     await together.promise;
     return success(results.message(payload));
   });
-  await handler.until('a1', 'b1', 'c1');
+  await handler.waitForRuns('a1', 'b1', 'c1');
   together.resolve();
   expectEqual(payloadTexts(await reader.take(expected.results.length)).toSorted(), expected.results, 'the results');
   await world.backlogIs(input, 0, SUBSCRIPTION);

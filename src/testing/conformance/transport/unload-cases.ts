@@ -37,7 +37,7 @@ const transportCases: readonly TransportCase[] = forTypes(SUBSCRIPTION_TYPES, (t
   }),
 }));
 
-const others: readonly TransportCase[] = [
+const otherCases: readonly TransportCase[] = [
   ...forTypes(['shared', 'key-shared'], (type) => ({
     description: `${type}: an unload resets redelivery counts`,
     releasedTitle: `${type}: an unload resets the counts`,
@@ -143,11 +143,11 @@ const others: readonly TransportCase[] = [
         return success();
       });
       await world.publishBatch(topic, json('a'), json('b'), json('c'));
-      await handler.until('a1', 'b1', 'c1');
-      await world.eventually(() => handler.waiting === 1, 'one message is waiting for its retry');
+      await handler.waitForRuns('a1', 'b1', 'c1');
+      await world.eventually(() => handler.waitingCount === 1, 'one message is waiting for its retry');
       await unloadAndAwaitRecovery(world, topic, handler);
       open();
-      await handler.until('b2');
+      await handler.waitForRuns('b2');
       await expectNothingLeft(world, topic, handler, 'shared');
       expectRunsWithRepeats(handler, ['b1', 'after1', 'b2'], ['a1', 'c1']);
     }),
@@ -169,7 +169,7 @@ async function expectNothingLeft(
 
 /** The broker may lose acknowledgements in an unload, which the runtime cannot tell from a cursor reset. */
 function expectRunsWithRepeats(handler: WatchedHandler, once: readonly string[], onceOrTwice: readonly string[]): void {
-  const repeated = onceOrTwice.filter((name) => handler.names.indexOf(name) !== handler.names.lastIndexOf(name));
+  const repeated = onceOrTwice.filter((name) => handler.runNames.indexOf(name) !== handler.runNames.lastIndexOf(name));
   handler.expectRuns(...once, ...onceOrTwice, ...repeated);
 }
 
@@ -177,7 +177,7 @@ function expectRunsWithRepeats(handler: WatchedHandler, once: readonly string[],
 async function unloadAndAwaitRecovery(world: ConformanceWorld, topic: string, handler: WatchedHandler): Promise<void> {
   await world.unload(topic);
   await world.publish(topic, json('after', { key: 'other' }));
-  await handler.until('after1');
+  await handler.waitForRuns('after1');
 }
 
 /** Enables key ordering where the subscription type allows it, so that cases can observe the per-key queues. */
@@ -198,7 +198,7 @@ const runtimeCases: readonly TransportCase[] = forTypes(
         return success();
       });
       await world.publish(topic, json('a', { key: 'a' }));
-      await handler.until('a1');
+      await handler.waitForRuns('a1');
       await unloadAndAwaitRecovery(world, topic, handler);
       open();
       await expectNothingLeft(world, topic, handler, type);
@@ -220,10 +220,10 @@ const runtimeCases: readonly TransportCase[] = forTypes(
         return retry();
       });
       await world.publish(topic, json('a', { key: 'a' }));
-      await handler.until('a1');
+      await handler.waitForRuns('a1');
       await unloadAndAwaitRecovery(world, topic, handler);
       open();
-      await handler.until('a2');
+      await handler.waitForRuns('a2');
       await expectNothingLeft(world, topic, handler, type);
       handler.expectRuns('a1', 'after1', 'a2');
     }),
@@ -244,11 +244,11 @@ const runtimeCases: readonly TransportCase[] = forTypes(
         return success();
       });
       await world.publish(topic, json('a', { key: 'a' }));
-      await handler.until('a1');
-      await world.eventually(() => handler.waiting === 1, 'the message is waiting for its delay');
+      await handler.waitForRuns('a1');
+      await world.eventually(() => handler.waitingCount === 1, 'the message is waiting for its delay');
       await unloadAndAwaitRecovery(world, topic, handler);
       open();
-      await handler.until('a3');
+      await handler.waitForRuns('a3');
       await expectNothingLeft(world, topic, handler, type);
       handler.expectRuns('a1', 'after1', 'a2', 'a3');
       handler.expectWait('a1', 'a2', 2_000);
@@ -267,7 +267,7 @@ const runtimeCases: readonly TransportCase[] = forTypes(
         return success();
       });
       await world.publish(topic, ...['a', 'b', 'c'].map((text) => json(text, { key: 'same' })));
-      await handler.until('a1');
+      await handler.waitForRuns('a1');
       // Without ordering, b and c finish first. They would repeat if the unload lost their acknowledgements.
       if (type === 'shared')
         await world.eventually(
@@ -276,10 +276,10 @@ const runtimeCases: readonly TransportCase[] = forTypes(
         );
       await unloadAndAwaitRecovery(world, topic, handler);
       open();
-      await handler.until('b1', 'c1');
+      await handler.waitForRuns('b1', 'c1');
       await expectNothingLeft(world, topic, handler, type);
       handler.expectRuns('a1', 'b1', 'c1', 'after1');
-      const ofKey = handler.names.filter((name) => name !== 'after1');
+      const ofKey = handler.runNames.filter((name) => name !== 'after1');
       if (type !== 'shared') expectEqual(ofKey, ['a1', 'b1', 'c1'], 'the order of the key');
     }),
   }),
@@ -316,10 +316,10 @@ const runtimeCases: readonly TransportCase[] = forTypes(
       const sent = Array.from({ length: 10 }, (_, i) => json(i, { key: `k${i}` }));
       await world.publish(topic, ...sent);
       allStored();
-      await handler.until('51');
+      await handler.waitForRuns('51');
       await unloading;
       await world.publish(topic, json('after', { key: 'other' }));
-      await handler.until('after1');
+      await handler.waitForRuns('after1');
       await expectNothingLeft(world, topic, handler, type);
       expectRunsWithRepeats(
         handler,
@@ -330,4 +330,4 @@ const runtimeCases: readonly TransportCase[] = forTypes(
   }),
 );
 
-export const unloadCases: readonly TransportCase[] = [...transportCases, ...others, ...runtimeCases];
+export const unloadCases: readonly TransportCase[] = [...transportCases, ...otherCases, ...runtimeCases];

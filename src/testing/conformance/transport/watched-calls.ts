@@ -8,7 +8,7 @@ export class WatchedCalls {
   /** The observed calls. `published` is a receipt from the watched topic, and `failed` is an injected failure. */
   readonly calls: ('published' | 'failed' | 'acknowledged')[] = [];
   /** Publishers that were opened on the watched topic. */
-  publishers = 0;
+  publisherCount = 0;
   /** While true, publishes to the watched topic fail with a transient error. */
   failsPublishes = false;
   /** While true, acknowledgements are silently dropped, as can happen without ack receipts. */
@@ -42,7 +42,7 @@ export class WatchedCalls {
 
   #publisher(inner: Publisher): Publisher {
     if (inner.topic !== this.#topic) return inner;
-    this.publishers += 1;
+    this.publisherCount += 1;
     return {
       topic: inner.topic,
       nextSequenceId: () => inner.nextSequenceId(),

@@ -11,7 +11,7 @@ import { expectEqual, expectTrue } from './expectations.js';
 
 export const SUBSCRIPTION = 'billing';
 
-const SILENT = { debug: () => undefined, info: () => undefined, warn: () => undefined, error: () => undefined };
+const SILENT_LOGGER = { debug: () => undefined, info: () => undefined, warn: () => undefined, error: () => undefined };
 
 export interface WatchedHandlerOptions extends HandlerOptions {
   /** @default a new client */
@@ -32,7 +32,7 @@ export async function startHandler(
   const starting = Runtime.start({
     transport: transport ?? (await world.newTransport()),
     clock: world.clock,
-    logger: SILENT,
+    logger: SILENT_LOGGER,
     random: () => 0.5,
     handlers: [
       defineHandler({ name: 'billing', source: topic, subscription: SUBSCRIPTION, redelivery, ...options, handle }),
@@ -93,12 +93,12 @@ export class WatchedHandler {
   }
 
   /** The names of the runs, in order. */
-  get names(): readonly string[] {
+  get runNames(): readonly string[] {
     return this.runs.map(({ name }) => name);
   }
 
   /** Deliveries that wait for a due time. */
-  get waiting(): number {
+  get waitingCount(): number {
     const [health] = this.#runtime?.health() ?? [];
     return (health?.held ?? 0) + (health?.kept ?? 0);
   }
@@ -109,14 +109,14 @@ export class WatchedHandler {
   }
 
   /** Waits for the named runs, in any order. Other runs are ignored. */
-  async until(...names: readonly string[]): Promise<void> {
-    const came = (): boolean => names.every((name) => this.names.includes(name));
+  async waitForRuns(...names: readonly string[]): Promise<void> {
+    const came = (): boolean => names.every((name) => this.runNames.includes(name));
     await this.#world.eventually(came, `the runs ${names.join(', ')}`);
   }
 
   /** Asserts that exactly these runs happened, in any order. */
   expectRuns(...names: readonly string[]): void {
-    expectEqual([...this.names].sort(), [...names].sort(), 'the runs');
+    expectEqual([...this.runNames].sort(), [...names].sort(), 'the runs');
   }
 
   /** Asserts that at least `minMs` passed between the starts of two runs. */
@@ -132,7 +132,7 @@ export class WatchedHandler {
 
   /** Waits for the named runs, then shuts the runtime down. */
   async drainAfter(...names: readonly string[]): Promise<void> {
-    await this.until(...names);
+    await this.waitForRuns(...names);
     await this.drain();
   }
 

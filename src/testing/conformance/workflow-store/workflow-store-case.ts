@@ -26,9 +26,14 @@ export interface WorkflowStoreCase {
 export type StoreCase = Omit<WorkflowStoreCase, 'title'> & CaseNames;
 
 export const KEY: WorkflowKey = { name: 'fulfil', id: 'A-1' };
-export const NEW: NewWorkflow = { version: 1, input: { order: 'A-1' }, seed: 'seed', attributes: { customer: 'ann' } };
-export const KEEP = { nowMs: 0, keepMs: 1_000 };
-export const LEASE = { owner: 'one', nowMs: 0, leaseMs: 1_000 };
+export const NEW_WORKFLOW: NewWorkflow = {
+  version: 1,
+  input: { order: 'A-1' },
+  seed: 'seed',
+  attributes: { customer: 'ann' },
+};
+export const SIGNAL_RETENTION = { nowMs: 0, keepMs: 1_000 };
+export const LEASE_REQUEST = { owner: 'one', nowMs: 0, leaseMs: 1_000 };
 
 export function signal(eventId: string, payload?: unknown): WorkflowEvent {
   return { eventId, kind: 'signal', name: 'packed', payload };
@@ -49,9 +54,13 @@ export function writeOf(
 }
 
 /** Creates a workflow and acquires its lease. */
-export async function begun(store: WorkflowStore, key: WorkflowKey = KEY, nowMs = 0): Promise<AcquiredWorkflow> {
-  await store.start(key, NEW, nowMs);
-  const acquired = await store.acquire(key, { ...LEASE, nowMs });
+export async function startAndAcquire(
+  store: WorkflowStore,
+  key: WorkflowKey = KEY,
+  nowMs = 0,
+): Promise<AcquiredWorkflow> {
+  await store.start(key, NEW_WORKFLOW, nowMs);
+  const acquired = await store.acquire(key, { ...LEASE_REQUEST, nowMs });
   if (acquired === undefined) throw new Error('could not acquire the lease of a newly created workflow');
   return acquired;
 }

@@ -5,8 +5,8 @@ export function expectThat(holds: boolean, what: string): void {
 }
 
 /** Fields that are undefined count as absent. */
-export function equal(got: unknown, expected: unknown): void {
-  if (canonical(got) === canonical(expected)) return;
+export function expectEqual(got: unknown, expected: unknown): void {
+  if (canonicalJson(got) === canonicalJson(expected)) return;
   throw new Error(`expected ${JSON.stringify(expected)}, got ${JSON.stringify(got)}`);
 }
 
@@ -20,7 +20,7 @@ export async function rejectsWith(code: string, call: Promise<unknown>): Promise
 }
 
 /** Serializes to JSON with sorted object keys. */
-function canonical(value: unknown): string | undefined {
+function canonicalJson(value: unknown): string | undefined {
   return JSON.stringify(value, (_, part: unknown) =>
     typeof part === 'object' && part !== null && !Array.isArray(part)
       ? Object.fromEntries(Object.entries(part).sort(([a], [b]) => (a < b ? -1 : 1)))

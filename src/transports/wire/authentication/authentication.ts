@@ -66,7 +66,7 @@ export interface BasicAuthenticationOptions {
  * const authentication = basicAuthentication({ username: 'billing', password });
  */
 export function basicAuthentication(options: BasicAuthenticationOptions): Authentication {
-  const { username, password } = checkedBasic(options);
+  const { username, password } = validateBasicOptions(options);
   return {
     method: 'basic',
     data: async () => {
@@ -74,7 +74,8 @@ export function basicAuthentication(options: BasicAuthenticationOptions): Authen
         resolveSecret('username', username),
         resolveSecret('password', password),
       ]);
-      if (name.includes(':')) throw unusable('the username must not contain ":", which separates it from the password');
+      if (name.includes(':'))
+        throw unusableCredentialsError('the username must not contain ":", which separates it from the password');
       return `${name}:${secret}`;
     },
   };
@@ -89,10 +90,10 @@ export function tlsAuthentication(): Authentication {
   return { method: 'tls', data: () => '' };
 }
 
-function checkedBasic(options: unknown): BasicAuthenticationOptions {
+function validateBasicOptions(options: unknown): BasicAuthenticationOptions {
   const check = new OptionChecker('basicAuthentication');
   if (typeof options !== 'object' || options === null) {
-    check.problem(`expected { username, password }, got ${kindOf(options)}`);
+    check.problem(`expected { username, password }, got ${describeValueType(options)}`);
     throw new ConfigurationError(check.problems);
   }
   const { username, password } = options as Record<string, unknown>;
@@ -108,21 +109,23 @@ function checkedBasic(options: unknown): BasicAuthenticationOptions {
 /** Describes why a secret is invalid, without revealing it. */
 export function secretProblem(name: string, secret: unknown): string | undefined {
   if (typeof secret === 'function' || (typeof secret === 'string' && secret.trim() !== '')) return undefined;
-  return `"${name}" must be a non-empty string or a function that returns one, got ${kindOf(secret)}`;
+  return `"${name}" must be a non-empty string or a function that returns one, got ${describeValueType(secret)}`;
 }
 
 async function resolveSecret(name: string, secret: Secret): Promise<string> {
   const text: unknown = typeof secret === 'function' ? await secret() : secret;
   if (typeof text === 'string' && text.trim() !== '') return text;
-  throw unusable(`the function for "${name}" must return a non-empty string, got ${kindOf(text)}`);
+  throw unusableCredentialsError(
+    `the function for "${name}" must return a non-empty string, got ${describeValueType(text)}`,
+  );
 }
 
-function unusable(what: string): TransportError {
+function unusableCredentialsError(what: string): TransportError {
   return new TransportError('AUTHENTICATION_FAILED', `authentication: ${what}`, { retriable: false });
 }
 
 /** Describes only the type, because the value may be a misplaced secret. */
-export function kindOf(value: unknown): string {
+export function describeValueType(value: unknown): string {
   if (value === null || value === undefined) return String(value);
   if (typeof value === 'string') return value.trim() === '' ? 'an empty string' : 'a string';
   return typeof value === 'object' ? 'an object' : `a ${typeof value}`;

@@ -14,14 +14,14 @@ const MAX_ERROR_LENGTH = 200;
 /** The fraction of its lifetime after which a token is renewed, so that it cannot expire in transit. */
 const RENEWAL_FRACTION = 0.9;
 /** A rejected token younger than this is kept, because a new one would be rejected too. */
-const MIN_AGE_MS = 10_000;
+const MIN_TOKEN_AGE_MS = 10_000;
 /** Transient HTTP statuses, in addition to 5xx. */
 const TRANSIENT_STATUSES: readonly number[] = [408, 425, 429];
 /** Statuses that reject the client or its request (RFC 6749, 5.2). */
 const REJECTED_STATUSES: readonly number[] = [400, 401, 403];
 
 interface Token {
-  readonly text: string;
+  readonly accessToken: string;
   readonly obtainedAtMs: number;
   readonly renewAtMs: number;
   readonly expiresAtMs: number;
@@ -48,7 +48,7 @@ export function oauth2Authentication(options: OAuth2Options): Authentication {
 class OAuth2Authentication implements Authentication {
   readonly method = 'token';
   readonly #options: ResolvedOAuth2Options;
-  readonly #request = new SharedRequest((abandoned) => this.#fetchWithTimeout(abandoned));
+  readonly #tokenRequest = new SharedRequest((abandoned) => this.#fetchWithTimeout(abandoned));
   #token: Token | undefined;
   #endpoint: TokenEndpoint | undefined;
 
@@ -59,21 +59,22 @@ class OAuth2Authentication implements Authentication {
   /** @throws TransportError CREDENTIALS_UNAVAILABLE, AUTHENTICATION_FAILED (not retriable). */
   async data(signal?: AbortSignal): Promise<string> {
     const cached = this.#token;
-    if (cached !== undefined && this.#options.clock.now() < cached.renewAtMs) return cached.text;
+    if (cached !== undefined && this.#options.clock.now() < cached.renewAtMs) return cached.accessToken;
     try {
-      return (await this.#request.result(signal)).text;
+      return (await this.#tokenRequest.result(signal)).accessToken;
     } catch (error) {
       if (signal?.aborted === true) throw error;
       // During an issuer outage, keep using the cached token until it expires.
       const isTransient = error instanceof TransportError && error.retriable;
-      if (isTransient && cached !== undefined && this.#options.clock.now() < cached.expiresAtMs) return cached.text;
+      if (isTransient && cached !== undefined && this.#options.clock.now() < cached.expiresAtMs)
+        return cached.accessToken;
       throw error;
     }
   }
 
   refused(): boolean {
     const cached = this.#token;
-    if (cached === undefined || this.#options.clock.now() - cached.obtainedAtMs < MIN_AGE_MS) return false;
+    if (cached === undefined || this.#options.clock.now() - cached.obtainedAtMs < MIN_TOKEN_AGE_MS) return false;
     this.#token = undefined;
     return true;
   }
@@ -90,7 +91,7 @@ class OAuth2Authentication implements Authentication {
       // Rediscover the endpoint after any failure.
       this.#endpoint = undefined;
       if (abandoned.aborted || !timeout.signal.aborted) throw error;
-      throw this.#unavailable(this.#options.issuerUrl, `timed out after ${requestTimeoutMs} ms`);
+      throw this.#unavailableError(this.#options.issuerUrl, `timed out after ${requestTimeoutMs} ms`);
     } finally {
       abandoned.removeEventListener('abort', abandon);
       timer.cancel();
@@ -106,14 +107,15 @@ class OAuth2Authentication implements Authentication {
       if (second.status === 200) [answer, this.#endpoint] = [second, { url, usesBasic: true, mayNeedBasic: false }];
     }
     const fields = parseJsonObject(answer.body);
-    if (REJECTED_STATUSES.includes(answer.status)) throw this.#rejectedBy(url, answer.status, fields);
+    if (REJECTED_STATUSES.includes(answer.status)) throw this.#rejectionError(url, answer.status, fields);
     this.#checkStatus(url, answer.status);
     const { access_token: text, expires_in: expires } = fields;
-    if (typeof text !== 'string' || text === '') throw this.#unavailable(url, 'the response has no "access_token"');
+    if (typeof text !== 'string' || text === '')
+      throw this.#unavailableError(url, 'the response has no "access_token"');
     // A token without `expires_in` is not reused.
     const lifetimeMs = Number.isFinite(Number(expires)) ? Math.max(0, Number(expires ?? 0)) * 1_000 : 0;
     return {
-      text,
+      accessToken: text,
       obtainedAtMs,
       renewAtMs: obtainedAtMs + lifetimeMs * RENEWAL_FRACTION,
       expiresAtMs: obtainedAtMs + lifetimeMs,
@@ -142,7 +144,7 @@ class OAuth2Authentication implements Authentication {
     this.#checkStatus(url, answer.status);
     const { token_endpoint: endpoint, token_endpoint_auth_methods_supported: methods } = parseJsonObject(answer.body);
     const problem = urlProblem(endpoint);
-    if (problem !== undefined) throw this.#unavailable(url, `its "token_endpoint" ${problem}`, false);
+    if (problem !== undefined) throw this.#unavailableError(url, `its "token_endpoint" ${problem}`, false);
     const isListed = Array.isArray(methods);
     const usesBasic = isListed && methods.includes('client_secret_basic') && !methods.includes('client_secret_post');
     return { url: endpoint as string, usesBasic, mayNeedBasic: !isListed };
@@ -155,30 +157,30 @@ class OAuth2Authentication implements Authentication {
       const failure = toError(error);
       const causes = causeChain(failure);
       // Do not attach the cause: an HTTP client's error may hold the request, including the secret.
-      throw this.#unavailable(request.url, `${errorMessage(failure)}${causes === '' ? '' : ` <- ${causes}`}`);
+      throw this.#unavailableError(request.url, `${errorMessage(failure)}${causes === '' ? '' : ` <- ${causes}`}`);
     }
   }
 
   #checkStatus(url: string, status: number): void {
     if (status >= 200 && status < 300) return;
-    throw this.#unavailable(url, `status ${status}`, status >= 500 || TRANSIENT_STATUSES.includes(status));
+    throw this.#unavailableError(url, `status ${status}`, status >= 500 || TRANSIENT_STATUSES.includes(status));
   }
 
-  #rejectedBy(url: string, status: number, fields: Readonly<Record<string, unknown>>): TransportError {
+  #rejectionError(url: string, status: number, fields: Readonly<Record<string, unknown>>): TransportError {
     const reason = [fields['error'], fields['error_description']].filter((text) => typeof text === 'string').join(', ');
-    const detail = reason === '' ? '' : `, "${this.#redacted(reason)}"`;
+    const detail = reason === '' ? '' : `, "${this.#redactSecrets(reason)}"`;
     const text = `oauth2: ${url} rejected client "${this.#options.clientId}" with status ${status}${detail}`;
     return new TransportError('AUTHENTICATION_FAILED', text, { retriable: false });
   }
 
-  #unavailable(url: string, what: string, retriable = true): TransportError {
-    return new TransportError('CREDENTIALS_UNAVAILABLE', `oauth2: no token from ${url}: ${this.#redacted(what)}`, {
+  #unavailableError(url: string, what: string, retriable = true): TransportError {
+    return new TransportError('CREDENTIALS_UNAVAILABLE', `oauth2: no token from ${url}: ${this.#redactSecrets(what)}`, {
       retriable,
     });
   }
 
   /** Redacts and truncates external text that may echo the secret. */
-  #redacted(text: string): string {
+  #redactSecrets(text: string): string {
     const { clientSecret } = this.#options;
     const encodings = [formEncoded(clientSecret), encodeURIComponent(clientSecret), basicCredentials(this.#options)];
     return withoutSecrets(text, [clientSecret, ...encodings]).slice(0, MAX_ERROR_LENGTH);

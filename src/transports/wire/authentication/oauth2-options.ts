@@ -5,8 +5,8 @@ import { CLOCK_METHODS, type Clock } from '../../../ports/clock.js';
 import type { HttpFetch } from '../../../ports/http.js';
 import { systemClock } from '../../../system/system-clock.js';
 import { systemHttp } from '../../../system/system-http.js';
-import { kindOf } from './authentication.js';
-import { secretText } from './secret-text.js';
+import { describeValueType } from './authentication.js';
+import { decodeSecret } from './secret-text.js';
 
 export interface OAuth2Options {
   /**
@@ -50,7 +50,7 @@ export interface ResolvedOAuth2Options {
 
 const DEFAULT_REQUEST_TIMEOUT_MS = seconds(5);
 
-const KNOWN: readonly (keyof OAuth2Options)[] = [
+const OPTION_NAMES: readonly (keyof OAuth2Options)[] = [
   'issuerUrl',
   'clientId',
   'clientSecret',
@@ -67,16 +67,16 @@ export function resolveOAuth2Options(options: OAuth2Options): ResolvedOAuth2Opti
   const check = new OptionChecker('oauth2Authentication');
   const given: unknown = options;
   if (typeof given !== 'object' || given === null) {
-    check.problem(`expected { issuerUrl, clientId, clientSecret }, got ${kindOf(given)}`);
+    check.problem(`expected { issuerUrl, clientId, clientSecret }, got ${describeValueType(given)}`);
     throw new ConfigurationError(check.problems);
   }
-  check.unknownOptions(options, KNOWN);
-  const file = keyFileOf(options.keyFile, check);
+  check.unknownOptions(options, OPTION_NAMES);
+  const file = parseKeyFile(options.keyFile, check);
   const issuerUrl = options.issuerUrl ?? file['issuer_url'];
   const clientId = options.clientId ?? file['client_id'];
   const clientSecret = options.clientSecret ?? file['client_secret'];
-  checkText('clientId', clientId, check);
-  checkText('clientSecret', clientSecret, check);
+  checkStringOption('clientId', clientId, check);
+  checkStringOption('clientSecret', clientSecret, check);
   const issuerProblem = urlProblem(issuerUrl);
   if (issuerProblem !== undefined) check.problem(`"issuerUrl" ${issuerProblem}`);
   check.nonEmptyString('audience', options.audience);
@@ -103,7 +103,7 @@ export function urlProblem(url: unknown): string | undefined {
   try {
     parsed = new URL(String(url));
   } catch {
-    return `must look like "https://issuer.example.com", got ${kindOf(url)}`;
+    return `must look like "https://issuer.example.com", got ${describeValueType(url)}`;
   }
   if (parsed.username !== '' || parsed.password !== '') return 'must not contain a username or password';
   if (parsed.protocol === 'https:') return undefined;
@@ -115,15 +115,15 @@ function isLoopback(hostname: string): boolean {
   return hostname === 'localhost' || hostname === '[::1]' || /^127(\.\d{1,3}){3}$/.test(hostname);
 }
 
-function checkText(name: string, value: unknown, check: OptionChecker): void {
+function checkStringOption(name: string, value: unknown, check: OptionChecker): void {
   if (typeof value === 'string' && value.trim() !== '') return;
-  check.problem(`"${name}" must be a non-empty string, set directly or in "keyFile", got ${kindOf(value)}`);
+  check.problem(`"${name}" must be a non-empty string, set directly or in "keyFile", got ${describeValueType(value)}`);
 }
 
-function keyFileOf(contents: unknown, check: OptionChecker): Readonly<Record<string, unknown>> {
+function parseKeyFile(contents: unknown, check: OptionChecker): Readonly<Record<string, unknown>> {
   if (contents === undefined) return {};
   try {
-    const parsed: unknown = typeof contents === 'string' ? JSON.parse(secretText(contents)) : undefined;
+    const parsed: unknown = typeof contents === 'string' ? JSON.parse(decodeSecret(contents)) : undefined;
     if (typeof parsed === 'object' && parsed !== null) return { ...parsed };
   } catch {
     // Discard the parse error, because it may quote the secret.

@@ -3,7 +3,7 @@
 interface InFlightRequest<T> {
   readonly result: Promise<T>;
   readonly controller: AbortController;
-  waiting: number;
+  waiterCount: number;
 }
 
 export class SharedRequest<T> {
@@ -18,8 +18,8 @@ export class SharedRequest<T> {
   /** @param signal cancels this caller's wait, rejecting with the abort reason. */
   async result(signal?: AbortSignal): Promise<T> {
     signal?.throwIfAborted();
-    const request = (this.#inFlight ??= this.#begin());
-    request.waiting += 1;
+    const request = (this.#inFlight ??= this.#startRequest());
+    request.waiterCount += 1;
     let onAbort = (): void => undefined;
     const aborted = new Promise<never>((_, reject) => {
       onAbort = () => reject(signal?.reason as Error);
@@ -29,18 +29,18 @@ export class SharedRequest<T> {
       return await Promise.race([request.result, aborted]);
     } finally {
       signal?.removeEventListener('abort', onAbort);
-      request.waiting -= 1;
-      if (request.waiting === 0) this.#end(request);
+      request.waiterCount -= 1;
+      if (request.waiterCount === 0) this.#abortRequest(request);
     }
   }
 
-  #begin(): InFlightRequest<T> {
+  #startRequest(): InFlightRequest<T> {
     const controller = new AbortController();
-    return { result: this.#send(controller.signal), controller, waiting: 0 };
+    return { result: this.#send(controller.signal), controller, waiterCount: 0 };
   }
 
   /** Called when the last waiter leaves. */
-  #end(request: InFlightRequest<T>): void {
+  #abortRequest(request: InFlightRequest<T>): void {
     if (this.#inFlight === request) this.#inFlight = undefined;
     request.controller.abort();
   }

@@ -4,17 +4,17 @@ import { minutes, type OptionChecker } from '../../../core/base/options.js';
 import type { KeyValue } from '../protocol/message-metadata.js';
 
 /** Matches the Java client's autoUpdatePartitionsInterval and patternAutoDiscoveryPeriod. */
-export const DEFAULT_UPDATE_MS = minutes(1);
+export const DEFAULT_UPDATE_INTERVAL_MS = minutes(1);
 /** Polling faster would put needless load on the broker's metadata store. */
-const MIN_UPDATE_MS = 100;
+const MIN_UPDATE_INTERVAL_MS = 100;
 
 /** An interval of at least 100 ms; 0 or false for never. */
-export function checkUpdateMs(name: string, value: unknown, check: OptionChecker): void {
-  if (value !== false && value !== 0) check.durationMs(name, value, { minMs: MIN_UPDATE_MS });
+export function checkUpdateInterval(name: string, value: unknown, check: OptionChecker): void {
+  if (value !== false && value !== 0) check.durationMs(name, value, { minMs: MIN_UPDATE_INTERVAL_MS });
 }
 
 /** Validates producer or consumer metadata, which must be a string map. */
-export function checkShownProperties(value: unknown, check: OptionChecker): void {
+export function checkMetadataProperties(value: unknown, check: OptionChecker): void {
   if (value === undefined || !check.object('properties', value)) return;
   for (const [name, text] of Object.entries(value)) {
     if (typeof text === 'string') continue;
@@ -23,12 +23,12 @@ export function checkShownProperties(value: unknown, check: OptionChecker): void
 }
 
 /** Converts metadata to the protocol's format. Returns undefined if it is empty. */
-export function shownProperties(properties: Readonly<Record<string, string>> | undefined): KeyValue[] | undefined {
+export function toMetadataKeyValues(properties: Readonly<Record<string, string>> | undefined): KeyValue[] | undefined {
   const list = Object.entries(properties ?? {}).map(([key, value]) => ({ key, value }));
   return list.length === 0 ? undefined : list;
 }
 
 /** Returns 0 if polling is disabled. */
-export function updateMs(value: number | false | undefined): number {
-  return value === false ? 0 : (value ?? DEFAULT_UPDATE_MS);
+export function resolveUpdateIntervalMs(value: number | false | undefined): number {
+  return value === false ? 0 : (value ?? DEFAULT_UPDATE_INTERVAL_MS);
 }

@@ -4,10 +4,10 @@ import { TransportError, toError } from '../../../core/base/errors.js';
 import type { Timer } from '../../../ports/clock.js';
 import type { StallSlot } from '../../../ports/stall-slot.js';
 import type { Connection } from '../network/connection.js';
-import { isPermanent, reconnectWaits, retryTransient, type RetryOptions } from '../network/retry-transient.js';
+import { isPermanent, reconnectBackoff, retryTransient, type RetryOptions } from '../network/retry-transient.js';
 import { alreadyClosed, connectionLost } from '../network/server-errors.js';
 
-export interface AttachmentParts {
+export interface AttachmentDependencies {
   /** For logs, e.g. `producer of persistent://…`. */
   readonly subject: string;
   /** Runs one attempt. Must undo partial work before it throws. */
@@ -24,28 +24,28 @@ export interface AttachmentParts {
 }
 
 export class Attachment {
-  readonly #parts: AttachmentParts;
+  readonly #deps: AttachmentDependencies;
   readonly #options: RetryOptions;
   readonly #backoff: (failures: number) => number;
-  #attempting = false;
+  #isAttaching = false;
   /** A disconnect happened during the current attempt, which may not have noticed it. */
   #lostDuringAttempt = false;
   #failures = 0;
   /** The backoff delay before the last successful attempt. */
-  #waitedMs = 0;
+  #lastBackoffMs = 0;
   #attachedAtMs = 0;
   #timer: Timer | undefined;
-  #watched: Connection | undefined;
+  #watchedConnection: Connection | undefined;
   #closed = false;
-  readonly #clientClosed = (): void => {
+  readonly #onClientClosed = (): void => {
     this.close();
-    this.#parts.failed(alreadyClosed('the wire client'));
+    this.#deps.failed(alreadyClosed('the wire client'));
   };
 
-  constructor(parts: AttachmentParts, options: RetryOptions) {
-    this.#parts = parts;
+  constructor(deps: AttachmentDependencies, options: RetryOptions) {
+    this.#deps = deps;
     this.#options = options;
-    this.#backoff = reconnectWaits(options);
+    this.#backoff = reconnectBackoff(options);
   }
 
   /**
@@ -54,60 +54,60 @@ export class Attachment {
    * @throws TransportError from the last attempt.
    */
   open(): Promise<void> {
-    const givesUp = (error: unknown): boolean => this.#closed || isPermanent(error) || isBusy(error);
-    return retryTransient(() => this.#attempt(), this.#options, givesUp);
+    const givesUp = (error: unknown): boolean => this.#closed || isPermanent(error) || isBusyError(error);
+    return retryTransient(() => this.#attemptAttach(), this.#options, givesUp);
   }
 
   /** Reports a disconnect and schedules a reconnect. */
-  lost(reason: Error = connectionLost(`${this.#parts.subject} is disconnected`)): void {
-    if (this.#watched !== undefined) this.#parts.stall?.set(reason);
-    this.#watch(undefined);
-    if (this.#attempting) this.#lostDuringAttempt = true;
-    else this.#reschedule();
+  onDisconnected(reason: Error = connectionLost(`${this.#deps.subject} is disconnected`)): void {
+    if (this.#watchedConnection !== undefined) this.#deps.stall?.set(reason);
+    this.#watchConnection(undefined);
+    if (this.#isAttaching) this.#lostDuringAttempt = true;
+    else this.#reconnectAfterLoss();
   }
 
   /** Resets the backoff after a receipt or a message. */
-  worked(): void {
+  resetBackoff(): void {
     this.#failures = 0;
-    this.#waitedMs = 0;
+    this.#lastBackoffMs = 0;
   }
 
   close(): void {
     this.#closed = true;
     this.#timer?.cancel();
-    this.#options.closed?.removeEventListener('abort', this.#clientClosed);
-    this.#watch(undefined);
-    this.#parts.stall?.clear();
+    this.#options.closed?.removeEventListener('abort', this.#onClientClosed);
+    this.#watchConnection(undefined);
+    this.#deps.stall?.clear();
   }
 
-  #watch(connection: Connection | undefined): void {
-    const { stall } = this.#parts;
+  #watchConnection(connection: Connection | undefined): void {
+    const { stall } = this.#deps;
     if (stall === undefined) return;
-    this.#watched?.silence.delete(stall);
-    this.#watched = connection;
+    this.#watchedConnection?.silence.delete(stall);
+    this.#watchedConnection = connection;
     connection?.silence.add(stall);
   }
 
-  async #attempt(): Promise<void> {
-    this.#attempting = true;
+  async #attemptAttach(): Promise<void> {
+    this.#isAttaching = true;
     this.#lostDuringAttempt = false;
     try {
-      await this.#parts.attach();
+      await this.#deps.attach();
       this.#attachedAtMs = this.#options.clock.now();
     } finally {
-      this.#attempting = false;
+      this.#isAttaching = false;
     }
     if (this.#closed) return;
-    this.#options.closed?.addEventListener('abort', this.#clientClosed);
-    if (this.#wasLost()) {
-      this.#reschedule();
+    this.#options.closed?.addEventListener('abort', this.#onClientClosed);
+    if (this.#wasDisconnected()) {
+      this.#reconnectAfterLoss();
       return;
     }
-    this.#parts.stall?.clear();
-    this.#watch(this.#parts.connection?.());
+    this.#deps.stall?.clear();
+    this.#watchConnection(this.#deps.connection?.());
   }
 
-  #wasLost(): boolean {
+  #wasDisconnected(): boolean {
     return this.#lostDuringAttempt;
   }
 
@@ -115,44 +115,44 @@ export class Attachment {
    * A registration that made no progress and lasted less than its backoff delay counts as a failure. This avoids a
    * tight loop against a broker that accepts clients and then drops them, for example because it cannot write.
    */
-  #reschedule(): void {
+  #reconnectAfterLoss(): void {
     const lastedMs = this.#options.clock.now() - this.#attachedAtMs;
-    if (lastedMs >= this.#waitedMs) this.#failures = 0;
-    this.#schedule();
+    if (lastedMs >= this.#lastBackoffMs) this.#failures = 0;
+    this.#scheduleReconnect();
   }
 
-  #schedule(): void {
+  #scheduleReconnect(): void {
     if (this.#closed) return;
     this.#timer?.cancel();
-    this.#waitedMs = this.#nextWaitMs();
-    this.#timer = this.#options.clock.setTimer(this.#waitedMs, () => void this.#reconnect());
+    this.#lastBackoffMs = this.#nextBackoffMs();
+    this.#timer = this.#options.clock.setTimer(this.#lastBackoffMs, () => void this.#reconnect());
   }
 
   async #reconnect(): Promise<void> {
     try {
-      await this.#attempt();
+      await this.#attemptAttach();
     } catch (error) {
       if (this.#closed) return;
-      const givesUp = this.#parts.givesUp(error);
+      const givesUp = this.#deps.givesUp(error);
       const next = givesUp ? '; this producer is closed, and a runtime opens a new one for its next publish' : '';
-      if (this.#parts.isExpected?.(error) !== true)
-        this.#options.logger?.warn(`${this.#parts.subject}: reconnect failed${next}`, { error, givesUp });
+      if (this.#deps.isExpected?.(error) !== true)
+        this.#options.logger?.warn(`${this.#deps.subject}: reconnect failed${next}`, { error, givesUp });
       if (givesUp) {
-        this.#parts.stall?.clear();
-        this.#parts.failed(error);
+        this.#deps.stall?.clear();
+        this.#deps.failed(error);
       } else {
-        this.#parts.stall?.set(toError(error));
-        this.#schedule();
+        this.#deps.stall?.set(toError(error));
+        this.#scheduleReconnect();
       }
     }
   }
 
-  #nextWaitMs(): number {
+  #nextBackoffMs(): number {
     this.#failures += 1;
     return this.#backoff(this.#failures);
   }
 }
 
-function isBusy(error: unknown): boolean {
+function isBusyError(error: unknown): boolean {
   return error instanceof TransportError && (error.code === 'CONSUMER_BUSY' || error.code === 'PRODUCER_BUSY');
 }

@@ -3,7 +3,7 @@ import { TransportError, toError } from '../../../core/base/errors.js';
 import { isScalableTopic, partitionName } from '../../../core/message/topic-name.js';
 import { getJson, type HttpWrite } from '../network/broker-http.js';
 import { retryTransient } from '../network/retry-transient.js';
-import { hostPortText } from '../network/service-url.js';
+import { formatHostPort } from '../network/service-url.js';
 import { fetchLayout } from './layout-watch.js';
 import { mayHaveSegments } from './layouts.js';
 import { lookupName } from './scalable-brokers.js';
@@ -14,7 +14,7 @@ import { COORDINATOR_TOPIC } from './transaction-coordinators.js';
 import type { WireContext } from './wire-context.js';
 
 /** A partition index that no topic has. */
-const UNUSED_PARTITION = 2 ** 31 - 2;
+const NONEXISTENT_PARTITION_INDEX = 2 ** 31 - 2;
 
 export class ClusterInspector {
   readonly #context: WireContext;
@@ -34,7 +34,7 @@ export class ClusterInspector {
       tls,
       hosts: [host],
     } = options.serviceUrl;
-    return options.adminUrl ?? (pool.discovery && host && `${tls ? 'https' : 'http'}://${hostPortText(host)}`);
+    return options.adminUrl ?? (pool.discovery && host && `${tls ? 'https' : 'http'}://${formatHostPort(host)}`);
   }
 
   /** Connects once, without retries. @param topics needed to find a broker through an HTTP service URL. */
@@ -56,7 +56,7 @@ export class ClusterInspector {
     if ((await this.segmentsOf(topic)) !== undefined) return true;
     if (isScalableTopic(topic)) return false;
     if (features.supportsGetPartitionedMetadataWithoutAutoCreation !== true) return undefined;
-    return (await this.#partitions(topic)) !== undefined;
+    return (await this.#fetchPartitionCount(topic)) !== undefined;
   }
 
   /**
@@ -76,7 +76,7 @@ export class ClusterInspector {
     // For the name of a partition, the broker applies its auto-creation policy to the answer but creates nothing.
     return isNotFound(
       await this.#context.pool.toService(),
-      partitionName(classicLookupName(topic), UNUSED_PARTITION),
+      partitionName(classicLookupName(topic), NONEXISTENT_PARTITION_INDEX),
       true,
     );
   }
@@ -91,11 +91,11 @@ export class ClusterInspector {
 
   async transactionCoordinators(isScalable = false): Promise<number> {
     if (isScalable) return retryTransient(() => scalableCoordinatorCount(this.#context), this.#context.options);
-    return (await this.#partitions(COORDINATOR_TOPIC)) ?? 0;
+    return (await this.#fetchPartitionCount(COORDINATOR_TOPIC)) ?? 0;
   }
 
   /** Reads or writes a resource below `/admin/v2/`. @throws HttpStatusError, or the error of a failed request. */
-  async admin(path: string, signal?: AbortSignal, write?: HttpWrite): Promise<unknown> {
+  async adminRequest(path: string, signal?: AbortSignal, write?: HttpWrite): Promise<unknown> {
     signal?.throwIfAborted();
     const { options } = this.#context;
     const url = new URL(`${this.adminUrl?.replace(/\/$/, '')}/admin/v2/${path}`);
@@ -109,7 +109,7 @@ export class ClusterInspector {
     });
   }
 
-  #partitions(topic: string): Promise<number | undefined> {
+  #fetchPartitionCount(topic: string): Promise<number | undefined> {
     const { lookup, options } = this.#context;
     return retryTransient(() => lookup.partitionsNow(topic), options).catch((error: unknown) => {
       if (error instanceof TransportError && error.code === 'TOPIC_NOT_FOUND') return undefined;

@@ -1,21 +1,21 @@
 // Limits how many tasks run at once. The rest wait in order.
 
 export class ConcurrencyLimit {
-  #free: number;
-  readonly #waiting: (() => void)[] = [];
+  #freeSlots: number;
+  readonly #waiters: (() => void)[] = [];
 
   constructor(limit: number) {
-    this.#free = limit;
+    this.#freeSlots = limit;
   }
 
   async run<T>(work: () => Promise<T>): Promise<T> {
-    if (this.#free > 0) this.#free -= 1;
-    else await new Promise<void>((resolve) => this.#waiting.push(resolve));
+    if (this.#freeSlots > 0) this.#freeSlots -= 1;
+    else await new Promise<void>((resolve) => this.#waiters.push(resolve));
     try {
       return await work();
     } finally {
-      const next = this.#waiting.shift();
-      if (next === undefined) this.#free += 1;
+      const next = this.#waiters.shift();
+      if (next === undefined) this.#freeSlots += 1;
       else next();
     }
   }

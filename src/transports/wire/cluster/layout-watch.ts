@@ -4,17 +4,17 @@ import { minutes, seconds } from '../../../core/base/options.js';
 import { isScalableTopic } from '../../../core/message/topic-name.js';
 import type { Timer } from '../../../ports/clock.js';
 import { StallSlot, type StallReporter } from '../../../ports/stall-slot.js';
-import { reconnectWaits, retryTransient, withJitter } from '../network/retry-transient.js';
+import { reconnectBackoff, retryTransient, withJitter } from '../network/retry-transient.js';
 import { SERVER_ERROR, connectionLost, serverError } from '../network/server-errors.js';
 import type { CommandBody } from '../protocol/commands.js';
 import { askScalableBroker, openWatch, type BrokerWatch, type ClusterAccess } from './scalable-brokers.js';
 import { segmentsOf, type LayoutData, type Segment } from './segments.js';
 
-type Update = CommandBody<'SCALABLE_TOPIC_UPDATE'>;
+type LayoutUpdate = CommandBody<'SCALABLE_TOPIC_UPDATE'>;
 export type LayoutContext = ClusterAccess & { readonly reports: StallReporter };
 
 /** A broker drops an update if it cannot look up a segment at that moment, so the watch is renewed at intervals. */
-const RENEW_MS = { scalable: seconds(10), classic: minutes(1) } as const;
+const RENEW_INTERVAL_MS = { scalable: seconds(10), classic: minutes(1) } as const;
 
 export class LayoutWatch {
   /** Undefined while the topic is a classic one. */
@@ -22,19 +22,19 @@ export class LayoutWatch {
   readonly #context: LayoutContext;
   readonly #topic: string;
   readonly #createIfMissing: boolean;
-  readonly #changed: () => void;
+  readonly #onChange: () => void;
   readonly #stall: StallSlot;
-  #watch: BrokerWatch<Update> | undefined;
+  #watch: BrokerWatch<LayoutUpdate> | undefined;
   #timer: Timer | undefined;
   #failures = 0;
   #isRenewing = false;
   #closed = false;
 
-  constructor(context: LayoutContext, topic: string, createIfMissing: boolean, changed: () => void) {
+  constructor(context: LayoutContext, topic: string, createIfMissing: boolean, onChange: () => void) {
     this.#context = context;
     this.#topic = topic;
     this.#createIfMissing = createIfMissing;
-    this.#changed = changed;
+    this.#onChange = onChange;
     this.#stall = new StallSlot(context.reports, { kind: 'connection', topic });
   }
 
@@ -59,7 +59,7 @@ export class LayoutWatch {
       this.#failures = 0;
       this.#stall.clear();
     } catch (error) {
-      this.#failed(toError(error));
+      this.#onFailure(toError(error));
     }
     this.#isRenewing = false;
     this.#scheduleRenewal();
@@ -79,13 +79,13 @@ export class LayoutWatch {
       if (this.#closed) return;
       // The first epoch of a watch may be lower than the last known one, if the topic was deleted and created again.
       let epoch = 0;
-      const updated = ({ layout }: Update): void => {
+      const updated = ({ layout }: LayoutUpdate): void => {
         if (layout === undefined || layout.epoch < epoch) return;
         epoch = layout.epoch;
-        this.#apply(layout);
+        this.#applyUpdate(layout);
       };
       const detached = (reason: Error): void => {
-        this.#failed(reason);
+        this.#onFailure(reason);
         this.#scheduleRenewal();
       };
       const body = { topic, createIfMissing: this.#createIfMissing };
@@ -94,14 +94,14 @@ export class LayoutWatch {
     });
   }
 
-  #apply(layout: LayoutData): void {
+  #applyUpdate(layout: LayoutData): void {
     const segments = segmentsOf(this.#topic, layout);
-    if (segments === undefined || fingerprint(segments) === fingerprint(this.segments ?? [])) return;
+    if (segments === undefined || layoutFingerprint(segments) === layoutFingerprint(this.segments ?? [])) return;
     this.segments = segments;
-    this.#changed();
+    this.#onChange();
   }
 
-  #failed(error: Error): void {
+  #onFailure(error: Error): void {
     this.#failures += 1;
     if (this.segments !== undefined && !this.#closed) this.#stall.set(error);
   }
@@ -110,8 +110,11 @@ export class LayoutWatch {
     const { options } = this.#context;
     this.#timer?.cancel();
     if (this.#closed || options.closed?.aborted === true) return;
-    const everyMs = withJitter(this.segments === undefined ? RENEW_MS.classic : RENEW_MS.scalable, options.random);
-    const waitMs = this.#failures === 0 ? everyMs : Math.min(everyMs, reconnectWaits(options)(this.#failures));
+    const everyMs = withJitter(
+      this.segments === undefined ? RENEW_INTERVAL_MS.classic : RENEW_INTERVAL_MS.scalable,
+      options.random,
+    );
+    const waitMs = this.#failures === 0 ? everyMs : Math.min(everyMs, reconnectBackoff(options)(this.#failures));
     this.#timer = options.clock.setTimer(waitMs, () => void this.renew());
   }
 }
@@ -131,7 +134,7 @@ export async function fetchLayout(context: ClusterAccess, topic: string): Promis
 }
 
 /** @throws TransportError if the update reports an error. */
-function layoutOf(topic: string, { layout, error = SERVER_ERROR.unknown, message = '' }: Update): LayoutData {
+function layoutOf(topic: string, { layout, error = SERVER_ERROR.unknown, message = '' }: LayoutUpdate): LayoutData {
   if (layout !== undefined) return layout;
   // The broker reports every failure as a missing topic, even an unreachable metadata store.
   if (error === SERVER_ERROR.topicNotFound && !/not found|does not exist/i.test(message))
@@ -139,6 +142,6 @@ function layoutOf(topic: string, { layout, error = SERVER_ERROR.unknown, message
   throw serverError(`lookup of the segments of ${topic}`, error, message);
 }
 
-function fingerprint(segments: readonly Segment[]): string {
+function layoutFingerprint(segments: readonly Segment[]): string {
   return segments.map(({ identity, isSealed }) => `${identity} ${isSealed}`).join();
 }

@@ -7,7 +7,7 @@ import type { ConnectionPool } from '../network/connection-pool.js';
 import type { Command, CommandBody } from '../protocol/commands.js';
 import { retryTransient, type RetryOptions } from '../network/retry-transient.js';
 import { connectionLost, serverError } from '../network/server-errors.js';
-import { advertisedHost, hostPortText, type HostPort } from '../network/service-url.js';
+import { advertisedHost, formatHostPort, type HostPort } from '../network/service-url.js';
 
 type LookupBody = Omit<CommandBody<'LOOKUP'>, 'requestId'>;
 
@@ -20,9 +20,9 @@ export class Lookup {
   readonly #pool: ConnectionPool;
   readonly #options: RetryOptions;
   /** In-flight lookups by topic. Identical lookups share one request. */
-  readonly #inFlight = new Map<string, Promise<Connection>>();
+  readonly #inFlightLookups = new Map<string, Promise<Connection>>();
   /** Per connection, so that requests to a silent broker do not delay those to other brokers. */
-  readonly #limits = new WeakMap<Connection, ConcurrencyLimit>();
+  readonly #concurrencyLimits = new WeakMap<Connection, ConcurrencyLimit>();
 
   constructor(pool: ConnectionPool, options: RetryOptions) {
     this.#pool = pool;
@@ -51,25 +51,25 @@ export class Lookup {
    * cluster. @throws TransportError
    */
   connectionFor(topic: string, cluster?: readonly HostPort[]): Promise<Connection> {
-    const key = [topic, ...(cluster ?? []).map(hostPortText)].join(' ');
-    const known = this.#inFlight.get(key);
+    const key = [topic, ...(cluster ?? []).map(formatHostPort)].join(' ');
+    const known = this.#inFlightLookups.get(key);
     if (known !== undefined) return known;
     const lookup = this.#pool
-      .askService((host) => this.#find(host, topic), { cluster })
+      .askService((host) => this.#findOwnerBroker(host, topic), { cluster })
       .then(({ physical, proxyToBroker }) => this.#pool.to(physical, proxyToBroker))
-      .finally(() => this.#inFlight.delete(key));
-    this.#inFlight.set(key, lookup);
+      .finally(() => this.#inFlightLookups.delete(key));
+    this.#inFlightLookups.set(key, lookup);
     return lookup;
   }
 
-  #limited(connection: Connection, request: () => Promise<Command>): Promise<Command> {
-    const limit = this.#limits.get(connection) ?? new ConcurrencyLimit(MAX_CONCURRENT_LOOKUPS);
-    this.#limits.set(connection, limit);
+  #requestWithinLimit(connection: Connection, request: () => Promise<Command>): Promise<Command> {
+    const limit = this.#concurrencyLimits.get(connection) ?? new ConcurrencyLimit(MAX_CONCURRENT_LOOKUPS);
+    this.#concurrencyLimits.set(connection, limit);
     return limit.run(request);
   }
 
   #requestLookup(connection: Connection, body: LookupBody): Promise<Command> {
-    return this.#limited(connection, () => connection.request('LOOKUP', body, body.topic));
+    return this.#requestWithinLimit(connection, () => connection.request('LOOKUP', body, body.topic));
   }
 
   async #requestPartitions(connection: Connection, topic: string, create: boolean): Promise<number> {
@@ -77,24 +77,27 @@ export class Lookup {
     const disablesAutoCreation =
       !create && connection.features.supportsGetPartitionedMetadataWithoutAutoCreation === true;
     const body = disablesAutoCreation ? { topic, metadataAutoCreationEnabled: false } : { topic };
-    const answer = await this.#limited(connection, () => connection.request('PARTITIONED_METADATA', body, topic));
-    if (answer.name !== 'PARTITIONED_METADATA_RESPONSE') throw unexpected(topic, answer.name);
+    const answer = await this.#requestWithinLimit(connection, () =>
+      connection.request('PARTITIONED_METADATA', body, topic),
+    );
+    if (answer.name !== 'PARTITIONED_METADATA_RESPONSE') throw unexpectedResponseError(topic, answer.name);
     if (answer.body.response === 1) throw serverError(`partition lookup of ${topic}`, 0, answer.body.message);
     return answer.body.partitions ?? 0;
   }
 
-  async #find(first: Connection, topic: string): Promise<BrokerAddress> {
+  async #findOwnerBroker(first: Connection, topic: string): Promise<BrokerAddress> {
     let connection = first;
     let authoritative = false;
     for (let redirects = 0; redirects <= MAX_REDIRECTS; redirects++) {
       const { listenerName } = this.#options;
       const body: LookupBody = { topic, authoritative, advertisedListenerName: listenerName };
       const answer: Command = await this.#requestLookup(connection, body);
-      if (answer.name !== 'LOOKUP_RESPONSE') throw unexpected(topic, answer.name);
+      if (answer.name !== 'LOOKUP_RESPONSE') throw unexpectedResponseError(topic, answer.name);
       const { response, message } = answer.body;
       if (response === 2) throw serverError(`LOOKUP of ${topic}`, 0, message);
       const broker = this.#brokerOf(topic, answer.body);
-      if (response === 1) return this.#route(connection, broker, answer.body.proxyThroughServiceUrl === true);
+      if (response === 1)
+        return this.#resolveBrokerAddress(connection, broker, answer.body.proxyThroughServiceUrl === true);
       authoritative = answer.body.authoritative === true;
       connection = await this.#pool.to(broker);
     }
@@ -116,14 +119,14 @@ export class Lookup {
   }
 
   /** Routes through the proxy if the response requires it, unless that address is the broker itself. */
-  async #route(connection: Connection, broker: HostPort, throughProxy: boolean): Promise<BrokerAddress> {
-    const address = hostPortText(broker);
+  async #resolveBrokerAddress(connection: Connection, broker: HostPort, throughProxy: boolean): Promise<BrokerAddress> {
+    const address = formatHostPort(broker);
     if (!throughProxy || connection.target.address === address) return { physical: broker, proxyToBroker: undefined };
     // Connecting here lets the next proxy take over if this one cannot reach the broker.
     return (await this.#pool.to(connection.target.physical, address)).target;
   }
 }
 
-function unexpected(topic: string, name: string): TransportError {
+function unexpectedResponseError(topic: string, name: string): TransportError {
   return connectionLost(`lookup of ${topic}: unexpected response ${name}`);
 }

@@ -4,11 +4,11 @@
 import { evictOldest } from '../../../core/base/bounded.js';
 import type { ReceivedMessage } from '../../../core/message/message.js';
 import { withoutPartition } from '../../../core/message/topic-name.js';
-import { hostPortText, type HostPort } from '../network/service-url.js';
+import { formatHostPort, type HostPort } from '../network/service-url.js';
 
 type Cluster = readonly HostPort[];
 
-const MAX_TOPICS = 100_000;
+const MAX_MIGRATED_TOPICS = 100_000;
 
 export class Migrations {
   readonly #clusters: Map<string, Cluster> = new Map();
@@ -17,7 +17,7 @@ export class Migrations {
   record(topic: string, cluster: Cluster): void {
     this.#clusters.set(clusterName(cluster), cluster);
     this.#latest.set(withoutPartition(topic), cluster);
-    evictOldest(this.#latest, MAX_TOPICS);
+    evictOldest(this.#latest, MAX_MIGRATED_TOPICS);
   }
 
   /**
@@ -40,5 +40,5 @@ export function withSchemaCluster(message: ReceivedMessage, cluster: Cluster): R
 }
 
 function clusterName(cluster: Cluster): string {
-  return cluster.map(hostPortText).join();
+  return cluster.map(formatHostPort).join();
 }

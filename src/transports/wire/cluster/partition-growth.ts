@@ -4,29 +4,29 @@ import type { Timer } from '../../../ports/clock.js';
 import { withJitter } from '../network/retry-transient.js';
 import type { WireContext } from './wire-context.js';
 
-export interface PartitionGrowthParts {
+export interface PartitionGrowthDependencies {
   /** Full name without a partition. */
   readonly topic: string;
   /** The known partition count, which never decreases. */
-  readonly count: number;
+  readonly partitionCount: number;
   /** Milliseconds; 0 for never. */
-  readonly everyMs: number;
+  readonly pollIntervalMs: number;
   /** Handles the new partitions `from` to `to - 1`. If it rejects, the next poll calls it again. */
-  readonly grew: (from: number, to: number) => Promise<void>;
+  readonly onPartitionsAdded: (from: number, to: number) => Promise<void>;
 }
 
 export class PartitionGrowth {
   readonly #context: Pick<WireContext, 'lookup' | 'options'>;
-  readonly #parts: PartitionGrowthParts;
-  #count: number;
+  readonly #deps: PartitionGrowthDependencies;
+  #partitionCount: number;
   #timer: Timer | undefined;
   #closed = false;
 
-  constructor(context: Pick<WireContext, 'lookup' | 'options'>, parts: PartitionGrowthParts) {
+  constructor(context: Pick<WireContext, 'lookup' | 'options'>, deps: PartitionGrowthDependencies) {
     this.#context = context;
-    this.#parts = parts;
-    this.#count = parts.count;
-    this.#schedule();
+    this.#deps = deps;
+    this.#partitionCount = deps.partitionCount;
+    this.#schedulePoll();
   }
 
   close(): void {
@@ -34,28 +34,28 @@ export class PartitionGrowth {
     this.#timer?.cancel();
   }
 
-  #schedule(): void {
+  #schedulePoll(): void {
     const { clock, random } = this.#context.options;
-    const { everyMs } = this.#parts;
-    if (everyMs === 0 || this.#closed) return;
-    this.#timer = clock.setTimer(withJitter(everyMs, random), () => void this.#poll());
+    const { pollIntervalMs } = this.#deps;
+    if (pollIntervalMs === 0 || this.#closed) return;
+    this.#timer = clock.setTimer(withJitter(pollIntervalMs, random), () => void this.#poll());
   }
 
   async #poll(): Promise<void> {
-    const { topic, grew } = this.#parts;
+    const { topic, onPartitionsAdded } = this.#deps;
     const { lookup, options } = this.#context;
     try {
       const count = await lookup.partitionsNow(topic);
-      if (count > this.#count && !this.#closed) {
-        options.logger?.info(`${topic} grew from ${this.#count} to ${count} partitions`);
-        await grew(this.#count, count);
-        this.#count = count;
+      if (count > this.#partitionCount && !this.#closed) {
+        options.logger?.info(`${topic} grew from ${this.#partitionCount} to ${count} partitions`);
+        await onPartitionsAdded(this.#partitionCount, count);
+        this.#partitionCount = count;
       }
     } catch (error) {
       options.logger?.warn(`${topic}: partition discovery failed and will be retried: ${toError(error).message}`, {
         error,
       });
     }
-    this.#schedule();
+    this.#schedulePoll();
   }
 }

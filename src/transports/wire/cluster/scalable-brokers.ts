@@ -4,7 +4,7 @@ import { deferred } from '../../../core/base/waits.js';
 import type { Connection } from '../network/connection.js';
 import type { CommandBody } from '../protocol/commands.js';
 import { alreadyClosed } from '../network/server-errors.js';
-import { hostPortText, type HostPort } from '../network/service-url.js';
+import { formatHostPort, type HostPort } from '../network/service-url.js';
 import type { ConnectionPool } from '../network/connection-pool.js';
 import type { RetryOptions } from '../network/retry-transient.js';
 import type { Lookup } from './lookup.js';
@@ -45,9 +45,9 @@ export function lookupName(topic: string): string {
 }
 
 /** Connects to a broker that `source` named, through the proxy if `source` uses one. */
-export function connectToNamed({ pool }: ClusterAccess, source: Connection, broker: HostPort): Promise<Connection> {
+export function connectToBrokerUrl({ pool }: ClusterAccess, source: Connection, broker: HostPort): Promise<Connection> {
   const { physical, proxyToBroker } = source.target;
-  return proxyToBroker === undefined ? pool.to(broker) : pool.to(physical, hostPortText(broker));
+  return proxyToBroker === undefined ? pool.to(broker) : pool.to(physical, formatHostPort(broker));
 }
 
 const WATCH_COMMANDS = {

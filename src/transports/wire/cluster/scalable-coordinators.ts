@@ -4,7 +4,7 @@ import type { Connection } from '../network/connection.js';
 import { connectionLost, serverError } from '../network/server-errors.js';
 import { advertisedHost } from '../network/service-url.js';
 import type { CommandBody } from '../protocol/commands.js';
-import { askScalableBroker, connectToNamed, openWatch, type ClusterAccess } from './scalable-brokers.js';
+import { askScalableBroker, connectToBrokerUrl, openWatch, type ClusterAccess } from './scalable-brokers.js';
 
 type Assignments = NonNullable<CommandBody<'WATCH_TC_ASSIGNMENTS_UPDATE'>['snapshot']>;
 
@@ -23,7 +23,7 @@ export function connectToScalableCoordinator(context: ClusterAccess, tcId: numbe
     const urls = { plain: assigned?.brokerServiceUrl, tls: assigned?.brokerServiceUrlTls };
     const host = advertisedHost(urls, context.options.serviceUrl.tls);
     if (host === undefined) throw connectionLost(`no broker runs the scalable transaction coordinator ${tcId}`);
-    return connectToNamed(context, broker, host);
+    return connectToBrokerUrl(context, broker, host);
   });
 }
 

@@ -20,5 +20,5 @@ export interface ScalableSubscriptionStats {
 
 /** @throws HttpStatusError, with the status 500 for a missing topic. */
 export async function fetchScalableStats(inspector: ClusterInspector, topic: string): Promise<ScalableStats> {
-  return (await inspector.admin(`${topicPath(withDomain('topic', topic))}/stats`)) as ScalableStats;
+  return (await inspector.adminRequest(`${topicPath(withDomain('topic', topic))}/stats`)) as ScalableStats;
 }

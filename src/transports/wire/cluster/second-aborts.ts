@@ -6,13 +6,13 @@ import type { Clock } from '../../../ports/clock.js';
 import type { Participant, TransactionParticipants } from './transaction-participants.js';
 
 /** Long enough for a closing partition to leave its broker. */
-const DELAY_MS = 3_000;
+const REPEAT_ABORT_DELAY_MS = 3_000;
 
-export class SecondAborts {
+export class RepeatedAborts {
   readonly #participants: TransactionParticipants;
   readonly #clock: Clock;
   /** Each abort that is not yet confirmed, with the function that cancels it. */
-  readonly #pending = new Map<Promise<unknown>, () => void>();
+  readonly #pendingAborts = new Map<Promise<unknown>, () => void>();
   #isFinishing = false;
 
   constructor(participants: TransactionParticipants, clock: Clock) {
@@ -26,23 +26,25 @@ export class SecondAborts {
     const { promise: ended, resolve } = deferred();
     const end = (): void => {
       timer.cancel();
-      this.#pending.delete(ended);
+      this.#pendingAborts.delete(ended);
       resolve();
     };
-    const timer = this.#clock.setTimer(DELAY_MS, () => {
-      void Promise.allSettled(partitions.map((partition) => this.#participants.send(id, 'abort', partition))).then(end);
+    const timer = this.#clock.setTimer(REPEAT_ABORT_DELAY_MS, () => {
+      void Promise.allSettled(
+        partitions.map((partition) => this.#participants.sendOutcome(id, 'abort', partition)),
+      ).then(end);
     });
-    this.#pending.set(ended, end);
+    this.#pendingAborts.set(ended, end);
   }
 
   /** Accepts no more aborts, and resolves when the scheduled ones are confirmed or cancelled. */
   async finish(): Promise<void> {
     this.#isFinishing = true;
-    await Promise.all(this.#pending.keys());
+    await Promise.all(this.#pendingAborts.keys());
   }
 
   cancel(): void {
     this.#isFinishing = true;
-    for (const end of this.#pending.values()) end();
+    for (const end of this.#pendingAborts.values()) end();
   }
 }

@@ -29,32 +29,32 @@ interface WatchedTopic {
 
 export class SegmentSource implements TopicSource {
   readonly #context: WireContext;
-  readonly #classic: TopicSource;
+  readonly #classicSource: TopicSource;
   readonly #options: SegmentSourceOptions;
-  readonly #watched = new Map<string, WatchedTopic>();
+  readonly #watchedTopics = new Map<string, WatchedTopic>();
   #closed = false;
   #classicTopics: readonly string[] = [];
   /** Undefined until `open` has listed the topics. */
-  #changed: ((topics: readonly string[]) => void) | undefined;
+  #onChange: ((topics: readonly string[]) => void) | undefined;
 
-  constructor(context: WireContext, classic: TopicSource, options: SegmentSourceOptions) {
+  constructor(context: WireContext, classicSource: TopicSource, options: SegmentSourceOptions) {
     this.#context = context;
-    this.#classic = classic;
+    this.#classicSource = classicSource;
     this.#options = options;
   }
 
   get text(): string {
-    return this.#classic.text;
+    return this.#classicSource.text;
   }
 
   /** The segments of each scalable topic. */
   layouts(): readonly (readonly Segment[])[] {
-    return [...this.#watched.values()].flatMap(({ segments }) => (segments === undefined ? [] : [segments]));
+    return [...this.#watchedTopics.values()].flatMap(({ segments }) => (segments === undefined ? [] : [segments]));
   }
 
   /** The segments of the scalable topic that `name` belongs to. Empty for a classic topic. */
   layoutOf(name: string): readonly Segment[] {
-    return this.#watched.get(withoutPartition(name))?.segments ?? [];
+    return this.#watchedTopics.get(withoutPartition(name))?.segments ?? [];
   }
 
   segment(name: string): Segment | undefined {
@@ -64,18 +64,18 @@ export class SegmentSource implements TopicSource {
   async open(changed: (topics: readonly string[]) => void): Promise<readonly string[]> {
     const named = [...new Set(this.#options.topics)].filter(mayHaveSegments);
     await Promise.all(named.map((topic) => this.#watch(topic).opened));
-    for (const [topic, { layout }] of this.#watched)
-      if (layout.segments() !== undefined) this.#classic.exclude?.(topic);
-    this.#classicTopics = await this.#classic.open((topics) => this.#classicChanged(topics));
-    for (const [topic, watched] of this.#watched) this.#adoptLayout(topic, watched);
-    this.#changed = changed;
-    this.#watchMatches();
+    for (const [topic, { layout }] of this.#watchedTopics)
+      if (layout.segments() !== undefined) this.#classicSource.exclude?.(topic);
+    this.#classicTopics = await this.#classicSource.open((topics) => this.#classicChanged(topics));
+    for (const [topic, watched] of this.#watchedTopics) this.#adoptLayout(topic, watched);
+    this.#onChange = changed;
+    this.#watchPatternMatches();
     return this.topics();
   }
 
   /** Call once the first consumers exist, because registering starts missing cursors at the earliest message. */
   async register(): Promise<void> {
-    const scalable = [...this.#watched.values()].filter(({ segments }) => segments !== undefined);
+    const scalable = [...this.#watchedTopics.values()].filter(({ segments }) => segments !== undefined);
     await Promise.all(scalable.map(async ({ registration }) => registration?.open()));
   }
 
@@ -88,8 +88,8 @@ export class SegmentSource implements TopicSource {
 
   close(): void {
     this.#closed = true;
-    this.#classic.close();
-    for (const { layout, stall, registration } of this.#watched.values()) {
+    this.#classicSource.close();
+    for (const { layout, stall, registration } of this.#watchedTopics.values()) {
       layout.close();
       registration?.close();
       stall.clear();
@@ -101,32 +101,32 @@ export class SegmentSource implements TopicSource {
     const layout = this.#context.layouts.watch(topic, createsTopics, () => this.#layoutChanged(topic));
     const stall = new StallSlot(this.#context.reports, { kind: 'connection', topic, subscription });
     const registration = isDurable ? new SubscriptionRegistration(this.#context, topic, subscription) : undefined;
-    this.#watched.set(topic, { layout, stall, registration, segments: undefined });
+    this.#watchedTopics.set(topic, { layout, stall, registration, segments: undefined });
     return layout;
   }
 
   #classicChanged(topics: readonly string[]): void {
     this.#classicTopics = topics;
-    if (this.#changed === undefined) return;
-    this.#watchMatches();
-    this.#changed(this.topics());
+    if (this.#onChange === undefined) return;
+    this.#watchPatternMatches();
+    this.#onChange(this.topics());
   }
 
   /** Watches the topics that match a pattern. A migrated topic stays, although it leaves the broker's list. */
-  #watchMatches(): void {
+  #watchPatternMatches(): void {
     if (this.#options.topics.length > 0 || this.#closed) return;
     const matches = new Set(this.#classicTopics.map(withoutPartition).filter(mayHaveSegments));
-    for (const [topic, { layout }] of this.#watched) {
+    for (const [topic, { layout }] of this.#watchedTopics) {
       if (matches.delete(topic) || layout.segments() !== undefined) continue;
       layout.close();
-      this.#watched.delete(topic);
+      this.#watchedTopics.delete(topic);
     }
     for (const topic of matches) void this.#watch(topic).opened.then(() => this.#layoutChanged(topic));
   }
 
   #layoutChanged(topic: string): void {
-    const watched = this.#watched.get(topic);
-    if (this.#changed === undefined || watched === undefined || this.#closed) return;
+    const watched = this.#watchedTopics.get(topic);
+    if (this.#onChange === undefined || watched === undefined || this.#closed) return;
     const previous = watched.segments;
     try {
       this.#adoptLayout(topic, watched);
@@ -137,7 +137,7 @@ export class SegmentSource implements TopicSource {
     // No segment in common means a migration, or a topic that was deleted and created again.
     const known = new Set(previous?.map(({ identity }) => identity));
     if (watched.segments?.some(({ identity }) => known.has(identity)) === false) void watched.registration?.renew();
-    this.#changed(this.topics());
+    this.#onChange(this.topics());
   }
 
   /** @throws TransportError NOT_SUPPORTED if a transactional consumer's classic topic has become scalable. */
@@ -156,7 +156,7 @@ export class SegmentSource implements TopicSource {
       if (topics.length === 0)
         logger?.warn(`${text}; subscribe to it by name, because a restarted pattern will miss it`);
       else if (isDurable) logger?.info(text);
-      this.#classic.exclude?.(topic);
+      this.#classicSource.exclude?.(topic);
     }
     watched.segments = segments;
   }

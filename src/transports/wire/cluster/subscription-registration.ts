@@ -16,7 +16,7 @@ import { DEVELOPMENT_SERVER_VERSION } from '../protocol/connection-commands.js';
 import { REGISTRATION_MEMBER } from '../protocol/scalable-commands.js';
 import { ClusterInspector } from './cluster-inspector.js';
 import { fetchLayout } from './layout-watch.js';
-import { askScalableBroker, connectToNamed } from './scalable-brokers.js';
+import { askScalableBroker, connectToBrokerUrl } from './scalable-brokers.js';
 import type { LayoutData } from './segments.js';
 import type { WireContext } from './wire-context.js';
 
@@ -24,7 +24,7 @@ const STREAM_CONSUMER = 0;
 /** Leaves time to join the group instead, before the start of a runtime times out. */
 const ADMIN_TIMEOUT_MS = seconds(10);
 /** The member belongs to the worker that joined last. The others take it over well within its grace period. */
-const RENEW_MS = { afterSuccess: seconds(15), afterFailure: seconds(2) } as const;
+const RENEW_INTERVAL_MS = { afterSuccess: seconds(15), afterFailure: seconds(2) } as const;
 
 /** The admin resource that registers a subscription. */
 export function registrationPath(topic: string, subscription: string): string {
@@ -52,7 +52,7 @@ export class SubscriptionRegistration {
   /** Existing cursors do not move. @throws TransportError */
   async open(): Promise<void> {
     const isPermanent = await retryTransient(() => this.#register(), this.#context.options);
-    if (!isPermanent) this.#scheduleRenewal(RENEW_MS.afterSuccess);
+    if (!isPermanent) this.#scheduleRenewal(RENEW_INTERVAL_MS.afterSuccess);
   }
 
   /** Registers in the background, and retries failures. */
@@ -60,10 +60,10 @@ export class SubscriptionRegistration {
     try {
       const isPermanent = await this.#register();
       this.#stall.clear();
-      if (!isPermanent) this.#scheduleRenewal(RENEW_MS.afterSuccess);
+      if (!isPermanent) this.#scheduleRenewal(RENEW_INTERVAL_MS.afterSuccess);
     } catch (error) {
       if (!this.#closing.signal.aborted) this.#stall.set(toError(error));
-      this.#scheduleRenewal(RENEW_MS.afterFailure);
+      this.#scheduleRenewal(RENEW_INTERVAL_MS.afterFailure);
     }
   }
 
@@ -103,7 +103,7 @@ export class SubscriptionRegistration {
     const timer = this.#context.options.clock.setTimer(ADMIN_TIMEOUT_MS, () => timeout.abort());
     try {
       const signal = AbortSignal.any([timeout.signal, this.#closing.signal]);
-      await inspector.admin(registrationPath(this.#topic, this.#subscription), signal, { method: 'PUT' });
+      await inspector.adminRequest(registrationPath(this.#topic, this.#subscription), signal, { method: 'PUT' });
       return undefined;
     } catch (error) {
       return `the admin API failed (${timeout.signal.aborted ? 'timeout' : toError(error).message})`;
@@ -129,12 +129,12 @@ export class SubscriptionRegistration {
   async #controllerOf(layout: LayoutData, broker: Connection): Promise<Connection> {
     const urls = { plain: layout.controllerBrokerUrl, tls: layout.controllerBrokerUrlTls };
     const host = advertisedHost(urls, this.#context.options.serviceUrl.tls);
-    if (host !== undefined) return connectToNamed(this.#context, broker, host);
+    if (host !== undefined) return connectToBrokerUrl(this.#context, broker, host);
     const plain = advertisedHost(urls, false);
     if (plain === undefined) return broker;
     // Pulsar 5.0.1 omits the TLS address. The brokers of a cluster usually have the same TLS port.
     const { physical, proxyToBroker } = broker.target;
     const port = proxyToBroker === undefined ? physical.port : Number(proxyToBroker.split(':').at(-1));
-    return connectToNamed(this.#context, broker, { host: plain.host, port });
+    return connectToBrokerUrl(this.#context, broker, { host: plain.host, port });
   }
 }

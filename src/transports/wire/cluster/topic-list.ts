@@ -17,16 +17,16 @@ export class TopicList implements WatcherListener {
   readonly #context: WireContext;
   readonly #pattern: TopicPattern;
   readonly #intervalMs: number;
-  readonly #changed: (topics: ReadonlySet<string>) => void;
-  readonly #id: number;
+  readonly #onTopicsChanged: (topics: ReadonlySet<string>) => void;
+  readonly #watcherId: number;
   readonly #attachment: Attachment;
   #topics: ReadonlySet<string> = new Set();
-  /** Index into the pattern's `forBroker` forms. The broker may reject a long form. */
-  #form = 0;
+  /** Index into the pattern's `brokerPatterns` forms. The broker may reject a long form. */
+  #patternVariantIndex = 0;
   /** The broker's hash of the current list. */
-  #hash: string | undefined;
+  #topicsHash: string | undefined;
   /** Updates received since the oldest pending list request, whose response may predate them. */
-  #recent: CommandBody<'WATCH_TOPIC_UPDATE'>[] = [];
+  #recentUpdates: CommandBody<'WATCH_TOPIC_UPDATE'>[] = [];
   #pendingRequests = 0;
   /** The connection that carries the watch. */
   #connection: Connection | undefined;
@@ -47,8 +47,8 @@ export class TopicList implements WatcherListener {
     this.#context = context;
     this.#pattern = pattern;
     this.#intervalMs = everyMs;
-    this.#changed = changed;
-    this.#id = context.nextId();
+    this.#onTopicsChanged = changed;
+    this.#watcherId = context.nextId();
     const parts = {
       subject: `list of topics for pattern ${pattern.text}`,
       attach: () => context.pool.askService((host) => this.#attach(host), { hedge: false }),
@@ -69,37 +69,38 @@ export class TopicList implements WatcherListener {
   async open(): Promise<ReadonlySet<string>> {
     await this.#attachment.open();
     this.#isOpen = true;
-    this.#schedule();
+    this.#schedulePoll();
     return this.#topics;
   }
 
   topicsChanged(update: CommandBody<'WATCH_TOPIC_UPDATE'>): void {
-    if (this.#pendingRequests > 0) this.#recent.push(update);
-    this.#hash = update.topicsHash;
-    this.#applyTopics(updated([...this.#topics], update));
+    if (this.#pendingRequests > 0) this.#recentUpdates.push(update);
+    this.#topicsHash = update.topicsHash;
+    this.#applyTopics(applyTopicUpdate([...this.#topics], update));
   }
 
   detached(reason: Error): void {
     this.#connection = undefined;
-    this.#attachment.lost(reason);
+    this.#attachment.onDisconnected(reason);
   }
 
   close(): void {
     this.#closed = true;
     this.#attachment.close();
     this.#timer?.cancel();
-    if (this.#connection !== undefined) this.#unwatch(this.#connection);
+    if (this.#connection !== undefined) this.#closeWatcher(this.#connection);
   }
 
   async #attach(connection: Connection): Promise<void> {
-    if (this.#connection !== undefined) this.#unwatch(this.#connection);
+    if (this.#connection !== undefined) this.#closeWatcher(this.#connection);
     this.#checkOpen();
     const { domain } = this.#pattern;
     // Brokers only watch persistent topics.
-    if (domain === 'persistent' && connection.features.supportsTopicWatchers === true) await this.#watch(connection);
+    if (domain === 'persistent' && connection.features.supportsTopicWatchers === true)
+      await this.#startWatcher(connection);
     // List again: a topic created between the watcher's snapshot and its start produces no update.
     await this.#fetchTopics(connection);
-    if (this.#isClosed()) this.#unwatch(connection);
+    if (this.#isClosed()) this.#closeWatcher(connection);
   }
 
   #isClosed(): boolean {
@@ -110,27 +111,31 @@ export class TopicList implements WatcherListener {
     if (this.#closed) throw alreadyClosed(`pattern ${this.#pattern.text}`);
   }
 
-  async #watch(connection: Connection): Promise<void> {
-    const { namespace, forBroker, text } = this.#pattern;
-    const isRejected = this.#form < forBroker.length;
-    connection.watchers.set(this.#id, this);
-    for (; this.#form < forBroker.length; this.#form++) {
-      const body = { watcherId: this.#id, namespace, topicsPattern: forBroker[this.#form] ?? '' };
+  async #startWatcher(connection: Connection): Promise<void> {
+    const { namespace, brokerPatterns, text } = this.#pattern;
+    const isRejected = this.#patternVariantIndex < brokerPatterns.length;
+    connection.watchers.set(this.#watcherId, this);
+    for (; this.#patternVariantIndex < brokerPatterns.length; this.#patternVariantIndex++) {
+      const body = {
+        watcherId: this.#watcherId,
+        namespace,
+        topicsPattern: brokerPatterns[this.#patternVariantIndex] ?? '',
+      };
       try {
         const answer = await connection.request('WATCH_TOPIC_LIST', body, text);
         if (answer.name !== 'WATCH_TOPIC_LIST_SUCCESS')
           throw connectionLost(`pattern ${text}: unexpected response ${answer.name}`);
         this.#connection = connection;
-        this.#hash = answer.body.topicsHash;
+        this.#topicsHash = answer.body.topicsHash;
         this.#applyTopics(answer.body.topics ?? []);
         return;
       } catch (error) {
         if (error instanceof TransportError && error.code === 'NOT_ALLOWED') continue;
-        connection.watchers.delete(this.#id);
+        connection.watchers.delete(this.#watcherId);
         throw error;
       }
     }
-    connection.watchers.delete(this.#id);
+    connection.watchers.delete(this.#watcherId);
     if (!isRejected) return;
     this.#context.options.logger?.info(
       `topics for pattern ${text} will be polled, because the broker rejected the topic watcher`,
@@ -139,11 +144,11 @@ export class TopicList implements WatcherListener {
 
   /** Fetches the topic list, unless its hash is unchanged. @throws TransportError */
   async #fetchTopics(connection: Connection): Promise<void> {
-    const { namespace, domain, forBroker, text } = this.#pattern;
-    const form = forBroker[Math.min(this.#form, forBroker.length - 1)];
+    const { namespace, domain, brokerPatterns, text } = this.#pattern;
+    const form = brokerPatterns[Math.min(this.#patternVariantIndex, brokerPatterns.length - 1)];
     const topicsPattern = domain === 'persistent' ? form : undefined;
-    const body = { namespace, mode: MODE_NUMBERS[domain], topicsPattern, topicsHash: this.#hash };
-    const before = this.#recent.length;
+    const body = { namespace, mode: MODE_NUMBERS[domain], topicsPattern, topicsHash: this.#topicsHash };
+    const before = this.#recentUpdates.length;
     this.#pendingRequests += 1;
     try {
       const answer = await connection.request('GET_TOPICS_OF_NAMESPACE', body, text);
@@ -152,13 +157,13 @@ export class TopicList implements WatcherListener {
       }
       const { topics = [], changed, topicsHash } = answer.body;
       if (changed === false) return;
-      const since = this.#recent.slice(before);
+      const since = this.#recentUpdates.slice(before);
       // The response's hash is stale if updates arrived meanwhile.
-      this.#hash = since.length === 0 ? topicsHash : undefined;
-      this.#applyTopics(since.reduce(updated, topics));
+      this.#topicsHash = since.length === 0 ? topicsHash : undefined;
+      this.#applyTopics(since.reduce(applyTopicUpdate, topics));
     } finally {
       this.#pendingRequests -= 1;
-      if (this.#pendingRequests === 0) this.#recent = [];
+      if (this.#pendingRequests === 0) this.#recentUpdates = [];
     }
   }
 
@@ -167,10 +172,10 @@ export class TopicList implements WatcherListener {
     const topics = new Set(listed.filter((topic) => this.#pattern.matches(topic)));
     const same = topics.size === this.#topics.size && [...topics].every((topic) => this.#topics.has(topic));
     this.#topics = topics;
-    if (!same && this.#isOpen && !this.#closed) this.#changed(topics);
+    if (!same && this.#isOpen && !this.#closed) this.#onTopicsChanged(topics);
   }
 
-  #schedule(): void {
+  #schedulePoll(): void {
     const { clock, random } = this.#context.options;
     if (this.#intervalMs === 0 || this.#closed) return;
     this.#timer = clock.setTimer(withJitter(this.#intervalMs, random), () => void this.#poll());
@@ -186,17 +191,19 @@ export class TopicList implements WatcherListener {
         { error },
       );
     }
-    this.#schedule();
+    this.#schedulePoll();
   }
 
-  #unwatch(connection: Connection): void {
-    if (connection.watchers.get(this.#id) !== this) return;
-    connection.watchers.delete(this.#id);
-    connection.request('WATCH_TOPIC_LIST_CLOSE', { watcherId: this.#id }, this.#pattern.text).catch(() => undefined);
+  #closeWatcher(connection: Connection): void {
+    if (connection.watchers.get(this.#watcherId) !== this) return;
+    connection.watchers.delete(this.#watcherId);
+    connection
+      .request('WATCH_TOPIC_LIST_CLOSE', { watcherId: this.#watcherId }, this.#pattern.text)
+      .catch(() => undefined);
   }
 }
 
-function updated(
+function applyTopicUpdate(
   topics: readonly string[],
   { newTopics = [], deletedTopics = [] }: CommandBody<'WATCH_TOPIC_UPDATE'>,
 ): readonly string[] {

@@ -8,9 +8,9 @@ import type { WireContext } from './wire-context.js';
 export class TopicLocation {
   readonly #topic: string;
   readonly #context: Pick<WireContext, 'lookup' | 'pool' | 'migrations'>;
-  #assigned: BrokerAddress | undefined;
-  #cluster: readonly HostPort[] | undefined;
-  /** Follows `#cluster` at the next connect. */
+  #assignedBroker: BrokerAddress | undefined;
+  #migratedCluster: readonly HostPort[] | undefined;
+  /** Follows `#migratedCluster` at the next connect. */
   #connectedCluster: readonly HostPort[] | undefined;
   #rejectRegistration: (reason: Error) => void = () => undefined;
 
@@ -20,8 +20,8 @@ export class TopicLocation {
   }
 
   /** Call when the topic leaves its broker. @param assigned the new broker, if the old one named it. */
-  left(reason: Error, assigned: BrokerAddress | undefined): void {
-    this.#assigned = assigned;
+  onTopicUnloaded(reason: Error, assigned: BrokerAddress | undefined): void {
+    this.#assignedBroker = assigned;
     this.#rejectRegistration(reason);
   }
 
@@ -32,8 +32,8 @@ export class TopicLocation {
   }
 
   /** Sends all future lookups to the topic's new cluster. */
-  migratedTo(cluster: readonly HostPort[]): void {
-    this.#cluster = cluster;
+  onTopicMigrated(cluster: readonly HostPort[]): void {
+    this.#migratedCluster = cluster;
     this.#context.migrations.record(this.#topic, cluster);
   }
 
@@ -45,11 +45,11 @@ export class TopicLocation {
 
   /** Tries an assigned broker once. Later attempts use a lookup. @throws TransportError */
   connect(): Promise<Connection> {
-    const assigned = this.#assigned;
-    this.#assigned = undefined;
-    this.#connectedCluster = this.#cluster;
+    const assigned = this.#assignedBroker;
+    this.#assignedBroker = undefined;
+    this.#connectedCluster = this.#migratedCluster;
     const { lookup, pool } = this.#context;
-    if (assigned === undefined) return lookup.connectionFor(this.#topic, this.#cluster);
+    if (assigned === undefined) return lookup.connectionFor(this.#topic, this.#migratedCluster);
     return pool.to(assigned.physical, assigned.proxyToBroker);
   }
 }

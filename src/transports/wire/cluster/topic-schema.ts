@@ -8,12 +8,12 @@ import { definitionBytes, definitionText, isSchemaInfo, type SchemaInfo } from '
 import { parseAvro } from '../../../core/message/avro-schema.js';
 
 /** Indexed by the protocol's schema type. */
-const TYPES = [
+const SCHEMA_TYPE_NAMES = [
   ...['bytes', 'string', 'json', 'protobuf', 'avro', 'boolean', 'int8', 'int16', 'int32', 'int64', 'float', 'double'],
   ...['date', 'time', 'timestamp', 'key-value', 'instant', 'local-date', 'local-time', 'local-date-time'],
   ...['protobuf-native', 'auto-consume', 'external'],
 ];
-const TYPE_NUMBERS = { string: 1, json: 2 } as const;
+const SCHEMA_TYPE_NUMBERS = { string: 1, json: 2 } as const;
 
 /** The schema that a producer or consumer declares to the broker. */
 export type WireSchema =
@@ -52,7 +52,7 @@ export function checkSchema(value: unknown, check: OptionChecker): void {
 }
 
 function checkSchemaInfo({ type, definition }: SchemaInfo, check: OptionChecker): void {
-  check.oneOf('schema.type', type, TYPES);
+  check.oneOf('schema.type', type, SCHEMA_TYPE_NAMES);
   try {
     if (type === 'avro') parseAvro(JSON.parse(definition));
   } catch (error) {
@@ -61,14 +61,14 @@ function checkSchemaInfo({ type, definition }: SchemaInfo, check: OptionChecker)
 }
 
 /** Converts a validated schema for PRODUCER and SUBSCRIBE. */
-export function schemaData(schema: WireSchema | SchemaInfo | undefined): SchemaData | undefined {
+export function toSchemaData(schema: WireSchema | SchemaInfo | undefined): SchemaData | undefined {
   if (schema === undefined || schema.type === 'bytes') return undefined;
   if (isSchemaInfo(schema)) {
     const properties = Object.entries(schema.properties ?? {}).map(([key, value]) => ({ key, value }));
-    return { name: '', schemaData: definitionBytes(schema), type: TYPES.indexOf(schema.type), properties };
+    return { name: '', schemaData: definitionBytes(schema), type: SCHEMA_TYPE_NAMES.indexOf(schema.type), properties };
   }
-  if (schema.type !== 'json') return { name: 'String', schemaData: Buffer.alloc(0), type: TYPE_NUMBERS.string };
-  return { name: 'JSON', schemaData: Buffer.from(definitionOf(schema.schema) ?? ''), type: TYPE_NUMBERS.json };
+  if (schema.type !== 'json') return { name: 'String', schemaData: Buffer.alloc(0), type: SCHEMA_TYPE_NUMBERS.string };
+  return { name: 'JSON', schemaData: Buffer.from(definitionOf(schema.schema) ?? ''), type: SCHEMA_TYPE_NUMBERS.json };
 }
 
 /** A version (in hexadecimal) of a topic's schema, by default the latest. @param topic full name. @throws TransportError */
@@ -94,7 +94,7 @@ export function withoutVersion(found: TopicSchema | undefined): SchemaInfo | und
 
 /** The inverse of `schemaData`. */
 export function schemaInfoOf(schema: SchemaData): SchemaInfo {
-  const type = TYPES[schema.type] ?? `type ${schema.type}`;
+  const type = SCHEMA_TYPE_NAMES[schema.type] ?? `type ${schema.type}`;
   const properties = (schema.properties ?? []).map(({ key, value }) => [key, value] as const);
   return {
     type,

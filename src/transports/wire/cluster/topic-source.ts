@@ -21,7 +21,7 @@ export interface TopicSource {
   close(): void;
 }
 
-export interface Intervals {
+export interface TopicUpdateIntervals {
   /** Milliseconds; 0 for never. */
   readonly partitionsUpdateMs: number;
   readonly patternUpdateMs: number;
@@ -37,13 +37,13 @@ export class NamedTopics implements TopicSource {
   readonly #context: WireContext;
   readonly text: string;
   #names: readonly string[];
-  readonly #intervals: Intervals;
-  readonly #growth = new Map<string, PartitionGrowth>();
+  readonly #intervals: TopicUpdateIntervals;
+  readonly #partitionPollers = new Map<string, PartitionGrowth>();
   readonly #topics = new Set<string>();
   #closed = false;
 
   /** @param names the full names of topics or individual partitions. */
-  constructor(context: WireContext, names: readonly string[], intervals: Intervals) {
+  constructor(context: WireContext, names: readonly string[], intervals: TopicUpdateIntervals) {
     this.#context = context;
     this.#names = [...new Set(names)];
     this.#intervals = intervals;
@@ -56,28 +56,33 @@ export class NamedTopics implements TopicSource {
     if (this.#closed) return [...this.#topics];
     for (const [index, name] of this.#names.entries()) {
       const count = (found[index] ?? []).filter((topic) => topic !== name).length;
-      if (count > 0) this.#growth.set(name, this.#watch(name, count, changed));
+      if (count > 0) this.#partitionPollers.set(name, this.#watchPartitionCount(name, count, changed));
     }
     return [...this.#topics];
   }
 
   exclude(topic: string): void {
     this.#names = this.#names.filter((name) => name !== topic);
-    this.#growth.get(topic)?.close();
+    this.#partitionPollers.get(topic)?.close();
   }
 
   close(): void {
     this.#closed = true;
-    for (const growth of this.#growth.values()) growth.close();
+    for (const growth of this.#partitionPollers.values()) growth.close();
   }
 
-  #watch(topic: string, count: number, changed: (topics: readonly string[]) => void): PartitionGrowth {
+  #watchPartitionCount(topic: string, count: number, changed: (topics: readonly string[]) => void): PartitionGrowth {
     const grew = (from: number, to: number): Promise<void> => {
       for (const name of partitionNames(topic, to).slice(from)) this.#topics.add(name);
       changed([...this.#topics]);
       return Promise.resolve();
     };
-    return new PartitionGrowth(this.#context, { topic, count, everyMs: this.#intervals.partitionsUpdateMs, grew });
+    return new PartitionGrowth(this.#context, {
+      topic,
+      partitionCount: count,
+      pollIntervalMs: this.#intervals.partitionsUpdateMs,
+      onPartitionsAdded: grew,
+    });
   }
 }
 
@@ -86,15 +91,15 @@ export class PatternTopics implements TopicSource {
   readonly #pattern: TopicPattern;
   readonly #list: TopicList;
   /** Each topic's partition count, and how many partitions were listed when it was fetched. */
-  #counts = new Map<string, { readonly listed: number; readonly count: number }>();
-  #changed: (topics: readonly string[]) => void = () => undefined;
+  #partitionCounts = new Map<string, { readonly listed: number; readonly count: number }>();
+  #onTopicsChanged: (topics: readonly string[]) => void = () => undefined;
   /** Serializes updates, so that a slow partition lookup cannot restore an older list. */
-  #updates: Promise<unknown> = Promise.resolve();
+  #updateChain: Promise<unknown> = Promise.resolve();
 
-  constructor(context: WireContext, pattern: TopicPattern, { patternUpdateMs }: Intervals) {
+  constructor(context: WireContext, pattern: TopicPattern, { patternUpdateMs }: TopicUpdateIntervals) {
     this.#context = context;
     this.#pattern = pattern;
-    this.#list = new TopicList(context, pattern, patternUpdateMs, (listed) => void this.#listChanged(listed));
+    this.#list = new TopicList(context, pattern, patternUpdateMs, (listed) => void this.#onListChanged(listed));
   }
 
   get text(): string {
@@ -102,39 +107,39 @@ export class PatternTopics implements TopicSource {
   }
 
   async open(changed: (topics: readonly string[]) => void): Promise<readonly string[]> {
-    const topics = await this.#attachable(await this.#list.open());
-    this.#changed = changed;
+    const topics = await this.#resolveTopics(await this.#list.open());
+    this.#onTopicsChanged = changed;
     // Report changes that happened while opening.
-    void this.#listChanged(this.#list.topics);
+    void this.#onListChanged(this.#list.topics);
     return topics;
   }
 
   close(): void {
-    this.#changed = () => undefined;
+    this.#onTopicsChanged = () => undefined;
     this.#list.close();
   }
 
-  #listChanged(listed: ReadonlySet<string>): Promise<unknown> {
+  #onListChanged(listed: ReadonlySet<string>): Promise<unknown> {
     const snapshot = [...listed];
-    this.#updates = this.#updates.then(async () => this.#changed(await this.#attachable(snapshot)));
-    return this.#updates;
+    this.#updateChain = this.#updateChain.then(async () => this.#onTopicsChanged(await this.#resolveTopics(snapshot)));
+    return this.#updateChain;
   }
 
-  async #attachable(listed: Iterable<string>): Promise<readonly string[]> {
+  async #resolveTopics(listed: Iterable<string>): Promise<readonly string[]> {
     const counts = new Map<string, { readonly listed: number; readonly count: number }>();
     await Promise.all(
-      [...listedPartitions(listed)].map(async ([base, now]) => {
-        const known = this.#counts.get(base);
-        const count = known?.listed === now ? known.count : await this.#partitions(base, known?.count ?? 0);
+      [...countListedPartitions(listed)].map(async ([base, now]) => {
+        const known = this.#partitionCounts.get(base);
+        const count = known?.listed === now ? known.count : await this.#fetchPartitionCount(base, known?.count ?? 0);
         counts.set(base, { listed: count < now ? -1 : now, count });
       }),
     );
-    this.#counts = counts;
-    return attachable(listed, new Map([...counts].map(([base, { count }]) => [base, count])));
+    this.#partitionCounts = counts;
+    return expandPartitions(listed, new Map([...counts].map(([base, { count }]) => [base, count])));
   }
 
   /** Falls back to the known count on failure. The next list update tries again. */
-  async #partitions(topic: string, known: number): Promise<number> {
+  async #fetchPartitionCount(topic: string, known: number): Promise<number> {
     try {
       return await this.#context.lookup.partitionsNow(topic);
     } catch (error) {
@@ -153,7 +158,7 @@ export function partitionNames(topic: string, count: number): string[] {
  * name, which a client that omits the partition lookup can create by accident.
  * @param partitions the partition count by topic; 0 or absent for a non-partitioned topic.
  */
-export function attachable(listed: Iterable<string>, partitions: ReadonlyMap<string, number>): readonly string[] {
+export function expandPartitions(listed: Iterable<string>, partitions: ReadonlyMap<string, number>): readonly string[] {
   const topics = new Set<string>();
   for (const name of listed) {
     const base = withoutPartition(name);
@@ -165,7 +170,7 @@ export function attachable(listed: Iterable<string>, partitions: ReadonlyMap<str
 }
 
 /** Counts the listed partitions of each topic. */
-export function listedPartitions(listed: Iterable<string>): ReadonlyMap<string, number> {
+export function countListedPartitions(listed: Iterable<string>): ReadonlyMap<string, number> {
   const counts = new Map<string, number>();
   for (const name of listed) {
     if (partitionOf(name) < 0) continue;

@@ -14,15 +14,15 @@ import type { WireContext } from './wire-context.js';
 /** The broker that owns partition N of this topic runs coordinator N. */
 export const COORDINATOR_TOPIC = 'persistent://pulsar/system/transaction_coordinator_assign';
 /** Part of the broker's InvalidTxnStatus message. COMMITTING and ABORTING are already irreversible. */
-const NAMED_STATUS = /but it is in (COMMIT|ABORT)\w+ status|is (COMMIT|ABORT)\w+, cannot transition/;
+const STATUS_IN_ERROR_PATTERN = /but it is in (COMMIT|ABORT)\w+ status|is (COMMIT|ABORT)\w+, cannot transition/;
 
 export class TransactionCoordinators implements CoordinatorCalls {
   readonly #context: WireContext;
   /** Undefined for the classic coordinators, whose commands omit the field. */
   readonly #scalable: true | undefined;
-  #count: number | undefined;
+  #cachedCoordinatorCount: number | undefined;
   /** Round-robin counter for new transactions. */
-  #next = 0;
+  #roundRobinCounter = 0;
   readonly #connections = new Map<number, Promise<Connection>>();
 
   constructor(context: WireContext, kind: 'classic' | 'scalable' = 'classic') {
@@ -33,7 +33,7 @@ export class TransactionCoordinators implements CoordinatorCalls {
   /** Returns the coordinator for the next transaction. @throws TransportError TRANSACTIONS_UNAVAILABLE */
   async choose(): Promise<number> {
     const count = await this.#coordinatorCount();
-    return this.#next++ % count;
+    return this.#roundRobinCounter++ % count;
   }
 
   /** @throws TransportError CALL_TIMED_OUT, also if the coordinator has too many transactions. */
@@ -49,7 +49,7 @@ export class TransactionCoordinators implements CoordinatorCalls {
         `coordinator ${tcId}`,
       );
     });
-    if (answer.name !== 'NEW_TXN_RESPONSE') throw unexpected('NEW_TXN', answer);
+    if (answer.name !== 'NEW_TXN_RESPONSE') throw unexpectedResponseError('NEW_TXN', answer);
     const { txnidMostBits: mostBits = 0n, txnidLeastBits: leastBits = 0n } = answer.body;
     return { id: { mostBits, leastBits }, deadlineMs };
   }
@@ -79,13 +79,13 @@ export class TransactionCoordinators implements CoordinatorCalls {
         try {
           await this.#requestEnd(connection, id, 'commit');
         } catch (error) {
-          if (isTransient(error) || isEnded(error)) attempts.mayHaveCommitted = true;
+          if (isTransient(error) || isTransactionEndedError(error)) attempts.mayHaveCommitted = true;
           throw error;
         }
         return undefined;
       });
     } catch (error) {
-      const status = isEnded(error) ? namedOutcome(error) : undefined;
+      const status = isTransactionEndedError(error) ? outcomeFromError(error) : undefined;
       if (status === 'commit') return;
       throw attempts.mayHaveCommitted && status !== 'abort' ? outcomeUnknown(id, error) : error;
     }
@@ -102,8 +102,8 @@ export class TransactionCoordinators implements CoordinatorCalls {
       await this.#requestOnce(coordinatorOf(id), (connection) => this.#requestEnd(connection, id, 'abort'));
       return 'abort';
     } catch (error) {
-      if (!isEnded(error)) throw error;
-      return namedOutcome(error);
+      if (!isTransactionEndedError(error)) throw error;
+      return outcomeFromError(error);
     }
   }
 
@@ -113,17 +113,17 @@ export class TransactionCoordinators implements CoordinatorCalls {
   }
 
   async #coordinatorCount(): Promise<number> {
-    if (this.#count !== undefined) return this.#count;
+    if (this.#cachedCoordinatorCount !== undefined) return this.#cachedCoordinatorCount;
     const { lookup, options } = this.#context;
     const count = await retryTransient(
       () => (this.#scalable ? scalableCoordinatorCount(this.#context) : lookup.partitionsNow(COORDINATOR_TOPIC)),
       options,
-    ).catch(asUnavailable);
+    ).catch(rethrowAsUnavailable);
     if (count === 0)
       throw transactionsUnavailable(
         'the cluster has no transaction coordinators; set transactionCoordinatorEnabled=true on the brokers',
       );
-    this.#count = count;
+    this.#cachedCoordinatorCount = count;
     return count;
   }
 
@@ -166,13 +166,13 @@ export class TransactionCoordinators implements CoordinatorCalls {
       : this.#context.lookup.connectionFor(`${COORDINATOR_TOPIC}-partition-${tcId}`));
     await connection
       .request('TC_CLIENT_CONNECT_REQUEST', { tcId, scalable }, `coordinator ${tcId}`)
-      .catch(asUnavailable);
+      .catch(rethrowAsUnavailable);
     return connection;
   }
 }
 
-function namedOutcome({ message }: TransportError): TransactionAction | undefined {
-  const [, classic, scalable] = NAMED_STATUS.exec(message) ?? [];
+function outcomeFromError({ message }: TransportError): TransactionAction | undefined {
+  const [, classic, scalable] = STATUS_IN_ERROR_PATTERN.exec(message) ?? [];
   return (classic ?? scalable)?.toLowerCase() as TransactionAction | undefined;
 }
 
@@ -180,7 +180,7 @@ function coordinatorOf({ mostBits }: TransactionId): number {
   return Number(BigInt.asUintN(64, mostBits));
 }
 
-export function isEnded(error: unknown): error is TransportError {
+export function isTransactionEndedError(error: unknown): error is TransportError {
   return error instanceof TransportError && error.code === 'TRANSACTION_ENDED';
 }
 
@@ -189,11 +189,11 @@ function isTransient(error: unknown): error is TransportError {
 }
 
 /** Translates the errors that mean transactions are disabled or not permitted. */
-function asUnavailable(error: unknown): never {
+function rethrowAsUnavailable(error: unknown): never {
   const isRejection = error instanceof TransportError && ['TOPIC_NOT_FOUND', 'NOT_ALLOWED'].includes(error.code);
   throw isRejection ? transactionsUnavailable(error.message, error) : error;
 }
 
-function unexpected(what: string, { name }: Command): TransportError {
+function unexpectedResponseError(what: string, { name }: Command): TransportError {
   return connectionLost(`${what}: unexpected response ${name}`);
 }

@@ -14,84 +14,84 @@ export interface Participant {
 }
 
 /** No coordinator reaches this number, so aborting it changes nothing. */
-const UNUSED_TRANSACTION: TransactionId = { mostBits: 0n, leastBits: 2n ** 63n - 1n };
+const PROBE_TRANSACTION_ID: TransactionId = { mostBits: 0n, leastBits: 2n ** 63n - 1n };
 
-interface Destination {
+interface ParticipantTopicState {
   readonly stall: StallSlot;
-  readonly unconfirmed: Error;
-  owner: Connection | undefined;
-  pending: number;
+  readonly unconfirmedOutcomeError: Error;
+  ownerConnection: Connection | undefined;
+  pendingRequests: number;
 }
 
 export class TransactionParticipants {
   readonly #context: WireContext;
-  readonly #retries: RetryOptions;
-  readonly #destinations = new Map<string, Destination>();
-  #isAllowed = true;
+  readonly #retryOptions: RetryOptions;
+  readonly #topicStates = new Map<string, ParticipantTopicState>();
+  #isAuthorized = true;
 
-  constructor(context: WireContext, retries: RetryOptions) {
+  constructor(context: WireContext, retryOptions: RetryOptions) {
     this.#context = context;
-    this.#retries = retries;
+    this.#retryOptions = retryOptions;
   }
 
   /** False once a broker has answered that it accepts these commands only from super users. */
-  get isAllowed(): boolean {
-    return this.#isAllowed;
+  get isAuthorized(): boolean {
+    return this.#isAuthorized;
   }
 
   /** Retries transient errors, and logs a failure instead of rejecting. */
-  async send(id: TransactionId, action: TransactionAction, participant: Participant): Promise<void> {
-    if (!this.#isAllowed) return;
-    const destination = this.#destinationOf(participant.topic);
-    if (destination.pending++ === 0) destination.stall.set(destination.unconfirmed);
+  async sendOutcome(id: TransactionId, action: TransactionAction, participant: Participant): Promise<void> {
+    if (!this.#isAuthorized) return;
+    const destination = this.#topicStateOf(participant.topic);
+    if (destination.pendingRequests++ === 0) destination.stall.set(destination.unconfirmedOutcomeError);
     const attempt = async (): Promise<void> => {
       try {
-        if (destination.owner?.isOpen !== true)
-          destination.owner = await this.#context.lookup.connectionFor(participant.topic);
-        await request(destination.owner, id, action, participant);
+        if (destination.ownerConnection?.isOpen !== true)
+          destination.ownerConnection = await this.#context.lookup.connectionFor(participant.topic);
+        await requestEndOnParticipant(destination.ownerConnection, id, action, participant);
       } catch (error) {
-        destination.owner = undefined;
+        destination.ownerConnection = undefined;
         destination.stall.set(toError(error));
         throw error;
       }
     };
-    await retryTransient(attempt, this.#retries).catch((error: unknown) =>
-      this.#failed(id, action, participant, error),
+    await retryTransient(attempt, this.#retryOptions).catch((error: unknown) =>
+      this.#onSendFailed(id, action, participant, error),
     );
     destination.stall.clear();
-    if (--destination.pending > 0) destination.stall.set(destination.unconfirmed);
+    if (--destination.pendingRequests > 0) destination.stall.set(destination.unconfirmedOutcomeError);
   }
 
-  /** Finds out whether the broker accepts outcomes from this client, which updates `isAllowed`. Never rejects. */
-  async probe(participant: Participant): Promise<void> {
+  /** Finds out whether the broker accepts outcomes from this client, which updates `isAuthorized`. Never rejects. */
+  async probeAuthorization(participant: Participant): Promise<void> {
     try {
-      await request(
+      await requestEndOnParticipant(
         await this.#context.lookup.connectionFor(participant.topic),
-        UNUSED_TRANSACTION,
+        PROBE_TRANSACTION_ID,
         'abort',
         participant,
       );
     } catch (error) {
-      this.#failed(UNUSED_TRANSACTION, 'abort', participant, error);
+      this.#onSendFailed(PROBE_TRANSACTION_ID, 'abort', participant, error);
     }
   }
 
-  #destinationOf(topic: string): Destination {
-    const destination = this.#destinations.get(topic) ?? {
+  #topicStateOf(topic: string): ParticipantTopicState {
+    const destination = this.#topicStates.get(topic) ?? {
       stall: new StallSlot(this.#context.reports, { kind: 'connection', topic }),
-      unconfirmed: new Error(`${topic} has not confirmed the outcome of a transaction; check its broker`),
-      owner: undefined,
-      pending: 0,
+      unconfirmedOutcomeError: new Error(`${topic} has not confirmed the outcome of a transaction; check its broker`),
+      ownerConnection: undefined,
+      pendingRequests: 0,
     };
-    this.#destinations.set(topic, destination);
+    this.#topicStates.set(topic, destination);
     return destination;
   }
 
-  #failed(id: TransactionId, action: TransactionAction, participant: Participant, error: unknown): void {
+  #onSendFailed(id: TransactionId, action: TransactionAction, participant: Participant, error: unknown): void {
     const { logger } = this.#context.options;
     if (error instanceof TransportError && error.message.includes('is not a super user')) {
-      if (!this.#isAllowed) return;
-      this.#isAllowed = false;
+      if (!this.#isAuthorized) return;
+      this.#isAuthorized = false;
       logger?.warn(
         'the broker lets only super users resend a commit or abort, so outgoing messages can be lost or duplicated if a topic ' +
           'moves to another broker during a commit; use an outbox instead, or set "repeatTransactionOutcomes" to false to accept the risk',
@@ -103,7 +103,7 @@ export class TransactionParticipants {
   }
 }
 
-function request(
+function requestEndOnParticipant(
   connection: Connection,
   id: TransactionId,
   action: TransactionAction,

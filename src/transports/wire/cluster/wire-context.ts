@@ -5,7 +5,7 @@ import { Layouts } from './layouts.js';
 import { Lookup } from './lookup.js';
 import { Migrations } from './migrations.js';
 import type { RetryOptions } from '../network/retry-transient.js';
-import { limitedLog } from '../network/wire-log.js';
+import { createRateLimitedLogger } from '../network/wire-log.js';
 import type { ResolvedWireOptions } from '../network/wire-options.js';
 
 /** The bytes of one client that wait for receipts. */
@@ -35,7 +35,7 @@ export interface WireContext {
 
 export function createWireContext(given: ResolvedWireOptions): WireContext {
   const reports = new TransportReports(given.clock, given.logger);
-  const logger = given.logger ?? limitedLog(reports.logger, given.clock);
+  const logger = given.logger ?? createRateLimitedLogger(reports.logger, given.clock);
   const pool = new ConnectionPool({ ...given, logger });
   const options = { ...given, logger, closed: pool.closed };
   let lastId = 0;

@@ -2,9 +2,9 @@
 import { minutes, seconds } from '../../../core/base/options.js';
 import type { Clock, Timer } from '../../../ports/clock.js';
 
-const INTERVAL_MS = seconds(15);
+const POLL_INTERVAL_MS = seconds(15);
 /** Polling stops when nothing has read the backlog for this long. */
-const IDLE_MS = minutes(5);
+const IDLE_TIMEOUT_MS = minutes(5);
 
 interface BacklogSource {
   readonly topic: string;
@@ -15,7 +15,7 @@ export class BacklogPoller {
   readonly #clock: Clock;
   readonly #sources: () => readonly BacklogSource[];
   /** An unreachable partition keeps its last value, so that an outage does not look like an empty backlog. */
-  #entries: ReadonlyMap<string, number | undefined> | undefined;
+  #backlogByTopic: ReadonlyMap<string, number | undefined> | undefined;
   #lastReadMs = 0;
   #timer: Timer | undefined;
   #state: 'idle' | 'polling' | 'closed' = 'idle';
@@ -29,9 +29,11 @@ export class BacklogPoller {
   read(): number | undefined {
     this.#lastReadMs = this.#clock.elapsedMs();
     if (this.#state === 'idle') void this.#poll();
-    if (this.#entries === undefined) return undefined;
-    const known = [...this.#entries.values()].filter((entries) => entries !== undefined);
-    return known.length === 0 && this.#entries.size > 0 ? undefined : known.reduce((sum, entries) => sum + entries, 0);
+    if (this.#backlogByTopic === undefined) return undefined;
+    const known = [...this.#backlogByTopic.values()].filter((entries) => entries !== undefined);
+    return known.length === 0 && this.#backlogByTopic.size > 0
+      ? undefined
+      : known.reduce((sum, entries) => sum + entries, 0);
   }
 
   close(): void {
@@ -43,16 +45,16 @@ export class BacklogPoller {
     this.#state = 'polling';
     const readings = this.#sources().map(async (source) => {
       const entries = await source.backlogEntries().catch(() => undefined);
-      return [source.topic, entries ?? this.#entries?.get(source.topic)] as const;
+      return [source.topic, entries ?? this.#backlogByTopic?.get(source.topic)] as const;
     });
-    this.#entries = new Map(await Promise.all(readings));
+    this.#backlogByTopic = new Map(await Promise.all(readings));
     this.#scheduleNext();
   }
 
   #scheduleNext(): void {
     if (this.#state === 'closed') return;
-    this.#timer = this.#clock.setTimer(INTERVAL_MS, () => {
-      if (this.#clock.elapsedMs() - this.#lastReadMs < IDLE_MS) void this.#poll();
+    this.#timer = this.#clock.setTimer(POLL_INTERVAL_MS, () => {
+      if (this.#clock.elapsedMs() - this.#lastReadMs < IDLE_TIMEOUT_MS) void this.#poll();
       else this.#state = 'idle';
     });
   }

@@ -11,37 +11,37 @@ import { AckSet, MAX_BATCH_SIZE } from '../../../core/client/ack-set.js';
 import type { MessageIdData } from '../protocol/message-metadata.js';
 
 /** How many partly acknowledged batches to remember that were returned or delivered to another consumer. */
-const MAX_RETURNED_BATCHES = 1_000;
+const MAX_NACKED_BATCHES = 1_000;
 
 /** The acknowledgement state of one batch. */
 export class BatchEntry {
   readonly position: EntryPosition;
   /** Deliverable messages. A message that the broker withholds may be redelivered if its transaction aborts. */
-  deliverable: AckSet;
+  deliverableIndexes: AckSet;
   /** Messages that this consumer has not acknowledged. Only this set is sent to the broker. */
-  readonly unacknowledged: AckSet;
+  readonly unackedIndexes: AckSet;
 
   constructor(position: EntryPosition, deliverable: AckSet) {
     this.position = position;
-    this.deliverable = deliverable;
-    this.unacknowledged = new AckSet(deliverable.size);
+    this.deliverableIndexes = deliverable;
+    this.unackedIndexes = new AckSet(deliverable.size);
   }
 
   acknowledge(index: number): void {
-    this.deliverable.clear(index);
-    this.unacknowledged.clear(index);
+    this.deliverableIndexes.clear(index);
+    this.unackedIndexes.clear(index);
   }
 
   acknowledgeThrough(index: number): void {
-    this.deliverable.clearThrough(index);
-    this.unacknowledged.clearThrough(index);
+    this.deliverableIndexes.clearThrough(index);
+    this.unackedIndexes.clearThrough(index);
   }
 
   /** Builds an id that covers every acknowledgement so far. */
   idData(): MessageIdData {
     const { ledgerId, entryId } = this.position;
-    if (this.unacknowledged.isEmpty) return { ledgerId, entryId };
-    return { ledgerId, entryId, ackSet: this.unacknowledged.words(), batchSize: this.unacknowledged.size };
+    if (this.unackedIndexes.isEmpty) return { ledgerId, entryId };
+    return { ledgerId, entryId, ackSet: this.unackedIndexes.words(), batchSize: this.unackedIndexes.size };
   }
 }
 
@@ -53,11 +53,11 @@ export function idDataOf(item: AckItem): MessageIdData {
 }
 
 export class BatchAcks {
-  readonly #current = new EntryMap<BatchEntry>();
+  readonly #activeBatches = new EntryMap<BatchEntry>();
   /** Keyed by position, oldest first. */
-  readonly #returned = new Map<string, BatchEntry>();
+  readonly #nackedBatches = new Map<string, BatchEntry>();
   /** The `own` sets of partly acknowledged batches from earlier registrations. Keyed by position, oldest first. */
-  readonly #fromEarlierRegistrations = new Map<string, AckSet>();
+  readonly #ackSetsBeforeReconnect = new Map<string, AckSet>();
   /** Applies to the next registration only: after that, somebody else may have moved the cursor. */
   #seekTarget: MessageId | undefined;
 
@@ -66,38 +66,38 @@ export class BatchAcks {
    * @param deliverable the unacknowledged indexes according to the broker.
    * @param compacted the indexes removed by compaction.
    */
-  arrived(position: EntryPosition, deliverable: AckSet, compacted?: AckSet): BatchEntry {
+  recordArrival(position: EntryPosition, deliverable: AckSet, compacted?: AckSet): BatchEntry {
     let entry = this.#find(position);
-    if (entry?.deliverable.size === deliverable.size) {
-      deliverable.intersect(entry.unacknowledged.words());
-      entry.deliverable = deliverable;
+    if (entry?.deliverableIndexes.size === deliverable.size) {
+      deliverable.intersect(entry.unackedIndexes.words());
+      entry.deliverableIndexes = deliverable;
     } else entry = new BatchEntry(position, deliverable);
-    if (this.#fromEarlierRegistrations.size > 0) this.#restore(entry);
-    if (compacted !== undefined) entry.unacknowledged.subtract(compacted);
-    if (this.#returned.size > 0) this.#returned.delete(positionKey(position));
-    this.#current.set(position, entry);
+    if (this.#ackSetsBeforeReconnect.size > 0) this.#restoreAckState(entry);
+    if (compacted !== undefined) entry.unackedIndexes.subtract(compacted);
+    if (this.#nackedBatches.size > 0) this.#nackedBatches.delete(positionKey(position));
+    this.#activeBatches.set(position, entry);
     return entry;
   }
 
   /** @throws PulseworkError MESSAGE_ID_INVALID for a message of a batch whose size is neither given nor known. */
-  check(id: MessageId): void {
+  checkMessageId(id: MessageId): void {
     if (id.batchIndex < 0 || (id.batchSize > id.batchIndex && id.batchSize <= MAX_BATCH_SIZE)) return;
     if (this.#find(id) !== undefined) return;
     const rule = `message id ${formatMessageId(id)} refers to a batched message and needs a valid batchSize, got ${id.batchSize}`;
     throw new PulseworkError('MESSAGE_ID_INVALID', rule);
   }
 
-  /** The size of the message's batch. `id` must have passed `check`. */
-  sizeOf(id: MessageId): number {
-    return this.#find(id)?.deliverable.size ?? id.batchSize;
+  /** The size of the message's batch. `id` must have passed `checkMessageId`. */
+  batchSizeOf(id: MessageId): number {
+    return this.#find(id)?.deliverableIndexes.size ?? id.batchSize;
   }
 
   /** The batch's ack set in wire format, or undefined for an unknown batch. */
-  deliverableOf(position: EntryPosition): readonly bigint[] | undefined {
-    return this.#find(position)?.deliverable.words();
+  deliverableAckSetOf(position: EntryPosition): readonly bigint[] | undefined {
+    return this.#find(position)?.deliverableIndexes.words();
   }
 
-  /** Returns the item to send to acknowledge `id`, which must have passed `check`. */
+  /** Returns the item to send to acknowledge `id`, which must have passed `checkMessageId`. */
   acknowledge(id: MessageId): AckItem {
     if (id.batchIndex < 0) return this.#wholeEntryId(id);
     const entry = this.#findOrCreate(id);
@@ -110,34 +110,34 @@ export class BatchAcks {
    * acknowledged first, because a broker without batch index tracking ignores a partial acknowledgement.
    */
   acknowledgeThrough(id: MessageId): readonly AckItem[] {
-    for (const entry of this.#current.values())
-      if (comparePositions(entry.position, id) < 0) this.#current.delete(entry.position);
+    for (const entry of this.#activeBatches.values())
+      if (comparePositions(entry.position, id) < 0) this.#activeBatches.delete(entry.position);
     if (id.batchIndex < 0) return [this.#wholeEntryId(id)];
     const entry = this.#findOrCreate(id);
     entry.acknowledgeThrough(id.batchIndex);
-    if (entry.unacknowledged.isEmpty) return [entry];
+    if (entry.unackedIndexes.isEmpty) return [entry];
     return [{ ledgerId: id.ledgerId, entryId: id.entryId - 1 }, entry];
   }
 
   /** Call when the broker has confirmed `item`. */
-  confirmed(item: AckItem): void {
-    if (item instanceof BatchEntry && item.deliverable.isEmpty) this.#forget(item);
+  onAckConfirmed(item: AckItem): void {
+    if (item instanceof BatchEntry && item.deliverableIndexes.isEmpty) this.#forget(item);
   }
 
   /** Call when an entry is returned to the broker, which may deliver it to another consumer. */
-  markReturned(position: EntryPosition): void {
-    const entry = this.#current.get(position);
+  markNacked(position: EntryPosition): void {
+    const entry = this.#activeBatches.get(position);
     if (entry === undefined) return;
-    this.#current.delete(position);
-    if (entry.unacknowledged.count < entry.unacknowledged.size) this.#rememberReturned(entry);
+    this.#activeBatches.delete(position);
+    if (entry.unackedIndexes.count < entry.unackedIndexes.size) this.#rememberNacked(entry);
   }
 
-  markAllReturned(): void {
-    for (const { position } of this.#current.values()) this.markReturned(position);
+  markAllNacked(): void {
+    for (const { position } of this.#activeBatches.values()) this.markNacked(position);
   }
 
   /** Call after a seek. A broker without batch index acknowledgement also sends the part of a batch before the target. */
-  seekCompleted(to: SeekTarget, partition: number): void {
+  onSeekCompleted(to: SeekTarget, partition: number): void {
     const isInBatch =
       typeof to === 'object' && !(to instanceof Date) && to.batchIndex > 0 && to.batchIndex < to.batchSize;
     this.#seekTarget = isInBatch ? { ...to, partition } : undefined;
@@ -145,15 +145,15 @@ export class BatchAcks {
 
   /** Starts a new registration. */
   clear(): void {
-    for (const { position, unacknowledged } of [...this.#returned.values(), ...this.#current.values()]) {
-      const earlier = this.#fromEarlierRegistrations.get(positionKey(position));
-      if (earlier !== undefined) earlier.intersect(unacknowledged.words());
-      else if (unacknowledged.count < unacknowledged.size)
-        this.#fromEarlierRegistrations.set(positionKey(position), unacknowledged);
+    for (const { position, unackedIndexes } of [...this.#nackedBatches.values(), ...this.#activeBatches.values()]) {
+      const earlier = this.#ackSetsBeforeReconnect.get(positionKey(position));
+      if (earlier !== undefined) earlier.intersect(unackedIndexes.words());
+      else if (unackedIndexes.count < unackedIndexes.size)
+        this.#ackSetsBeforeReconnect.set(positionKey(position), unackedIndexes);
     }
-    evictOldest(this.#fromEarlierRegistrations, MAX_RETURNED_BATCHES);
-    this.#current.clear();
-    this.#returned.clear();
+    evictOldest(this.#ackSetsBeforeReconnect, MAX_NACKED_BATCHES);
+    this.#activeBatches.clear();
+    this.#nackedBatches.clear();
     if (this.#seekTarget !== undefined)
       this.#findOrCreate(this.#seekTarget).acknowledgeThrough(this.#seekTarget.batchIndex - 1);
     this.#seekTarget = undefined;
@@ -163,31 +163,31 @@ export class BatchAcks {
    * A broker without batch index acknowledgement withholds committed messages, but still needs an acknowledgement of the
    * whole entry. Messages that it does redeliver are not restored, because the cursor may have been reset.
    */
-  #restore({ position, deliverable, unacknowledged }: BatchEntry): void {
-    const earlier = this.#fromEarlierRegistrations.get(positionKey(position));
-    this.#fromEarlierRegistrations.delete(positionKey(position));
-    if (earlier?.size !== unacknowledged.size) return;
-    for (let index = 0; index < unacknowledged.size; index++)
-      if (!earlier.has(index) && !deliverable.has(index)) unacknowledged.clear(index);
+  #restoreAckState({ position, deliverableIndexes, unackedIndexes }: BatchEntry): void {
+    const earlier = this.#ackSetsBeforeReconnect.get(positionKey(position));
+    this.#ackSetsBeforeReconnect.delete(positionKey(position));
+    if (earlier?.size !== unackedIndexes.size) return;
+    for (let index = 0; index < unackedIndexes.size; index++)
+      if (!earlier.has(index) && !deliverableIndexes.has(index)) unackedIndexes.clear(index);
   }
 
   #find(position: EntryPosition): BatchEntry | undefined {
     return (
-      this.#current.get(position) ?? (this.#returned.size === 0 ? undefined : this.#returned.get(positionKey(position)))
+      this.#activeBatches.get(position) ??
+      (this.#nackedBatches.size === 0 ? undefined : this.#nackedBatches.get(positionKey(position)))
     );
   }
 
   #findOrCreate(id: MessageId): BatchEntry {
     const { ledgerId, entryId, partition } = id;
     return (
-      this.#find(id) ??
-      this.#rememberReturned(new BatchEntry({ ledgerId, entryId, partition }, new AckSet(id.batchSize)))
+      this.#find(id) ?? this.#rememberNacked(new BatchEntry({ ledgerId, entryId, partition }, new AckSet(id.batchSize)))
     );
   }
 
-  #rememberReturned(entry: BatchEntry): BatchEntry {
-    this.#returned.set(positionKey(entry.position), entry);
-    evictOldest(this.#returned, MAX_RETURNED_BATCHES);
+  #rememberNacked(entry: BatchEntry): BatchEntry {
+    this.#nackedBatches.set(positionKey(entry.position), entry);
+    evictOldest(this.#nackedBatches, MAX_NACKED_BATCHES);
     return entry;
   }
 
@@ -197,8 +197,9 @@ export class BatchAcks {
   }
 
   #forget(entry: BatchEntry): void {
-    if (this.#current.get(entry.position) === entry) this.#current.delete(entry.position);
-    if (this.#returned.size === 0) return;
-    if (this.#returned.get(positionKey(entry.position)) === entry) this.#returned.delete(positionKey(entry.position));
+    if (this.#activeBatches.get(entry.position) === entry) this.#activeBatches.delete(entry.position);
+    if (this.#nackedBatches.size === 0) return;
+    if (this.#nackedBatches.get(positionKey(entry.position)) === entry)
+      this.#nackedBatches.delete(positionKey(entry.position));
   }
 }

@@ -5,7 +5,7 @@ import { evictOldest } from '../../../core/base/bounded.js';
 import type { EntryPosition } from '../../../core/message/message-id.js';
 
 /** Includes the first delivery. */
-const MAX_ARRIVALS = 3;
+const MAX_CORRUPT_DELIVERIES = 3;
 /** The oldest entries are evicted beyond this limit. */
 const MAX_ENTRIES = 10_000;
 
@@ -14,13 +14,13 @@ export class CorruptEntries {
   readonly #entries = new Map<string, { arrivals: number; counted: number }>();
 
   /** @param counts whether the broker would count the request. @returns whether to request the entry again. */
-  arrivedCorrupt(position: EntryPosition, counts: boolean): boolean {
+  recordCorruptDelivery(position: EntryPosition, counts: boolean): boolean {
     const key = positionKey(position);
     const entry = this.#entries.get(key) ?? { arrivals: 0, counted: 0 };
     this.#entries.set(key, entry);
     evictOldest(this.#entries, MAX_ENTRIES);
     entry.arrivals += 1;
-    if (entry.arrivals >= MAX_ARRIVALS) return false;
+    if (entry.arrivals >= MAX_CORRUPT_DELIVERIES) return false;
     if (counts) entry.counted += 1;
     return true;
   }

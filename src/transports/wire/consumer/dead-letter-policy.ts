@@ -7,7 +7,7 @@ import { WriterSchemas } from '../../../core/client/writer-schemas.js';
 import { formatMessageId, type MessageId } from '../../../core/message/message-id.js';
 import type { ReceivedMessage } from '../../../core/message/message.js';
 import { copyProperties } from '../../../core/message/properties.js';
-import { redeliversSingly, type SubscriptionType } from '../../../core/message/subscription-spec.js';
+import { supportsIndividualRedelivery, type SubscriptionType } from '../../../core/message/subscription-spec.js';
 import { deadLetterTopicName, fullTopicName, withoutPartition } from '../../../core/message/topic-name.js';
 
 export interface DeadLetterPolicy {
@@ -37,7 +37,7 @@ export function checkDeadLetterPolicy(
   if (initialSubscriptionName !== false)
     check.nonEmptyString(`${prefix}initialSubscriptionName`, initialSubscriptionName);
   if (deadLetterTopic !== undefined) fullTopicName(deadLetterTopic);
-  if (!redeliversSingly(type))
+  if (!supportsIndividualRedelivery(type))
     check.problem(
       '"deadLetterPolicy" needs the type "shared" or "key-shared", because other types do not count redeliveries',
     );
@@ -53,18 +53,18 @@ export interface ConsumerDeadLettersOptions {
 export class ConsumerDeadLetters {
   readonly #options: ConsumerDeadLettersOptions;
   /** Unacknowledged messages on their last delivery, by entry and batch index. */
-  readonly #last: EntryMap<Map<number, ReceivedMessage>> = new EntryMap();
-  readonly #copies: CopyPublisher;
+  readonly #messagesOnLastDelivery: EntryMap<Map<number, ReceivedMessage>> = new EntryMap();
+  readonly #copyPublisher: CopyPublisher;
   readonly #schemas: WriterSchemas;
 
   constructor(options: ConsumerDeadLettersOptions) {
     this.#options = options;
-    this.#copies = new CopyPublisher(options.transport);
+    this.#copyPublisher = new CopyPublisher(options.transport);
     this.#schemas = new WriterSchemas(options.transport);
   }
 
   get size(): number {
-    return this.#last.size;
+    return this.#messagesOnLastDelivery.size;
   }
 
   /** Whether the message has had all its deliveries, as after `redeliver()` or a failure in another consumer. */
@@ -74,24 +74,24 @@ export class ConsumerDeadLetters {
 
   received(message: ReceivedMessage): void {
     if (message.redeliveryCount < this.#options.policy.maxRedeliverCount) return;
-    const members = this.#last.get(message.id) ?? new Map<number, ReceivedMessage>();
-    this.#last.set(message.id, members.set(message.id.batchIndex, message));
+    const members = this.#messagesOnLastDelivery.get(message.id) ?? new Map<number, ReceivedMessage>();
+    this.#messagesOnLastDelivery.set(message.id, members.set(message.id.batchIndex, message));
   }
 
   /** The messages of an entry that must be dead-lettered instead of redelivered. */
   exhausted(entry: MessageId): readonly ReceivedMessage[] {
-    return [...(this.#last.get(entry)?.values() ?? [])];
+    return [...(this.#messagesOnLastDelivery.get(entry)?.values() ?? [])];
   }
 
   /** Without a batch index, forgets the whole entry. */
   forget(id: MessageId): void {
-    const members = this.#last.get(id);
+    const members = this.#messagesOnLastDelivery.get(id);
     members?.delete(id.batchIndex);
-    if (id.batchIndex < 0 || members?.size === 0) this.#last.delete(id);
+    if (id.batchIndex < 0 || members?.size === 0) this.#messagesOnLastDelivery.delete(id);
   }
 
   clear(topic: string | undefined): void {
-    for (const members of this.#last.values())
+    for (const members of this.#messagesOnLastDelivery.values())
       for (const { id } of members.values()) if (topic === undefined || id.topic === topic) this.forget(id);
   }
 
@@ -108,13 +108,15 @@ export class ConsumerDeadLetters {
     properties['ORIGIN_MESSAGE_ID'] ??= formatMessageId(id);
     const schema = await this.#schemas.of(message);
     const copy = copyOf(message, { payload, key, schema: schema === 'deleted' ? undefined : schema }, properties);
-    const publish = await this.#copies.prepare(topic, copy, { subscription: initial === false ? undefined : initial });
+    const publish = await this.#copyPublisher.prepare(topic, copy, {
+      subscription: initial === false ? undefined : initial,
+    });
     await publish();
     await acknowledge(id);
   }
 
   async close(): Promise<void> {
-    this.#last.clear();
-    await this.#copies.close();
+    this.#messagesOnLastDelivery.clear();
+    await this.#copyPublisher.close();
   }
 }

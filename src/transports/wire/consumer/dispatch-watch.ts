@@ -15,9 +15,9 @@ import type { LastMessage } from './last-message.js';
 const MIN_INTERVAL_MS = 3_000;
 const MAX_INTERVAL_MS = 30_000;
 /** The stall is reported once this many redelivery requests have had no effect. */
-const MAX_RESTARTS = 2;
+const MAX_REDELIVERY_REQUESTS = 2;
 
-export interface DispatchWatchParts {
+export interface DispatchWatchDependencies {
   readonly topic: string;
   readonly subscription: string;
   /** Whether the broker has permits and no seek is in progress. */
@@ -28,76 +28,85 @@ export interface DispatchWatchParts {
 }
 
 /** One wait for a delivery. */
-interface Wait {
+interface DeliveryWait {
   timer: Timer | undefined;
   intervalMs: number;
   /** The mark-delete position at the last check, if messages followed it. */
-  stuckAt: EntryPosition | undefined;
-  restarts: number;
+  lastMarkDeletePosition: EntryPosition | undefined;
+  redeliveryRequests: number;
 }
 
 export class DispatchWatch {
   readonly #context: WireContext;
-  readonly #parts: DispatchWatchParts;
+  readonly #deps: DispatchWatchDependencies;
   readonly #stall: StallSlot;
-  #wait: Wait | undefined;
+  #deliveryWait: DeliveryWait | undefined;
 
-  constructor(context: WireContext, parts: DispatchWatchParts) {
-    const { topic, subscription } = parts;
+  constructor(context: WireContext, deps: DispatchWatchDependencies) {
+    const { topic, subscription } = deps;
     this.#context = context;
-    this.#parts = parts;
+    this.#deps = deps;
     this.#stall = new StallSlot(context.reports, { kind: 'connection', topic, subscription });
   }
 
   /** Whether the watch has requested a redelivery. A message that answers it proves that this consumer is active. */
-  get hasRestarted(): boolean {
-    return (this.#wait?.restarts ?? 0) > 0;
+  get hasRequestedRedelivery(): boolean {
+    return (this.#deliveryWait?.redeliveryRequests ?? 0) > 0;
   }
 
   /** Call when the consumer holds no message, so that the broker must start at the oldest unacknowledged one. */
   start(): void {
     this.stop();
-    this.#wait = { timer: undefined, intervalMs: MIN_INTERVAL_MS, stuckAt: undefined, restarts: 0 };
-    this.#schedule(this.#wait);
+    this.#deliveryWait = {
+      timer: undefined,
+      intervalMs: MIN_INTERVAL_MS,
+      lastMarkDeletePosition: undefined,
+      redeliveryRequests: 0,
+    };
+    this.#scheduleCheck(this.#deliveryWait);
   }
 
   stop(): void {
-    if (this.#wait === undefined) return;
-    this.#wait.timer?.cancel();
-    this.#wait = undefined;
+    if (this.#deliveryWait === undefined) return;
+    this.#deliveryWait.timer?.cancel();
+    this.#deliveryWait = undefined;
     this.#stall.clear();
   }
 
-  #schedule(wait: Wait): void {
-    wait.timer = this.#context.options.clock.setTimer(wait.intervalMs, () => void this.#check(wait));
+  #scheduleCheck(wait: DeliveryWait): void {
+    wait.timer = this.#context.options.clock.setTimer(wait.intervalMs, () => void this.#checkForStall(wait));
   }
 
-  async #check(wait: Wait): Promise<void> {
-    const { topic, wantsMessages, isStandby, redeliverAll } = this.#parts;
-    const position = wantsMessages() ? await this.#positionBeforeBacklog() : undefined;
-    if (this.#wait !== wait) return;
+  async #checkForStall(wait: DeliveryWait): Promise<void> {
+    const { topic, wantsMessages, isStandby, redeliverAll } = this.#deps;
+    const position = wantsMessages() ? await this.#markDeletePositionIfBacklog() : undefined;
+    if (this.#deliveryWait !== wait) return;
     // One sighting is not enough, because the message may be on its way.
-    const isStuck = position && wait.stuckAt && comparePositions(position, wait.stuckAt) === 0 && wantsMessages();
-    const confirmsSoon = position !== undefined && wait.restarts <= MAX_RESTARTS && !isStandby();
-    wait.stuckAt = position;
+    const isStuck =
+      position &&
+      wait.lastMarkDeletePosition &&
+      comparePositions(position, wait.lastMarkDeletePosition) === 0 &&
+      wantsMessages();
+    const confirmsSoon = position !== undefined && wait.redeliveryRequests <= MAX_REDELIVERY_REQUESTS && !isStandby();
+    wait.lastMarkDeletePosition = position;
     wait.intervalMs = confirmsSoon ? MIN_INTERVAL_MS : Math.min(2 * wait.intervalMs, MAX_INTERVAL_MS);
-    this.#schedule(wait);
+    this.#scheduleCheck(wait);
     if (isStuck !== true) {
       this.#stall.clear();
       return;
     }
 
-    if (wait.restarts >= MAX_RESTARTS && !isStandby()) {
+    if (wait.redeliveryRequests >= MAX_REDELIVERY_REQUESTS && !isStandby()) {
       const text = `the broker delivers nothing from ${topic} although messages are waiting; run: pulsar-admin topics unload ${topic}`;
       this.#stall.set(new Error(text));
     }
-    wait.restarts += 1;
+    wait.redeliveryRequests += 1;
     redeliverAll();
   }
 
   /** The mark-delete position, if the broker could deliver a later message. A failed request is reported elsewhere. */
-  async #positionBeforeBacklog(): Promise<EntryPosition | undefined> {
-    const { last, markDeletePosition } = (await this.#parts.lastMessage().catch(() => undefined)) ?? {};
+  async #markDeletePositionIfBacklog(): Promise<EntryPosition | undefined> {
+    const { last, markDeletePosition } = (await this.#deps.lastMessage().catch(() => undefined)) ?? {};
     if (last === undefined || markDeletePosition === undefined) return undefined;
     const position = { ...markDeletePosition, partition: last.partition };
     return comparePositions(last, position) > 0 ? position : undefined;

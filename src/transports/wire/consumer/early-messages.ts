@@ -10,12 +10,12 @@ import type { Clock, Timer } from '../../../ports/clock.js';
 const MAX_MESSAGES = 40_000;
 const MAX_BYTES = 64 * 1024 * 1024;
 
-export class EarlyMessages {
+export class DelayedDeliveryBuffer {
   readonly #clock: Clock;
   readonly #timers = new Map<ReceivedMessage, Timer>();
   /** In the order of their delivery times. */
-  readonly #due = new Set<ReceivedMessage>();
-  #bytes = 0;
+  readonly #dueMessages = new Set<ReceivedMessage>();
+  #bufferedBytes = 0;
   #onChange: (() => void) | undefined;
 
   constructor(clock: Clock) {
@@ -28,16 +28,16 @@ export class EarlyMessages {
     signal: AbortSignal,
   ): Promise<ReceivedMessage | undefined> {
     while (!signal.aborted) {
-      const [due] = this.#due;
+      const [due] = this.#dueMessages;
       if (due !== undefined) return this.#remove(due);
       const interruption = new AbortController();
       const interrupt = (): void => interruption.abort();
       this.#onChange = interrupt;
       signal.addEventListener('abort', interrupt);
-      const isFull = this.#timers.size >= MAX_MESSAGES || this.#bytes >= MAX_BYTES;
+      const isFull = this.#timers.size >= MAX_MESSAGES || this.#bufferedBytes >= MAX_BYTES;
       const arrival = isFull ? whenAborted(interruption.signal) : receive(interruption.signal);
       const message = await arrival.finally(() => signal.removeEventListener('abort', interrupt));
-      if (message === undefined ? !interruption.signal.aborted : !this.#delayIfEarly(message)) return message;
+      if (message === undefined ? !interruption.signal.aborted : !this.#bufferIfNotDue(message)) return message;
     }
     return undefined;
   }
@@ -58,23 +58,23 @@ export class EarlyMessages {
     this.#onChange?.();
   }
 
-  #delayIfEarly(message: ReceivedMessage): boolean {
+  #bufferIfNotDue(message: ReceivedMessage): boolean {
     const delayMs = deliverAtMsOf(message) - this.#clock.now();
     if (delayMs <= 0) return false;
     const timer = this.#clock.setTimer(delayMs, () => {
-      this.#due.add(message);
+      this.#dueMessages.add(message);
       this.#onChange?.();
     });
     this.#timers.set(message, timer);
-    this.#bytes += message.payload?.length ?? 0;
+    this.#bufferedBytes += message.payload?.length ?? 0;
     return true;
   }
 
   #remove(message: ReceivedMessage): ReceivedMessage {
     this.#timers.get(message)?.cancel();
     this.#timers.delete(message);
-    this.#due.delete(message);
-    this.#bytes -= message.payload?.length ?? 0;
+    this.#dueMessages.delete(message);
+    this.#bufferedBytes -= message.payload?.length ?? 0;
     return message;
   }
 }

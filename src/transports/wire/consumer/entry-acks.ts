@@ -23,37 +23,37 @@ export function idDataOfAll(items: Iterable<AckItem>): readonly MessageIdData[] 
 }
 
 export class EntryAcks {
-  readonly batches = new BatchAcks();
-  readonly chunked = new ChunkedAcks();
+  readonly batchAcks = new BatchAcks();
+  readonly chunkedAcks = new ChunkedAcks();
 
   /** @throws PulseworkError MESSAGE_ID_INVALID when `id` cannot be acknowledged. */
-  check(id: MessageId): void {
-    this.batches.check(id);
+  checkMessageId(id: MessageId): void {
+    this.batchAcks.checkMessageId(id);
   }
 
   /** Returns the item to send to acknowledge `id`, which must have passed `check`. */
   acknowledge(id: MessageId): AckItem {
-    return this.chunked.get(id) ?? this.batches.acknowledge(id);
+    return this.chunkedAcks.get(id) ?? this.batchAcks.acknowledge(id);
   }
 
   /** Returns the items for a cumulative acknowledgement, one per command. */
   acknowledgeThrough(id: MessageId): readonly AckItem[] {
-    this.chunked.acknowledgedThrough(id);
-    return this.batches.acknowledgeThrough(id);
+    this.chunkedAcks.onCumulativeAck(id);
+    return this.batchAcks.acknowledgeThrough(id);
   }
 
   /** Call when the broker has confirmed `items`. */
-  confirmed(items: Iterable<AckItem>): void {
+  onAcksConfirmed(items: Iterable<AckItem>): void {
     for (const item of items) {
-      if (item instanceof ChunkedMessage) this.chunked.confirmed(item);
-      else this.batches.confirmed(item);
+      if (item instanceof ChunkedMessage) this.chunkedAcks.onAckConfirmed(item);
+      else this.batchAcks.onAckConfirmed(item);
     }
   }
 
   /** Call when messages are returned to the broker. @returns their distinct entries. */
-  markReturned(ids: readonly MessageId[]): readonly EntryPosition[] {
-    const entries = this.chunked.releaseForRedelivery(ids);
-    for (const entry of entries) this.batches.markReturned(entry);
+  markNacked(ids: readonly MessageId[]): readonly EntryPosition[] {
+    const entries = this.chunkedAcks.releaseForRedelivery(ids);
+    for (const entry of entries) this.batchAcks.markNacked(entry);
     return entries;
   }
 
@@ -61,25 +61,25 @@ export class EntryAcks {
   nackIdData(ids: readonly MessageId[]): readonly MessageIdData[] {
     return ids.map((id) => {
       if (id.batchIndex < 0) return entryIdData(id);
-      return { ...entryIdData(id), batchIndex: id.batchIndex, ackSet: this.batches.deliverableOf(id) };
+      return { ...entryIdData(id), batchIndex: id.batchIndex, ackSet: this.batchAcks.deliverableAckSetOf(id) };
     });
   }
 
   /** Adds the first chunk's position if the id of a chunked message lacks it. */
   seekTarget(to: SeekTarget): SeekTarget {
     if (typeof to !== 'object' || to instanceof Date) return to;
-    return { ...to, firstChunk: to.firstChunk ?? this.chunked.get(to)?.first };
+    return { ...to, firstChunk: to.firstChunk ?? this.chunkedAcks.get(to)?.first };
   }
 
   /** Call when another consumer takes over all messages. */
-  markAllReturned(): void {
-    this.batches.markAllReturned();
+  markAllNacked(): void {
+    this.batchAcks.markAllNacked();
   }
 
   /** Call on each new registration, after which the broker redelivers everything. */
-  registered(): void {
-    this.batches.clear();
-    this.chunked.registered();
+  onSubscribed(): void {
+    this.batchAcks.clear();
+    this.chunkedAcks.onSubscribed();
   }
 }
 

@@ -4,9 +4,9 @@ import { toError } from '../../../core/base/errors.js';
 import type { ReceivedMessage } from '../../../core/message/message.js';
 import type { EntryPosition } from '../../../core/message/message-id.js';
 import { AckSet, MAX_BATCH_SIZE } from '../../../core/client/ack-set.js';
-import { joinableChunk, type Chunk } from '../../../chunks/chunk.js';
+import { validateChunk, type Chunk } from '../../../chunks/chunk.js';
 import { ENTRY_PROPERTY, markUnreadable } from '../../../chunks/unreadable-message.js';
-import { copyOf, keyOf, propertiesOf, timeOf } from '../protocol/message-fields.js';
+import { copyBytes, keyOf, propertiesOf, optionalTimestamp } from '../protocol/message-fields.js';
 import { decodeBatch, type BatchedMessage } from '../protocol/batch.js';
 import type { CommandBody } from '../protocol/commands.js';
 import { decompress, loadCodec, loadedCodec } from '../protocol/compression.js';
@@ -25,8 +25,13 @@ export type DecodedEntry =
       /** Indexes removed by compaction. They are never acknowledged, so they must not hold back the entry. */
       readonly compacted: AckSet | undefined;
     }
-  /** A part of a message: see `decodeJoined`. */
-  | { readonly kind: 'chunk'; readonly permitsUsed: number; readonly chunk: Chunk; readonly whole: WholeEntry }
+  /** A part of a message: see `decodeChunkedMessage`. */
+  | {
+      readonly kind: 'chunk';
+      readonly permitsUsed: number;
+      readonly chunk: Chunk;
+      readonly readableEntry: ReadableEntry;
+    }
   /** An internal broker marker. Acknowledge it and return its permits. */
   | { readonly kind: 'marker'; readonly permitsUsed: number }
   /** Intact but unsupported: encrypted, or in an unknown codec or format. */
@@ -49,26 +54,26 @@ export interface EntryContext {
 }
 
 /** An entry as the broker sent it. */
-export interface Arrival {
+export interface ReceivedEntry {
   readonly position: EntryPosition;
   readonly message: CommandBody<'MESSAGE'>;
-  readonly section: Buffer;
+  readonly entryBytes: Buffer;
   readonly context: EntryContext;
 }
 
 /** Decodes one entry; a promise only when its codec is not loaded yet. Never throws or rejects. */
-export function decodeArrival(
+export function decodeReceivedEntry(
   message: CommandBody<'MESSAGE'>,
   section: Buffer,
   context: EntryContext,
 ): DecodedEntry | Promise<DecodedEntry> {
   const entry = decodeEntry(section);
-  const inexact = inexactReason(message);
+  const inexact = roundedIdReason(message);
   if ('reason' in entry) {
     const isPermanent = inexact !== undefined || entry.validationError !== VALIDATION_ERRORS.checksum;
     return isPermanent
       ? { kind: 'unreadable', permitsUsed: 1, reason: entry.reason }
-      : corrupt(message, section, entry.reason);
+      : corruptEntryResult(message, section, entry.reason);
   }
   const { metadata } = entry;
   const size = metadata.numMessagesInBatch;
@@ -92,7 +97,7 @@ export function decodeArrival(
   });
 }
 
-function corrupt({ ackSet }: CommandBody<'MESSAGE'>, section: Buffer, reason: string): DecodedEntry {
+function corruptEntryResult({ ackSet }: CommandBody<'MESSAGE'>, section: Buffer, reason: string): DecodedEntry {
   const salvaged = decodeEntry(section, false);
   const size = 'reason' in salvaged ? 0 : (salvaged.metadata.numMessagesInBatch ?? 1);
   const hasMetadata = size >= 1 && size <= MAX_BATCH_SIZE;
@@ -100,17 +105,17 @@ function corrupt({ ackSet }: CommandBody<'MESSAGE'>, section: Buffer, reason: st
 }
 
 /** The whole entry as one message with its stored payload. If even the metadata is unreadable, the payload includes it. */
-export function unreadableMessage({ message, section, context }: Arrival, reason: string): ReceivedMessage {
-  const entry = decodeEntry(section, false);
+export function unreadableMessage({ message, entryBytes, context }: ReceivedEntry, reason: string): ReceivedMessage {
+  const entry = decodeEntry(entryBytes, false);
   if (!('reason' in entry)) return withStoredPayload({ entry, message, context }, Buffer.from(entry.payload), reason);
-  const bare = { metadata: { producerName: '', sequenceId: 0, publishTime: 0 }, payload: section };
-  return markUnreadable(singleMessage({ entry: bare, message, context }, section), reason, {
+  const bare = { metadata: { producerName: '', sequenceId: 0, publishTime: 0 }, payload: entryBytes };
+  return markUnreadable(singleMessage({ entry: bare, message, context }, entryBytes), reason, {
     [ENTRY_PROPERTY]: 'null',
   });
 }
 
 /** An unreadable message with the fields of an entry, and with the metadata that is needed to decode `payload`. */
-export function withStoredPayload(from: SingleEntry, payload: Buffer, reason: string): ReceivedMessage {
+export function withStoredPayload(from: UnbatchedEntry, payload: Buffer, reason: string): ReceivedMessage {
   const { metadata } = from.entry;
   const base64 = (bytes: Uint8Array | undefined): string | undefined => bytes && Buffer.from(bytes).toString('base64');
   const { compression, uncompressedSize, numMessagesInBatch, compactedBatchIndexes, encryptionAlgo } = metadata;
@@ -127,23 +132,23 @@ export function withStoredPayload(from: SingleEntry, payload: Buffer, reason: st
   });
 }
 
-function decodeWithCodec(whole: WholeEntry): DecodedEntry | Promise<DecodedEntry> {
+function decodeWithCodec(whole: ReadableEntry): DecodedEntry | Promise<DecodedEntry> {
   const codecNumber = whole.entry.metadata.compression ?? 0;
-  if (codecNumber === 0 || loadedCodec(codecNumber) !== undefined) return decodeWhole(whole);
+  if (codecNumber === 0 || loadedCodec(codecNumber) !== undefined) return decodeReadableEntry(whole);
   return loadCodec(codecNumber).then(
-    () => decodeWhole(whole),
+    () => decodeReadableEntry(whole),
     (error: unknown) => ({ kind: 'unreadable', permitsUsed: whole.permitsUsed, reason: toError(error).message }),
   );
 }
 
 /** Detects an id that was rounded. Settling it would affect a different entry. */
-export function inexactReason({ messageId: { ledgerId, entryId } }: CommandBody<'MESSAGE'>): string | undefined {
+export function roundedIdReason({ messageId: { ledgerId, entryId } }: CommandBody<'MESSAGE'>): string | undefined {
   if (Number.isSafeInteger(ledgerId) && Number.isSafeInteger(entryId)) return undefined;
   return 'its ledger id or entry id exceeds 2^53-1';
 }
 
 /** Decrypts the entry if it is encrypted, or returns the reason why that failed. */
-function decryptEntry(entry: Entry, context: EntryContext): Pick<WholeEntry, 'entry' | 'context'> | string {
+function decryptEntry(entry: Entry, context: EntryContext): Pick<ReadableEntry, 'entry' | 'context'> | string {
   if (entry.metadata.encryptionKeys === undefined) return { entry, context };
   const result = context.encryption?.decrypt(entry) ?? 'it is encrypted';
   if (typeof result === 'string') return result;
@@ -151,7 +156,7 @@ function decryptEntry(entry: Entry, context: EntryContext): Pick<WholeEntry, 'en
 }
 
 /** A readable entry and its delivery details. */
-export interface WholeEntry {
+export interface ReadableEntry {
   readonly entry: Entry;
   readonly message: CommandBody<'MESSAGE'>;
   readonly context: EntryContext;
@@ -160,9 +165,9 @@ export interface WholeEntry {
   readonly chunk: Chunk | undefined;
 }
 
-function decodeWhole(whole: WholeEntry): DecodedEntry {
+function decodeReadableEntry(whole: ReadableEntry): DecodedEntry {
   const { entry, deliverable, permitsUsed, context, chunk } = whole;
-  if (chunk !== undefined) return { kind: 'chunk', permitsUsed, chunk, whole };
+  if (chunk !== undefined) return { kind: 'chunk', permitsUsed, chunk, readableEntry: whole };
   const size = entry.metadata.uncompressedSize ?? 0;
   const codec = loadedCodec(entry.metadata.compression ?? 0);
   if (codec !== undefined && size > context.maxDecompressedBytes) {
@@ -194,8 +199,8 @@ function decodeWhole(whole: WholeEntry): DecodedEntry {
  * @param payload the concatenated chunks, in a buffer that the message may keep.
  * @param joined its `clientRedeliveries` counts redeliveries that were not caused by failures.
  */
-export function decodeJoined(
-  { entry, message, context }: WholeEntry,
+export function decodeChunkedMessage(
+  { entry, message, context }: ReadableEntry,
   payload: Buffer,
   joined: { readonly first: EntryPosition; readonly last: EntryPosition; readonly clientRedeliveries: number },
 ): ReceivedMessage {
@@ -227,18 +232,18 @@ export function decodeJoined(
 
 const NO_BYTES = Buffer.alloc(0);
 
-type SingleEntry = Pick<WholeEntry, 'entry' | 'message' | 'context'>;
+type UnbatchedEntry = Pick<ReadableEntry, 'entry' | 'message' | 'context'>;
 
-function singleMessage({ entry: { metadata }, message, context }: SingleEntry, payload: Buffer): ReceivedMessage {
+function singleMessage({ entry: { metadata }, message, context }: UnbatchedEntry, payload: Buffer): ReceivedMessage {
   const { ledgerId, entryId } = message.messageId;
   const { partition, topic } = context;
   return {
     id: { ledgerId, entryId, partition, batchIndex: -1, batchSize: 0, topic },
     payload: metadata.nullValue === true ? null : Buffer.from(payload),
     key: keyOf(metadata),
-    orderingKey: copyOf(metadata.orderingKey),
+    orderingKey: copyBytes(metadata.orderingKey),
     properties: propertiesOf(metadata.properties),
-    eventTimeMs: timeOf(metadata.eventTime),
+    eventTimeMs: optionalTimestamp(metadata.eventTime),
     deliverAtMs: metadata.deliverAtTime,
     publishTimeMs: metadata.publishTime,
     redeliveryCount: context.redeliveryCount,
@@ -255,7 +260,7 @@ function schemaVersionOf({ schemaVersion }: Entry['metadata']): string | undefin
 }
 
 function batchMessages(
-  whole: WholeEntry,
+  whole: ReadableEntry,
   payload: Buffer,
   deliverable: AckSet,
 ): { readonly messages: ReceivedMessage[]; readonly compacted: AckSet | undefined } {
@@ -276,7 +281,7 @@ function batchMessages(
 
 /** Hot path: uses one object literal and no spread. */
 function batchedMessage(
-  { message, context, entry }: WholeEntry,
+  { message, context, entry }: ReadableEntry,
   { index: batchIndex, metadata, start, end }: BatchedMessage,
   batchSize: number,
   copier: BlockCopier,
@@ -287,9 +292,9 @@ function batchedMessage(
     id: { ledgerId, entryId, partition: context.partition, batchIndex, batchSize, topic: context.topic },
     payload: metadata.nullValue === true ? null : copier.copy(start, end),
     key: keyOf(metadata),
-    orderingKey: copyOf(metadata.orderingKey),
+    orderingKey: copyBytes(metadata.orderingKey),
     properties: propertiesOf(metadata.properties),
-    eventTimeMs: timeOf(metadata.eventTime),
+    eventTimeMs: optionalTimestamp(metadata.eventTime),
     deliverAtMs: entry.metadata.deliverAtTime,
     publishTimeMs: entry.metadata.publishTime,
     redeliveryCount: context.redeliveryCount,
@@ -309,7 +314,7 @@ function chunkOf({ metadata, payload }: Entry, maxMessageBytes: number): Chunk |
   }
   const { producerName, publishTime: publishTimeMs, uncompressedSize: uncompressedBytes = 0 } = metadata;
   const entry = { producerName, publishTimeMs, uncompressedBytes, bytes: payload.length };
-  return joinableChunk({ uuid, index, count, totalBytes }, entry, maxMessageBytes);
+  return validateChunk({ uuid, index, count, totalBytes }, entry, maxMessageBytes);
 }
 
 /** The most extra memory that one message can retain. Matches Node's buffer pool size. */
@@ -323,7 +328,7 @@ class BlockCopier {
   readonly #source: Buffer;
   #block = Buffer.alloc(0);
   /** The offset of the current block in the source. */
-  #start = 0;
+  #blockOffset = 0;
 
   constructor(source: Buffer) {
     this.#source = source;
@@ -331,11 +336,11 @@ class BlockCopier {
 
   /** Copies `source[start, end)`. Ranges must be requested in ascending order. */
   copy(start: number, end: number): Buffer {
-    if (end > this.#start + this.#block.length) {
+    if (end > this.#blockOffset + this.#block.length) {
       const blockEnd = Math.max(end, start + BLOCK_BYTES);
       this.#block = Buffer.from(this.#source.subarray(start, blockEnd));
-      this.#start = start;
+      this.#blockOffset = start;
     }
-    return this.#block.subarray(start - this.#start, end - this.#start);
+    return this.#block.subarray(start - this.#blockOffset, end - this.#blockOffset);
   }
 }

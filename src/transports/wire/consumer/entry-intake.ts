@@ -14,16 +14,16 @@ import { UnreadableEntries } from '../../../chunks/unreadable-entries.js';
 import type { BatchEntry } from './batch-acks.js';
 import type { EntryAcks } from './entry-acks.js';
 import {
-  decodeJoined,
-  inexactReason,
+  decodeChunkedMessage,
+  roundedIdReason,
   unreadableMessage,
   withStoredPayload,
-  type Arrival,
+  type ReceivedEntry,
   type DecodedEntry,
 } from './entry-decoder.js';
 import { CorruptEntries } from './corrupt-entries.js';
 
-export type Verdict =
+export type EntryVerdict =
   | { readonly kind: 'deliver'; readonly messages: readonly ReceivedMessage[] }
   /** Acknowledge it. */
   | { readonly kind: 'discard'; readonly entries: readonly EntryPosition[] }
@@ -33,12 +33,12 @@ export type Verdict =
   /** Neither delivered nor acknowledged: it is kept here, or another consumer, or a later version of this one, may read it. */
   | { readonly kind: 'ignore' };
 
-const IGNORE: Verdict = { kind: 'ignore' };
+const IGNORE_VERDICT: EntryVerdict = { kind: 'ignore' };
 
-export interface EntryIntakeParts {
+export interface EntryIntakeDependencies {
   readonly topic: string;
   readonly spec: Pick<SubscriptionSpec, 'subscription' | 'type' | 'deliverUnreadable' | 'transactionalAcks'>;
-  readonly reports: StallReporter;
+  readonly stallReporter: StallReporter;
   readonly acks: EntryAcks;
   readonly chunkLimits: ChunkLimits;
   readonly clock: Clock;
@@ -46,29 +46,29 @@ export interface EntryIntakeParts {
   /** Whether the broker may send more now. */
   readonly canReceive: () => boolean;
   /** Reports a batch with messages that another consumer has acknowledged. */
-  readonly withheld: (batch: BatchEntry) => void;
+  readonly onPartialBatch: (batch: BatchEntry) => void;
   /** Applies a verdict that was not triggered by an arrival. */
-  readonly onVerdict: (verdict: Verdict) => void;
+  readonly onVerdict: (verdict: EntryVerdict) => void;
 }
 
 export class EntryIntake {
-  readonly #parts: EntryIntakeParts;
-  readonly #chunks: ChunkJoiner;
+  readonly #deps: EntryIntakeDependencies;
+  readonly #chunkJoiner: ChunkJoiner;
   readonly #corruptEntries = new CorruptEntries();
-  readonly #unreadable: UnreadableEntries;
+  readonly #unreadableEntries: UnreadableEntries;
   readonly #deliversUnreadable: boolean;
   readonly #stall: StallSlot;
 
-  constructor(parts: EntryIntakeParts) {
-    this.#parts = parts;
-    const { topic, chunkLimits: limits, acks, clock, logger, canReceive, onVerdict } = parts;
-    const { subscription, type, deliverUnreadable = false } = parts.spec;
+  constructor(deps: EntryIntakeDependencies) {
+    this.#deps = deps;
+    const { topic, chunkLimits: limits, acks, clock, logger, canReceive, onVerdict } = deps;
+    const { subscription, type, deliverUnreadable = false } = deps.spec;
     this.#deliversUnreadable = deliverUnreadable;
-    this.#stall = new StallSlot(parts.reports, { kind: 'unreadable-entry', topic, subscription });
-    this.#unreadable = new UnreadableEntries(topic, logger);
-    this.#chunks = new ChunkJoiner({
-      ...{ limits, acks: acks.chunked, clock, canReceive },
-      unreadable: this.#unreadable,
+    this.#stall = new StallSlot(deps.stallReporter, { kind: 'unreadable-entry', topic, subscription });
+    this.#unreadableEntries = new UnreadableEntries(topic, logger);
+    this.#chunkJoiner = new ChunkJoiner({
+      ...{ limits, acks: acks.chunkedAcks, clock, canReceive },
+      unreadable: this.#unreadableEntries,
       deliver: deliverUnreadable ? (message) => onVerdict({ kind: 'deliver', messages: [message] }) : undefined,
       returnToBroker:
         deliverUnreadable && type === 'key-shared' ? (entries) => onVerdict({ kind: 'redeliver', entries }) : undefined,
@@ -77,14 +77,14 @@ export class EntryIntake {
   }
 
   /** Discards incomplete chunked messages. The broker redelivers their chunks to this or another consumer. */
-  forgetIncomplete(): void {
-    this.#chunks.reset();
-    this.#unreadable.rewound();
+  discardIncompleteChunks(): void {
+    this.#chunkJoiner.reset();
+    this.#unreadableEntries.onRewind();
     this.#stall.clear();
   }
 
-  checkCumulative(id: EntryPosition): void {
-    this.#unreadable.checkCumulative(id);
+  checkCumulativeAck(id: EntryPosition): void {
+    this.#unreadableEntries.checkCumulativeAck(id);
   }
 
   /** The broker's count without the redeliveries that were asked for because of a checksum. */
@@ -92,87 +92,87 @@ export class EntryIntake {
     return Math.max(0, brokersCount - this.#corruptEntries.checksumRedeliveries(position));
   }
 
-  decide(arrival: Arrival, entry: DecodedEntry): Verdict {
+  decide(arrival: ReceivedEntry, entry: DecodedEntry): EntryVerdict {
     const { position } = arrival;
-    this.#unreadable.arrived(position);
+    this.#unreadableEntries.onEntryReceived(position);
     switch (entry.kind) {
       case 'messages':
         return this.#deliver(position, entry);
       case 'marker':
         return { kind: 'discard', entries: [position] };
       case 'chunk':
-        return this.#join(position, entry);
+        return this.#addChunk(position, entry);
       case 'unreadable':
-        return this.#cannotRead(arrival, entry.reason);
+        return this.#handleUnreadableEntry(arrival, entry.reason);
       case 'corrupt':
-        return this.#corrupt(arrival, entry.reason);
+        return this.#handleCorruptEntry(arrival, entry.reason);
     }
   }
 
-  #deliver(position: EntryPosition, entry: Extract<DecodedEntry, { kind: 'messages' }>): Verdict {
+  #deliver(position: EntryPosition, entry: Extract<DecodedEntry, { kind: 'messages' }>): EntryVerdict {
     if (entry.deliverable === undefined) return { kind: 'deliver', messages: entry.messages };
-    const batch = this.#parts.acks.batches.arrived(position, entry.deliverable, entry.compacted);
-    const { deliverable, unacknowledged } = batch;
-    if (unacknowledged.count > deliverable.count && this.#parts.spec.transactionalAcks === false)
-      this.#parts.withheld(batch);
+    const batch = this.#deps.acks.batchAcks.recordArrival(position, entry.deliverable, entry.compacted);
+    const { deliverableIndexes, unackedIndexes } = batch;
+    if (unackedIndexes.count > deliverableIndexes.count && this.#deps.spec.transactionalAcks === false)
+      this.#deps.onPartialBatch(batch);
     // Every message is already acknowledged or compacted. Acknowledge the entry, or it stays in the backlog.
-    if (unacknowledged.isEmpty || (deliverable.isEmpty && entry.compacted !== undefined))
+    if (unackedIndexes.isEmpty || (deliverableIndexes.isEmpty && entry.compacted !== undefined))
       return { kind: 'discard', entries: [position] };
-    if (deliverable.count === entry.messages.length) return { kind: 'deliver', messages: entry.messages };
-    return { kind: 'deliver', messages: entry.messages.filter(({ id }) => deliverable.has(id.batchIndex)) };
+    if (deliverableIndexes.count === entry.messages.length) return { kind: 'deliver', messages: entry.messages };
+    return { kind: 'deliver', messages: entry.messages.filter(({ id }) => deliverableIndexes.has(id.batchIndex)) };
   }
 
-  #join(position: EntryPosition, entry: Extract<DecodedEntry, { kind: 'chunk' }>): Verdict {
-    const fields = withStoredPayload(entry.whole, Buffer.alloc(0), 'it is a chunk');
-    const verdict = this.#chunks.add(position, entry.chunk, entry.whole.entry.payload, fields);
+  #addChunk(position: EntryPosition, entry: Extract<DecodedEntry, { kind: 'chunk' }>): EntryVerdict {
+    const fields = withStoredPayload(entry.readableEntry, Buffer.alloc(0), 'it is a chunk');
+    const verdict = this.#chunkJoiner.add(position, entry.chunk, entry.readableEntry.entry.payload, fields);
     switch (verdict.kind) {
       case 'buffered':
-        return IGNORE;
+        return IGNORE_VERDICT;
       case 'discard':
         return { kind: 'discard', entries: [position] };
       case 'redeliver':
         return verdict;
       case 'joined':
-        return this.#deliverJoined(entry, verdict);
+        return this.#deliverChunkedMessage(entry, verdict);
     }
   }
 
-  #deliverJoined(
-    { whole, chunk }: Extract<DecodedEntry, { kind: 'chunk' }>,
+  #deliverChunkedMessage(
+    { readableEntry, chunk }: Extract<DecodedEntry, { kind: 'chunk' }>,
     { message: joined, requestedRedeliveries: askedBack }: Extract<ChunkVerdict, { kind: 'joined' }>,
-  ): Verdict {
+  ): EntryVerdict {
     const { first, last, entries, payload } = joined;
-    const message = decodeJoined(whole, payload, { first, last, clientRedeliveries: askedBack });
+    const message = decodeChunkedMessage(readableEntry, payload, { first, last, clientRedeliveries: askedBack });
     if (message.unreadable !== undefined && !this.#deliversUnreadable) {
-      this.#unreadable.leaveUnacknowledged(first, message.unreadable);
-      return IGNORE;
+      this.#unreadableEntries.leaveUnacknowledged(first, message.unreadable);
+      return IGNORE_VERDICT;
     }
     const { key, publishTimeMs } = chunk;
-    this.#parts.acks.chunked.joined(new ChunkedMessage({ key, publishTimeMs, first, last }, entries));
+    this.#deps.acks.chunkedAcks.onMessageAssembled(new ChunkedMessage({ key, publishTimeMs, first, last }, entries));
     return { kind: 'deliver', messages: [message] };
   }
 
-  #corrupt(arrival: Arrival, reason: string): Verdict {
-    const { topic, spec, logger } = this.#parts;
+  #handleCorruptEntry(arrival: ReceivedEntry, reason: string): EntryVerdict {
+    const { topic, spec, logger } = this.#deps;
     const { position } = arrival;
     // On Key_Shared, later messages of the key would overtake a single redelivery. On Exclusive and Failover, the broker
     // can lose a rewind that follows a delivery this closely, and would then never resend the entry.
     const resubscribes = spec.type !== 'shared';
     const shouldRedeliver =
-      !topic.startsWith('non-persistent:') && this.#corruptEntries.arrivedCorrupt(position, !resubscribes);
-    if (!shouldRedeliver) return this.#cannotRead(arrival, reason);
-    logger?.error(`${this.#unreadable.nameOf(position)} is corrupt and is requested again: ${reason}`);
+      !topic.startsWith('non-persistent:') && this.#corruptEntries.recordCorruptDelivery(position, !resubscribes);
+    if (!shouldRedeliver) return this.#handleUnreadableEntry(arrival, reason);
+    logger?.error(`${this.#unreadableEntries.nameOf(position)} is corrupt and is requested again: ${reason}`);
     return resubscribes ? { kind: 'resubscribe' } : { kind: 'redeliver', entries: [position] };
   }
 
-  #cannotRead(arrival: Arrival, reason: string): Verdict {
+  #handleUnreadableEntry(arrival: ReceivedEntry, reason: string): EntryVerdict {
     if (this.#deliversUnreadable) {
-      if (inexactReason(arrival.message) === undefined)
+      if (roundedIdReason(arrival.message) === undefined)
         return { kind: 'deliver', messages: [unreadableMessage(arrival, reason)] };
-      const text = `${this.#unreadable.nameOf(arrival.position)} cannot be acknowledged by this client: ${reason}; consume or skip it with another client, then unload the topic`;
+      const text = `${this.#unreadableEntries.nameOf(arrival.position)} cannot be acknowledged by this client: ${reason}; consume or skip it with another client, then unload the topic`;
       this.#stall.set(new PulseworkError('MESSAGE_ID_INVALID', text));
     }
-    this.#unreadable.leaveUnacknowledged(arrival.position, reason);
-    return IGNORE;
+    this.#unreadableEntries.leaveUnacknowledged(arrival.position, reason);
+    return IGNORE_VERDICT;
   }
 }

@@ -2,126 +2,129 @@
 // An idle subscription needs a permit on every partition, so more than `prefetch` messages can arrive.
 import { PermitRationing, type PrefetchWorker } from '../../../core/client/permit-rationing.js';
 import type { ReceiveQueue } from '../../../core/client/receive-queue.js';
-import { groupedByPart } from '../../../core/client/topic-parts.js';
+import { groupIdsByTopic } from '../../../core/client/topic-parts.js';
 import type { MessageId } from '../../../core/message/message-id.js';
 import type { ReceivedMessage } from '../../../core/message/message.js';
 import type { Clock } from '../../../ports/clock.js';
 import type { PrefetchControl } from '../../../ports/prefetch-control.js';
 import { AdaptivePrefetch } from './adaptive-prefetch.js';
-import { StandaloneSurplus } from './standalone-surplus.js';
+import { SurplusPrefetchMonitor } from './standalone-surplus.js';
 import type { ConsumerSpec } from './subscribe-command.js';
 import type { TopicConsumer } from './topic-consumer.js';
 import type { TopicConsumers } from './topic-consumers.js';
 
 /** Unused permits above this multiple of `prefetch` are worth a new consumer. */
-const OVER_REQUESTED_FACTOR = 2;
+const EXCESS_PERMIT_FACTOR = 2;
 
 export class FlowControl implements PrefetchControl {
-  readonly returnsTransparently = false;
+  readonly canReturnWithoutSideEffects = false;
   readonly #spec: ConsumerSpec;
   readonly #consumers: TopicConsumers;
   readonly #queue: ReceiveQueue;
-  readonly #adaptive: AdaptivePrefetch | undefined;
-  readonly #rationing: PermitRationing<TopicConsumer>;
+  readonly #adaptivePrefetch: AdaptivePrefetch | undefined;
+  readonly #permitRationing: PermitRationing<TopicConsumer>;
   /** Acts as the worker until a runtime attaches. */
-  readonly #standalone: StandaloneSurplus | undefined;
-  #takenCount = 0;
+  readonly #surplusMonitor: SurplusPrefetchMonitor | undefined;
+  #consumedCount = 0;
   #paused = false;
 
   constructor(spec: ConsumerSpec, consumers: TopicConsumers, queue: ReceiveQueue, clock: Clock) {
     this.#spec = spec;
     this.#consumers = consumers;
     this.#queue = queue;
-    this.#adaptive = spec.adaptivePrefetch === true && spec.prefetch > 0 ? new AdaptivePrefetch(clock) : undefined;
-    this.#rationing = new PermitRationing({
+    this.#adaptivePrefetch =
+      spec.adaptivePrefetch === true && spec.prefetch > 0 ? new AdaptivePrefetch(clock) : undefined;
+    this.#permitRationing = new PermitRationing({
       clock,
       isStarved: () => queue.hasWaiter && !this.#paused,
       topicCount: () => consumers.size,
-      grant: (consumer, limit) => consumer.grantUpTo(Math.min(limit, this.#prefetchPerTopic)),
+      grant: (consumer, limit) => consumer.grantPermitsUpTo(Math.min(limit, this.#prefetchPerTopic)),
     });
     if (spec.type !== 'shared' || spec.prefetch === 0) return;
-    this.#rationing.worker = this.#standalone = new StandaloneSurplus({
+    this.#permitRationing.worker = this.#surplusMonitor = new SurplusPrefetchMonitor({
       prefetch: spec.prefetch,
-      isAdaptive: this.#adaptive !== undefined,
+      isAdaptive: this.#adaptivePrefetch !== undefined,
       consumers,
       queue,
       clock,
       isPaused: () => this.#paused,
-      takenCount: () => this.#takenCount,
-      replace: ({ topic }, isAllowed) => this.replaceConsumer(topic, isAllowed),
+      consumedCount: () => this.#consumedCount,
+      replaceConsumer: ({ topic }, isAllowed) => this.replaceConsumer(topic, isAllowed),
     });
   }
 
   setPaused(paused: boolean): void {
     this.#paused = paused;
-    this.grantAll();
+    this.grantPermitsToAll();
   }
 
   readAhead(): void {
-    this.#adaptive?.readAhead();
+    this.#adaptivePrefetch?.readAhead();
   }
 
-  grant(consumer: TopicConsumer): void {
-    this.#grantOrWithhold(consumer);
-    this.#rationing.grantIfStarved();
+  grantPermits(consumer: TopicConsumer): void {
+    this.#updatePermits(consumer);
+    this.#permitRationing.grantIfStarved();
   }
 
-  grantAll(): void {
-    for (const consumer of this.#consumers.values()) this.#grantOrWithhold(consumer);
-    this.#rationing.grantIfStarved();
+  grantPermitsToAll(): void {
+    for (const consumer of this.#consumers.values()) this.#updatePermits(consumer);
+    this.#permitRationing.grantIfStarved();
   }
 
   /** Call when a `receive` starts to wait. */
-  starved(): void {
+  onReceiveBlocked(): void {
     // Otherwise most topics have permits already, and there may be thousands of topics.
-    if (this.#spec.prefetch === 0) this.grantAll();
-    else this.#rationing.grantIfStarved();
+    if (this.#spec.prefetch === 0) this.grantPermitsToAll();
+    else this.#permitRationing.grantIfStarved();
   }
 
   /** Call after messages have entered the queue. */
-  arrived(messages: readonly ReceivedMessage[]): void {
-    if (this.#adaptive !== undefined) for (const { payload } of messages) this.#adaptive.arrived(payload?.length ?? 0);
-    this.#rationing.worker?.messagesQueued();
+  onMessagesQueued(messages: readonly ReceivedMessage[]): void {
+    if (this.#adaptivePrefetch !== undefined)
+      for (const { payload } of messages) this.#adaptivePrefetch.recordArrival(payload?.length ?? 0);
+    this.#permitRationing.worker?.messagesQueued();
   }
 
   /** Call after the application has taken a message of `consumer`. */
-  taken(consumer: TopicConsumer): void {
-    this.#takenCount++;
-    if (!this.#paused) this.#grantOrWithhold(consumer, this.#adaptive?.taken(consumer, this.#consumers.size));
+  onMessageConsumed(consumer: TopicConsumer): void {
+    this.#consumedCount++;
+    if (!this.#paused)
+      this.#updatePermits(consumer, this.#adaptivePrefetch?.recordConsumed(consumer, this.#consumers.size));
   }
 
   close(): void {
-    this.#rationing.close();
-    this.#standalone?.close();
+    this.#permitRationing.close();
+    this.#surplusMonitor?.close();
   }
 
   attach(worker: PrefetchWorker): void {
-    this.#standalone?.close();
-    this.#rationing.worker = worker;
+    this.#surplusMonitor?.close();
+    this.#permitRationing.worker = worker;
   }
 
-  queued(): readonly ReceivedMessage[] {
+  queuedMessages(): readonly ReceivedMessage[] {
     return this.#queue.filter(() => true);
   }
 
   overRequestedTopics(): readonly string[] {
-    const limit = OVER_REQUESTED_FACTOR * Math.max(1, this.#spec.prefetch);
+    const limit = EXCESS_PERMIT_FACTOR * Math.max(1, this.#spec.prefetch);
     return this.#consumers.all().flatMap(({ topic, unusedPermits }) => (unusedPermits > limit ? [topic] : []));
   }
 
   returnEntries(ids: readonly MessageId[]): void {
-    for (const [consumer, entries] of groupedByPart(ids, ({ topic }) => this.#consumers.get(topic))) {
+    for (const [consumer, entries] of groupIdsByTopic(ids, ({ topic }) => this.#consumers.get(topic))) {
       if (consumer?.canSettle !== true) continue; // The broker redelivers everything anyway.
-      consumer.grantUpTo(0);
+      consumer.grantPermitsUpTo(0);
       consumer.redeliver(entries);
-      this.grant(consumer);
+      this.grantPermits(consumer);
     }
   }
 
   async replaceConsumer(topic: string, isAllowed: () => boolean): Promise<boolean> {
     const consumer = this.#consumers.get(topic);
-    if (consumer === undefined || !(await consumer.replace(isAllowed))) return false;
-    this.grant(consumer);
+    if (consumer === undefined || !(await consumer.replaceOnBroker(isAllowed))) return false;
+    this.grantPermits(consumer);
     return true;
   }
 
@@ -130,9 +133,11 @@ export class FlowControl implements PrefetchControl {
     this.#queue.remove(({ id }) => id.topic === topic);
   }
 
-  #grantOrWithhold(consumer: TopicConsumer, adapted = 0): void {
+  #updatePermits(consumer: TopicConsumer, adapted = 0): void {
     if (consumer.isWithheld) return;
-    consumer.grantUpTo(this.#rationing.withholds(consumer) ? 0 : Math.max(this.#prefetchPerTopic, adapted));
+    consumer.grantPermitsUpTo(
+      this.#permitRationing.shouldWithholdPermits(consumer) ? 0 : Math.max(this.#prefetchPerTopic, adapted),
+    );
   }
 
   /** Each topic's part of `prefetch`, at least 1. With `prefetch` 0, a topic gets one permit while a `receive` waits. */
@@ -140,7 +145,8 @@ export class FlowControl implements PrefetchControl {
     const { prefetch } = this.#spec;
     if (this.#paused) return 0;
     if (prefetch === 0) return this.#queue.hasWaiter ? 1 : 0;
-    const total = this.#adaptive === undefined ? prefetch : Math.min(prefetch, this.#adaptive.memoryLimit);
+    const total =
+      this.#adaptivePrefetch === undefined ? prefetch : Math.min(prefetch, this.#adaptivePrefetch.maxMessagesInMemory);
     return Math.max(1, Math.floor(total / Math.max(1, this.#consumers.size)));
   }
 }

@@ -9,10 +9,10 @@ import type { Connection } from '../network/connection.js';
 import type { CommandBody } from '../protocol/commands.js';
 import type { MessageIdData } from '../protocol/message-metadata.js';
 
-type OrderOption = Pick<SubscriptionSpec, 'orderedNegativeAck'>;
+type OrderedNackOption = Pick<SubscriptionSpec, 'orderedNegativeAck'>;
 
 /** The same per-command limit as for acknowledgements. */
-const MAX_IDS = 1_000;
+const MAX_IDS_PER_COMMAND = 1_000;
 
 /** Failed ids go first, so that the broker blocks their keys before it can redeliver the returned messages. */
 export function orderedNegativeAcks(
@@ -21,27 +21,27 @@ export function orderedNegativeAcks(
   returned: readonly MessageIdData[],
 ): readonly CommandBody<'NEGATIVE_ACK'>[] {
   const bodies: CommandBody<'NEGATIVE_ACK'>[] = [];
-  for (let at = 0; at < failed.length + returned.length; at += MAX_IDS) {
+  for (let at = 0; at < failed.length + returned.length; at += MAX_IDS_PER_COMMAND) {
     const returnedAt = at - failed.length;
     bodies.push({
       consumerId,
-      negativeAcked: failed.slice(at, at + MAX_IDS),
-      returned: returned.slice(Math.max(0, returnedAt), Math.max(0, returnedAt + MAX_IDS)),
+      negativeAcked: failed.slice(at, at + MAX_IDS_PER_COMMAND),
+      returned: returned.slice(Math.max(0, returnedAt), Math.max(0, returnedAt + MAX_IDS_PER_COMMAND)),
     });
   }
   return bodies;
 }
 
 /** Whether ordered negative acknowledgements are both requested and supported on this connection. */
-export function keepsOrder(
-  { orderedNegativeAck: mode = 'disabled' }: OrderOption,
+export function usesOrderedNacks(
+  { orderedNegativeAck: mode = 'disabled' }: OrderedNackOption,
   connection: Connection | undefined,
 ): boolean {
   return mode !== 'disabled' && connection?.supportsOrderedNegativeAck === true;
 }
 
 /** Whether ordered negative acknowledgements are required but unsupported. */
-export function lacksRequiredOrder({ orderedNegativeAck }: OrderOption, connection: Connection): boolean {
+export function lacksRequiredOrderedNacks({ orderedNegativeAck }: OrderedNackOption, connection: Connection): boolean {
   return orderedNegativeAck === 'required' && !connection.supportsOrderedNegativeAck;
 }
 
@@ -63,7 +63,7 @@ export class SuspensionLog {
     this.#logger = logger === undefined ? undefined : new LimitedLogger({ logger, clock, maxRepeats: 1, windowMs });
   }
 
-  suspended(subscription: string, topic: string): void {
+  logSuspended(subscription: string, topic: string): void {
     const text = `subscription "${subscription}" is suspended on ${topic}`;
     this.#logger?.error(`${text}: "orderedNegativeAck" is "required", but the broker does not support it`);
   }

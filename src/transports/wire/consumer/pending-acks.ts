@@ -5,18 +5,18 @@ import { idDataOfAll, idCount, type AckItem } from './entry-acks.js';
 import type { MessageIdData } from '../protocol/message-metadata.js';
 
 /** The same per-command limit as in other clients. */
-const MAX_IDS = 1_000;
+const MAX_IDS_PER_COMMAND = 1_000;
 /** The weight of the newest sample in the moving average. */
-const ROUND_TRIP_WEIGHT = 1 / 8;
+const ROUND_TRIP_SMOOTHING = 1 / 8;
 
 export type AckType = 'individual' | 'cumulative';
 
-interface Group {
+interface AckGroup {
   /** A set, so that several acknowledgements of one batch produce a single id. */
   readonly items: Set<AckItem>;
   /** An estimate of the extra ids that chunked messages add. */
-  extraIds: number;
-  readonly settled: Promise<void>;
+  extraChunkIdCount: number;
+  readonly receipt: Promise<void>;
   readonly resolve: () => void;
   readonly reject: (error: Error) => void;
 }
@@ -25,23 +25,23 @@ export class PendingAcks {
   /** Sends one command and resolves with the broker's answer. */
   readonly #send: (type: AckType, ids: readonly MessageIdData[]) => Promise<unknown>;
   /** Called with confirmed items before the callers' promises resolve. */
-  readonly #confirmed: (items: Iterable<AckItem>) => void;
+  readonly #onConfirmed: (items: Iterable<AckItem>) => void;
   readonly #clock: Clock;
-  readonly #atEndOfTurn: (run: () => void) => void;
-  #open: Group | undefined;
-  readonly #sent = new Set<Group>();
+  readonly #deferToEndOfTick: (run: () => void) => void;
+  #openGroup: AckGroup | undefined;
+  readonly #inFlightGroups = new Set<AckGroup>();
   #roundTripMs = 0;
 
   constructor(
     clock: Clock,
-    atEndOfTurn: (run: () => void) => void,
+    deferToEndOfTick: (run: () => void) => void,
     send: (type: AckType, ids: readonly MessageIdData[]) => Promise<unknown>,
-    confirmed: (items: Iterable<AckItem>) => void,
+    onConfirmed: (items: Iterable<AckItem>) => void,
   ) {
     this.#clock = clock;
-    this.#atEndOfTurn = atEndOfTurn;
+    this.#deferToEndOfTick = deferToEndOfTick;
     this.#send = send;
-    this.#confirmed = confirmed;
+    this.#onConfirmed = onConfirmed;
   }
 
   /** A moving average of the time that receipts take. It includes delays at a busy broker. */
@@ -51,7 +51,7 @@ export class PendingAcks {
 
   /** Whether every acknowledgement has been answered. */
   get isIdle(): boolean {
-    return this.#open === undefined && this.#sent.size === 0;
+    return this.#openGroup === undefined && this.#inFlightGroups.size === 0;
   }
 
   /**
@@ -59,65 +59,65 @@ export class PendingAcks {
    * @throws the broker's error, or the error passed to `failAll`.
    */
   add(item: AckItem): Promise<void> {
-    const group = this.#open ?? this.#begin();
+    const group = this.#openGroup ?? this.#startGroup();
     group.items.add(item);
-    group.extraIds += idCount(item) - 1;
-    if (group.items.size + group.extraIds >= MAX_IDS) this.flush();
-    return group.settled;
+    group.extraChunkIdCount += idCount(item) - 1;
+    if (group.items.size + group.extraChunkIdCount >= MAX_IDS_PER_COMMAND) this.flush();
+    return group.receipt;
   }
 
   /** Flushes, then sends a cumulative acknowledgement as a separate command. */
   addCumulative(item: AckItem): Promise<void> {
     this.flush();
-    const group = newGroup();
+    const group = createAckGroup();
     group.items.add(item);
-    this.#dispatch(group, 'cumulative');
-    return group.settled;
+    this.#sendGroup(group, 'cumulative');
+    return group.receipt;
   }
 
   /** Sends the open group without waiting for the end of the event loop turn. */
   flush(): void {
-    const group = this.#open;
+    const group = this.#openGroup;
     if (group === undefined) return;
-    this.#open = undefined;
-    this.#dispatch(group, 'individual');
+    this.#openGroup = undefined;
+    this.#sendGroup(group, 'individual');
   }
 
   failAll(error: Error): void {
-    this.#open?.reject(error);
-    this.#open = undefined;
-    for (const group of this.#sent) group.reject(error);
-    this.#sent.clear();
+    this.#openGroup?.reject(error);
+    this.#openGroup = undefined;
+    for (const group of this.#inFlightGroups) group.reject(error);
+    this.#inFlightGroups.clear();
   }
 
-  #begin(): Group {
-    const group = newGroup();
-    this.#open = group;
-    this.#atEndOfTurn(() => {
-      if (this.#open === group) this.flush();
+  #startGroup(): AckGroup {
+    const group = createAckGroup();
+    this.#openGroup = group;
+    this.#deferToEndOfTick(() => {
+      if (this.#openGroup === group) this.flush();
     });
     return group;
   }
 
-  #dispatch(group: Group, type: AckType): void {
-    this.#sent.add(group);
+  #sendGroup(group: AckGroup, type: AckType): void {
+    this.#inFlightGroups.add(group);
     const sentMs = this.#clock.elapsedMs();
     void this.#send(type, idDataOfAll(group.items))
       .then(() => {
-        this.#roundTripMs += (this.#clock.elapsedMs() - sentMs - this.#roundTripMs) * ROUND_TRIP_WEIGHT;
-        this.#confirmed(group.items);
+        this.#roundTripMs += (this.#clock.elapsedMs() - sentMs - this.#roundTripMs) * ROUND_TRIP_SMOOTHING;
+        this.#onConfirmed(group.items);
       })
       .then(group.resolve, group.reject)
-      .finally(() => this.#sent.delete(group));
+      .finally(() => this.#inFlightGroups.delete(group));
   }
 }
 
-function newGroup(): Group {
+function createAckGroup(): AckGroup {
   let resolve: () => void = () => undefined;
   let reject: (error: Error) => void = () => undefined;
   const settled = new Promise<void>((onResolve, onReject) => {
     resolve = onResolve;
     reject = onReject;
   });
-  return { items: new Set(), extraIds: 0, settled, resolve, reject };
+  return { items: new Set(), extraChunkIdCount: 0, receipt: settled, resolve, reject };
 }

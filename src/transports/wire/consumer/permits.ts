@@ -2,63 +2,63 @@
 // their permits automatically.
 
 /** Brokers read the permit count as a signed 32-bit integer. */
-const MAX_GRANT = 2 ** 31 - 1;
+const MAX_PERMITS_PER_FLOW = 2 ** 31 - 1;
 
 export class Permits {
   /** Permits granted minus permits used. A large batch can make this negative. */
-  #atBroker = 0;
+  #brokerPermits = 0;
   /** Messages in the receive queue. */
-  #queued = 0;
+  #queuedMessages = 0;
 
   /** Whether the broker may send something now. */
   get areAvailable(): boolean {
-    return this.#atBroker > 0;
+    return this.#brokerPermits > 0;
   }
 
-  get atBroker(): number {
-    return this.#atBroker;
+  get brokerPermits(): number {
+    return this.#brokerPermits;
   }
 
-  get queued(): number {
-    return this.#queued;
+  get queuedMessages(): number {
+    return this.#queuedMessages;
   }
 
   /** A new registration starts with no permits. */
   reset(): void {
-    this.#atBroker = 0;
-    this.#queued = 0;
+    this.#brokerPermits = 0;
+    this.#queuedMessages = 0;
   }
 
   /** Records an entry that used `charged` permits and added `kept` messages to the queue. */
-  arrived(permitsUsed: number, queued: number): void {
-    this.#atBroker -= permitsUsed;
-    this.#queued += queued;
+  recordArrival(permitsUsed: number, queued: number): void {
+    this.#brokerPermits -= permitsUsed;
+    this.#queuedMessages += queued;
   }
 
-  /** Returns one permit to grant beyond the target. The next `take` makes up for it. */
-  takeExtra(): number {
-    this.#atBroker += 1;
+  /** Returns one permit to grant beyond the target. The next `topUpTo` makes up for it. */
+  grantExtraPermit(): number {
+    this.#brokerPermits += 1;
     return 1;
   }
 
   /** Adopts the broker's own count. */
-  correct(atBroker: number): void {
-    this.#atBroker = atBroker;
+  syncWithBroker(atBroker: number): void {
+    this.#brokerPermits = atBroker;
   }
 
   /** Records messages that left the receive queue, whether delivered or dropped. */
-  dequeued(messages: number): void {
-    this.#queued -= messages;
+  recordDequeued(messages: number): void {
+    this.#queuedMessages -= messages;
   }
 
   /**
    * Returns the permits to grant so that `target` messages are queued or in flight. Like Pulsar's clients, it waits
    * until half the target is missing, to send fewer commands (S-10).
    */
-  take(target: number): number {
-    const missing = Math.min(target - this.#queued - this.#atBroker, MAX_GRANT);
+  topUpTo(target: number): number {
+    const missing = Math.min(target - this.#queuedMessages - this.#brokerPermits, MAX_PERMITS_PER_FLOW);
     if (missing < 1 || missing < Math.floor(target / 2)) return 0;
-    this.#atBroker += missing;
+    this.#brokerPermits += missing;
     return missing;
   }
 }

@@ -2,34 +2,34 @@
 // position.
 
 export class SeekQueue {
-  #inFlight: Promise<unknown> | undefined;
-  #tail: Promise<unknown> = Promise.resolve();
+  #inFlightSeek: Promise<unknown> | undefined;
+  #lastQueuedSeek: Promise<unknown> = Promise.resolve();
 
   /** Whether a seek request is in flight. */
   get isInFlight(): boolean {
-    return this.#inFlight !== undefined;
+    return this.#inFlightSeek !== undefined;
   }
 
   /** Runs `seek` after all earlier seeks have succeeded or failed. */
   async run(seek: () => Promise<void>): Promise<void> {
-    const result = this.#tail.then(seek);
-    this.#tail = result.catch(() => undefined);
+    const result = this.#lastQueuedSeek.then(seek);
+    this.#lastQueuedSeek = result.catch(() => undefined);
     await result;
   }
 
   /** Tracks a seek request. On success, calls `moved` before other waiters resume. @throws if `answer` rejects. */
   async track(response: Promise<unknown>, onSuccess: () => void): Promise<void> {
-    this.#inFlight = response;
+    this.#inFlightSeek = response;
     try {
       await response;
     } finally {
-      this.#inFlight = undefined;
+      this.#inFlightSeek = undefined;
     }
     onSuccess();
   }
 
   /** Resolves when no seek request is in flight. */
   async whenIdle(): Promise<void> {
-    await this.#inFlight?.catch(() => undefined);
+    await this.#inFlightSeek?.catch(() => undefined);
   }
 }

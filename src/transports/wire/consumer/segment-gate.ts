@@ -12,13 +12,13 @@ import type { TopicConsumer } from './topic-consumer.js';
 import type { TopicConsumers } from './topic-consumers.js';
 
 /** The broker announces a drained segment only to consumers that were attached before, so the backlog is polled. */
-const POLL_MS = { min: 50, max: seconds(2) } as const;
+const BACKLOG_POLL_INTERVAL_MS = { min: 50, max: seconds(2) } as const;
 /** A backlog that has not shrunk for this long is reported, if newer messages wait behind it. */
-const STUCK_MS = seconds(5);
+const STALL_AFTER_MS = seconds(5);
 /** A migration seals the classic topic in the layout before it rejects publishes, so an empty backlog is not yet final. */
-const MIGRATION_MS = seconds(10);
+const MIGRATION_GRACE_MS = seconds(10);
 
-export interface SegmentGateParts {
+export interface SegmentGateDependencies {
   readonly source: SegmentSource;
   readonly consumers: TopicConsumers;
   /** Called when a withheld consumer may request messages. */
@@ -40,25 +40,25 @@ interface SealedSegment {
 export class SegmentGate {
   readonly #context: WireContext;
   readonly #spec: ConsumerSpec;
-  readonly #parts: SegmentGateParts;
+  readonly #deps: SegmentGateDependencies;
   /** By identity. */
-  readonly #sealed = new Map<string, SealedSegment>();
+  readonly #sealedSegments = new Map<string, SealedSegment>();
   readonly #keepsOrder: boolean;
 
-  constructor(context: WireContext, spec: ConsumerSpec, parts: SegmentGateParts) {
+  constructor(context: WireContext, spec: ConsumerSpec, deps: SegmentGateDependencies) {
     this.#context = context;
     this.#spec = spec;
-    this.#parts = parts;
+    this.#deps = deps;
     // A reader acknowledges nothing, so its backlog never shrinks.
     this.#keepsOrder = spec.type !== 'shared' && spec.startOf === undefined;
   }
 
   /** Whether the consumer of this topic must not request messages yet. */
   withholds(topic: string): boolean {
-    const { source } = this.#parts;
+    const { source } = this.#deps;
     const segment = this.#keepsOrder ? source.segment(topic) : undefined;
     const isDraining = (older: Segment): boolean =>
-      (this.#sealed.get(older.identity)?.state ?? 'draining') === 'draining';
+      (this.#sealedSegments.get(older.identity)?.state ?? 'draining') === 'draining';
     return (
       segment !== undefined && source.layoutOf(topic).some((older) => precedes(older, segment) && isDraining(older))
     );
@@ -66,15 +66,15 @@ export class SegmentGate {
 
   /** Whether the topic is a segment that needs no consumer any more. */
   isFinished(topic: string): boolean {
-    const segment = this.#parts.source.segment(topic);
-    return segment !== undefined && this.#sealed.get(segment.identity)?.state === 'finished';
+    const segment = this.#deps.source.segment(topic);
+    return segment !== undefined && this.#sealedSegments.get(segment.identity)?.state === 'finished';
   }
 
   /** @throws TransportError NOT_SUPPORTED if a transactional consumer would receive messages from before a migration. */
   async checkTransactions(): Promise<void> {
     if (this.#spec.transactionalAcks !== true) return;
-    for (const { name, brokerName, isLegacy } of this.#parts.source.layouts().flat()) {
-      if (!isLegacy || ((await this.#parts.consumers.get(name)?.backlogEntries()) ?? 0) === 0) continue;
+    for (const { name, brokerName, isLegacy } of this.#deps.source.layouts().flat()) {
+      if (!isLegacy || ((await this.#deps.consumers.get(name)?.backlogEntries()) ?? 0) === 0) continue;
       const problem = `subscription "${this.#spec.subscription}" has a backlog in ${brokerName} from before the migration`;
       const text = `${problem}, which a scalable transaction cannot acknowledge; run the handler without "transactional" until it is empty`;
       throw new TransportError('NOT_SUPPORTED', text, { retriable: false });
@@ -84,21 +84,21 @@ export class SegmentGate {
   /** Call after each change of a layout. */
   update(): void {
     if (this.#spec.startOf !== undefined) return;
-    const sealed = this.#parts.source
+    const sealed = this.#deps.source
       .layouts()
       .flat()
       .filter(({ isSealed }) => isSealed);
     const current = new Set(sealed.map(({ identity }) => identity));
-    for (const identity of this.#sealed.keys()) if (!current.has(identity)) this.#forget(identity);
-    for (const segment of sealed) if (!this.#sealed.has(segment.identity)) this.#follow(segment);
-    this.#release();
+    for (const identity of this.#sealedSegments.keys()) if (!current.has(identity)) this.#untrackSegment(identity);
+    for (const segment of sealed) if (!this.#sealedSegments.has(segment.identity)) this.#trackSealedSegment(segment);
+    this.#releaseSuccessors();
   }
 
   close(): void {
-    for (const identity of this.#sealed.keys()) this.#forget(identity);
+    for (const identity of this.#sealedSegments.keys()) this.#untrackSegment(identity);
   }
 
-  #follow(segment: Segment): void {
+  #trackSealedSegment(segment: Segment): void {
     const { options, reports } = this.#context;
     const nowMs = options.clock.now();
     const sealed: SealedSegment = {
@@ -112,63 +112,67 @@ export class SegmentGate {
       state: 'draining',
       timer: undefined,
     };
-    this.#sealed.set(segment.identity, sealed);
-    void this.#poll(segment, sealed);
+    this.#sealedSegments.set(segment.identity, sealed);
+    void this.#pollBacklog(segment, sealed);
   }
 
-  #forget(identity: string): void {
-    const sealed = this.#sealed.get(identity);
+  #untrackSegment(identity: string): void {
+    const sealed = this.#sealedSegments.get(identity);
     sealed?.timer?.cancel();
     sealed?.stall.clear();
-    this.#sealed.delete(identity);
+    this.#sealedSegments.delete(identity);
   }
 
-  async #poll(segment: Segment, sealed: SealedSegment): Promise<void> {
+  async #pollBacklog(segment: Segment, sealed: SealedSegment): Promise<void> {
     const { clock } = this.#context.options;
-    const isCurrent = (): boolean => this.#sealed.get(segment.identity) === sealed;
-    const consumer = this.#parts.consumers.get(segment.name);
+    const isCurrent = (): boolean => this.#sealedSegments.get(segment.identity) === sealed;
+    const consumer = this.#deps.consumers.get(segment.name);
     const isFinal = this.#isBacklogFinal(segment, sealed, consumer);
     // A disconnected consumer reports its own stall.
     const backlog = await consumer?.backlogEntries().catch(() => undefined);
     if (backlog !== sealed.progress.backlog) sealed.progress = { backlog, atMs: clock.now() };
     const idleMs = clock.now() - sealed.progress.atMs;
-    const isStuck = consumer !== undefined && (backlog ?? 0) > 0 && idleMs >= STUCK_MS;
+    const isStuck = consumer !== undefined && (backlog ?? 0) > 0 && idleMs >= STALL_AFTER_MS;
     const problem = isStuck ? await this.#stuckError(segment, consumer).catch(() => undefined) : undefined;
     if (!isCurrent()) return;
     if (problem === undefined) sealed.stall.clear();
     else sealed.stall.set(problem);
     if (backlog === 0 && isFinal) {
       sealed.state = 'drained';
-      this.#release();
+      this.#releaseSuccessors();
       // A classic topic keeps its consumer until the broker removes it, in case a late publish still arrives.
       if (segment.isLegacy) return;
       if (consumer?.isSettled === true) {
         sealed.state = 'finished';
-        this.#parts.onFinished();
+        this.#deps.onFinished();
         return;
       }
     }
-    const waitMs = this.#keepsOrder ? Math.min(POLL_MS.max, Math.max(POLL_MS.min, idleMs / 4)) : POLL_MS.max;
-    sealed.timer = clock.setTimer(waitMs, () => void this.#poll(segment, sealed));
+    const waitMs = this.#keepsOrder
+      ? Math.min(BACKLOG_POLL_INTERVAL_MS.max, Math.max(BACKLOG_POLL_INTERVAL_MS.min, idleMs / 4))
+      : BACKLOG_POLL_INTERVAL_MS.max;
+    sealed.timer = clock.setTimer(waitMs, () => void this.#pollBacklog(segment, sealed));
   }
 
   #isBacklogFinal(segment: Segment, { firstSeenMs }: SealedSegment, consumer: TopicConsumer | undefined): boolean {
     if (!segment.isLegacy || consumer?.hasReachedEnd === true) return true;
-    return this.#context.options.clock.now() - Math.min(firstSeenMs, segment.sealedAtMs ?? Infinity) >= MIGRATION_MS;
+    return (
+      this.#context.options.clock.now() - Math.min(firstSeenMs, segment.sealedAtMs ?? Infinity) >= MIGRATION_GRACE_MS
+    );
   }
 
-  #release(): void {
-    for (const consumer of this.#parts.consumers.values()) {
+  #releaseSuccessors(): void {
+    for (const consumer of this.#deps.consumers.values()) {
       if (!consumer.isWithheld || this.withholds(consumer.topic)) continue;
       consumer.isWithheld = false;
-      this.#parts.onReleased(consumer);
+      this.#deps.onReleased(consumer);
     }
   }
 
   /** Undefined if the segment waits for an older one itself, or if no message waits for it. */
   async #stuckError(segment: Segment, consumer: TopicConsumer): Promise<Error | undefined> {
     if (!this.#keepsOrder || consumer.isWithheld) return undefined;
-    const { source, consumers } = this.#parts;
+    const { source, consumers } = this.#deps;
     const successors = source.layoutOf(segment.name).filter((newer) => precedes(segment, newer));
     const backlogs = await Promise.all(successors.map(async ({ name }) => consumers.get(name)?.backlogEntries()));
     const waiting = backlogs.reduce<number>((sum, backlog) => sum + (backlog ?? 0), 0);

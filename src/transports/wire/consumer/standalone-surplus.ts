@@ -8,9 +8,9 @@ import type { TopicConsumers } from './topic-consumers.js';
 
 const CHECK_INTERVAL_MS = 1_000;
 /** Messages that will be taken within this many intervals are not worth returning. */
-const INTERVALS_TO_KEEP = 5;
+const MAX_BUFFERED_INTERVALS = 5;
 
-export interface StandaloneSurplusOptions {
+export interface SurplusPrefetchMonitorOptions {
   readonly prefetch: number;
   readonly isAdaptive: boolean;
   readonly consumers: TopicConsumers;
@@ -18,47 +18,48 @@ export interface StandaloneSurplusOptions {
   readonly clock: Clock;
   readonly isPaused: () => boolean;
   /** How many messages the application has taken so far. */
-  readonly takenCount: () => number;
-  readonly replace: (consumer: TopicConsumer, isAllowed: () => boolean) => Promise<boolean>;
+  readonly consumedCount: () => number;
+  readonly replaceConsumer: (consumer: TopicConsumer, isAllowed: () => boolean) => Promise<boolean>;
 }
 
-export class StandaloneSurplus implements PrefetchWorker {
-  readonly #options: StandaloneSurplusOptions;
+export class SurplusPrefetchMonitor implements PrefetchWorker {
+  readonly #options: SurplusPrefetchMonitorOptions;
   #timer: Timer | undefined;
   /** After a return, topics take turns until the application has taken this many messages. */
-  #rationsUntilCount = 0;
+  #rationUntilConsumedCount = 0;
 
-  constructor(options: StandaloneSurplusOptions) {
+  constructor(options: SurplusPrefetchMonitorOptions) {
     this.#options = options;
   }
 
   freeSlots(): number | undefined {
-    const { prefetch, takenCount } = this.#options;
-    return takenCount() < this.#rationsUntilCount ? prefetch : undefined;
+    const { prefetch, consumedCount } = this.#options;
+    return consumedCount() < this.#rationUntilConsumedCount ? prefetch : undefined;
   }
 
   messagesQueued(): void {
-    const { prefetch, isAdaptive, consumers, queue, clock, takenCount } = this.#options;
+    const { prefetch, isAdaptive, consumers, queue, clock, consumedCount } = this.#options;
     if (this.#timer !== undefined || queue.length <= prefetch || (!isAdaptive && consumers.size === 1)) return;
-    const takenBefore = takenCount();
-    this.#timer = clock.setTimer(CHECK_INTERVAL_MS, () => void this.#check(takenCount() - takenBefore));
+    const takenBefore = consumedCount();
+    this.#timer = clock.setTimer(CHECK_INTERVAL_MS, () => void this.#checkForSurplus(consumedCount() - takenBefore));
   }
 
   close(): void {
     this.#timer?.cancel();
   }
 
-  async #check(takenInInterval: number): Promise<void> {
-    const { prefetch, consumers, queue, isPaused, takenCount, replace } = this.#options;
+  async #checkForSurplus(takenInInterval: number): Promise<void> {
+    const { prefetch, consumers, queue, isPaused, consumedCount, replaceConsumer } = this.#options;
     for (const consumer of consumers.all()) {
-      const { queued } = consumer;
-      const keep = isPaused() ? 0 : Math.max(prefetch, takenInInterval * INTERVALS_TO_KEEP);
-      if (queued === 0 || queue.length - queued < keep || consumer.topic.startsWith('non-persistent:')) continue;
-      const taken = takenCount();
-      if ((await consumer.unacknowledgedAtBroker()) !== queued) continue;
-      await replace(consumer, () => {
-        if (takenCount() !== taken) return false;
-        this.#rationsUntilCount = taken + consumers.size;
+      const { queuedMessages } = consumer;
+      const keep = isPaused() ? 0 : Math.max(prefetch, takenInInterval * MAX_BUFFERED_INTERVALS);
+      if (queuedMessages === 0 || queue.length - queuedMessages < keep || consumer.topic.startsWith('non-persistent:'))
+        continue;
+      const taken = consumedCount();
+      if ((await consumer.unacknowledgedAtBroker()) !== queuedMessages) continue;
+      await replaceConsumer(consumer, () => {
+        if (consumedCount() !== taken) return false;
+        this.#rationUntilConsumedCount = taken + consumers.size;
         return true;
       });
     }

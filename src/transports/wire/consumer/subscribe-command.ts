@@ -1,7 +1,7 @@
 // Builds a consumer's SUBSCRIBE command.
-import { shownProperties } from '../cluster/attachment-options.js';
+import { toMetadataKeyValues } from '../cluster/attachment-options.js';
 import {
-  redeliversSingly,
+  supportsIndividualRedelivery,
   type SubscriptionSpec,
   type SubscriptionType,
 } from '../../../core/message/subscription-spec.js';
@@ -28,13 +28,13 @@ export interface ConsumerSpec extends Omit<SubscriptionSpec, 'schema'> {
   readonly startOf?: ((topic: string) => MessageIdData) | undefined;
 }
 
-const TYPE_NUMBERS: Readonly<Record<SubscriptionType, number>> = {
+const SUBSCRIPTION_TYPE_NUMBERS: Readonly<Record<SubscriptionType, number>> = {
   exclusive: 0,
   shared: 1,
   failover: 2,
   'key-shared': 3,
 };
-const POSITION_NUMBERS = { latest: 0, earliest: 1 } as const;
+const INITIAL_POSITION_NUMBERS = { latest: 0, earliest: 1 } as const;
 
 export function subscribeBody(
   spec: ConsumerSpec,
@@ -46,14 +46,14 @@ export function subscribeBody(
   return {
     topic,
     subscription,
-    subType: TYPE_NUMBERS[type],
+    subType: SUBSCRIPTION_TYPE_NUMBERS[type],
     consumerId,
     consumerName,
-    initialPosition: POSITION_NUMBERS[initialPosition],
+    initialPosition: INITIAL_POSITION_NUMBERS[initialPosition],
     priorityLevel,
     readCompacted,
     replicateSubscriptionState,
-    subscriptionProperties: shownProperties(spec.subscriptionProperties),
+    subscriptionProperties: toMetadataKeyValues(spec.subscriptionProperties),
     metadata: properties,
     schema,
     forceTopicCreation: createTopics,
@@ -61,6 +61,6 @@ export function subscribeBody(
     ...(type === 'key-shared'
       ? { keySharedMeta: { keySharedMode: hashRanges === undefined ? 0 : 1, hashRanges } }
       : {}),
-    ...(redeliversSingly(type) ? {} : { consumerEpoch }),
+    ...(supportsIndividualRedelivery(type) ? {} : { consumerEpoch }),
   };
 }

@@ -14,7 +14,7 @@ const UNSET_FIELDS = {
   consumerName: undefined,
 };
 /** Callers that support `pattern` or `orderedNegativeAck` add them through `ExtraOptions`. */
-const KNOWN = SUBSCRIPTION_FIELDS.filter((name) => name !== 'pattern' && name !== 'orderedNegativeAck');
+const OPTION_NAMES = SUBSCRIPTION_FIELDS.filter((name) => name !== 'pattern' && name !== 'orderedNegativeAck');
 
 /** Additional option names and their validation. */
 export interface ExtraOptions {
@@ -31,7 +31,7 @@ export function checkSubscriptionSpec(
 ): void {
   const check = new OptionChecker('subscribe');
   if (check.object('spec', spec)) {
-    check.unknownOptions(spec, [...KNOWN, ...(extra?.names ?? [])]);
+    check.unknownOptions(spec, [...OPTION_NAMES, ...(extra?.names ?? [])]);
     const topics = spec.topics === undefined && extra?.hasTopics === false ? ['by pattern'] : spec.topics;
     checkSubscriptionFields({ ...UNSET_FIELDS, ...spec, topics, pattern: undefined }, check);
   }

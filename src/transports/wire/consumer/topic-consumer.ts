@@ -2,10 +2,10 @@
 // starts a new generation and invalidates the previous one's state.
 import { checkPartitionExists } from '../cluster/missing-topic.js';
 import { deferred, endsWithin } from '../../../core/base/waits.js';
-import { TransportError, containRejection, toError } from '../../../core/base/errors.js';
+import { TransportError, catchIfPromise, toError } from '../../../core/base/errors.js';
 import type { ReceivedMessage } from '../../../core/message/message.js';
 import type { EntryPosition, MessageId } from '../../../core/message/message-id.js';
-import { redeliversSingly } from '../../../core/message/subscription-spec.js';
+import { supportsIndividualRedelivery } from '../../../core/message/subscription-spec.js';
 import { partitionOf } from '../../../core/message/topic-name.js';
 import type { SubscriptionState } from '../../../ports/transport.js';
 import type { BacklogExtent } from '../../../ports/backlog-browsing.js';
@@ -15,10 +15,15 @@ import type { BrokerAddress, Connection, ConsumerListener } from '../network/con
 import { DEFAULT_CHUNK_LIMITS } from '../../../chunks/chunk.js';
 import { DispatchWatch } from './dispatch-watch.js';
 import { EntryAcks, entryIdData } from './entry-acks.js';
-import { EntryArrivals } from './entry-arrivals.js';
-import type { Verdict } from './entry-intake.js';
+import { EntryDecodeQueue } from './entry-arrivals.js';
+import type { EntryVerdict } from './entry-intake.js';
 import { requestLastMessage, type LastMessage } from './last-message.js';
-import { keepsOrder, lacksRequiredOrder, orderUnsupportedError, orderedNegativeAcks } from './ordered-negative-ack.js';
+import {
+  usesOrderedNacks,
+  lacksRequiredOrderedNacks,
+  orderUnsupportedError,
+  orderedNegativeAcks,
+} from './ordered-negative-ack.js';
 import { PendingAcks, type AckType } from './pending-acks.js';
 import { Permits } from './permits.js';
 import type { CommandBody } from '../protocol/commands.js';
@@ -36,16 +41,16 @@ import { UnackedWatch } from './unacked-watch.js';
 import { WithheldMessages } from './withheld-messages.js';
 import type { WireContext } from '../cluster/wire-context.js';
 
-const ACK_NUMBERS: Readonly<Record<AckType, number>> = { individual: 0, cumulative: 1 };
+const ACK_TYPE_NUMBERS: Readonly<Record<AckType, number>> = { individual: 0, cumulative: 1 };
 /** A grant of this size is flushed immediately. */
-const LARGE_GRANT = 100;
+const IMMEDIATE_FLUSH_PERMITS = 100;
 
 /** Callbacks from a consumer to its subscription. */
 export interface ConsumerOwner {
-  arrived(consumer: TopicConsumer, messages: readonly ReceivedMessage[]): void;
+  onMessages(consumer: TopicConsumer, messages: readonly ReceivedMessage[]): void;
   /** Removes this consumer's queued messages that match `drop`, and returns their count. */
   dropQueued(consumer: TopicConsumer, drop: (message: ReceivedMessage) => boolean): number;
-  stateChanged(consumer: TopicConsumer): void;
+  onStateChanged(consumer: TopicConsumer): void;
   /**
    * Whether the initial topics are attached. After that, missing broker support suspends a topic instead of failing.
    */
@@ -53,7 +58,7 @@ export interface ConsumerOwner {
 }
 
 /** If a topic is unloaded during a SUBSCRIBE, the broker can reject that consumer id for as long as the connection lasts. */
-const ID_IN_USE = 'is already present on the connection';
+const CONSUMER_ID_IN_USE_TEXT = 'is already present on the connection';
 
 export class TopicConsumer implements ConsumerListener {
   /** Full name, with its partition. */
@@ -65,28 +70,28 @@ export class TopicConsumer implements ConsumerListener {
   readonly #spec: ConsumerSpec;
   readonly #owner: ConsumerOwner;
   /** Changes when the broker's consumer is replaced. */
-  #id: number;
+  #consumerId: number;
   readonly #partition: number;
   readonly #attachment: Attachment;
   readonly #permits = new Permits();
   readonly #entryAcks = new EntryAcks();
-  readonly #arrivals: EntryArrivals;
-  readonly #acks: PendingAcks;
+  readonly #decodeQueue: EntryDecodeQueue;
+  readonly #pendingAcks: PendingAcks;
   readonly #transactionalAcks: TransactionalAcks;
   #connection: Connection | undefined;
   #unackedWatch: UnackedWatch | undefined;
   readonly #dispatchWatch: DispatchWatch | undefined;
-  #withheld: WithheldMessages | undefined;
-  #generation = 0;
+  #withheldMessages: WithheldMessages | undefined;
+  #connectionGeneration = 0;
   #state: SubscriptionState['state'] = 'lost';
   /** The Failover status that the broker reported for this registration. */
-  #active: boolean | undefined;
+  #isActiveConsumer: boolean | undefined;
   /** Increases with each full redelivery, so that stale messages can be dropped. Exclusive and Failover only. */
-  #epoch = 0;
+  #consumerEpoch = 0;
   /** The prefetch target set by the subscription; 0 when no messages are wanted. */
-  #target = 0;
+  #prefetchTarget = 0;
   /** Reconnecting waits for any seek in flight. */
-  readonly #seeks = new SeekQueue();
+  readonly #seekQueue = new SeekQueue();
   #nextRegistration = deferred();
   readonly #location: TopicLocation;
 
@@ -101,26 +106,27 @@ export class TopicConsumer implements ConsumerListener {
     this.#context = context;
     this.#spec = spec;
     this.#owner = owner;
-    this.#id = context.nextId();
+    this.#consumerId = context.nextId();
     this.#partition = partitionOf(topic);
     this.#location = new TopicLocation(context, brokerName);
     const { clock, logger, maxDecompressedBytes, encryption } = context.options;
-    this.#arrivals = new EntryArrivals({
+    this.#decodeQueue = new EntryDecodeQueue({
       ...{ topic, partition: this.#partition, acks: this.#entryAcks, clock, logger },
-      ...{ spec, reports: context.reports, maxDecompressedBytes, encryption },
+      ...{ spec, stallReporter: context.reports, maxDecompressedBytes, encryption },
       chunkLimits: spec.chunkLimits ?? DEFAULT_CHUNK_LIMITS,
-      isStale: ({ consumerEpoch = this.#epoch }) => consumerEpoch < this.#epoch || this.#active === false,
+      isStale: ({ consumerEpoch = this.#consumerEpoch }) =>
+        consumerEpoch < this.#consumerEpoch || this.#isActiveConsumer === false,
       canReceive: () => this.#permits.areAvailable && this.#unackedWatch?.isBlocked !== true,
-      withheld: (batch) => this.#withheld?.arrived(batch),
+      onPartialBatch: (batch) => this.#withheldMessages?.recordPartialBatch(batch),
       onVerdict: (verdict, permitsUsed) => this.#applyVerdict(verdict, permitsUsed),
     });
-    this.#acks = new PendingAcks(
+    this.#pendingAcks = new PendingAcks(
       clock,
       (run) => (this.#connection === undefined ? clock.nextTurn(run) : this.#connection.atEndOfTurn(run)),
       (type, ids) => this.#sendAcks(type, ids),
-      (items) => this.#entryAcks.confirmed(items),
+      (items) => this.#entryAcks.onAcksConfirmed(items),
     );
-    const settling = { spec, consumerId: () => this.#id, entryAcks: this.#entryAcks, acks: this.#acks };
+    const settling = { spec, consumerId: () => this.#consumerId, entryAcks: this.#entryAcks, acks: this.#pendingAcks };
     this.#transactionalAcks = new TransactionalAcks(this, settling);
     const parts = {
       subject: `subscription "${spec.subscription}" on ${topic}`,
@@ -136,8 +142,8 @@ export class TopicConsumer implements ConsumerListener {
   }
 
   get state(): SubscriptionState {
-    const orderedNegativeAck = keepsOrder(this.#spec, this.#connection);
-    return { topic: this.topic, connection: this.#generation, state: this.#state, orderedNegativeAck };
+    const orderedNegativeAck = usesOrderedNacks(this.#spec, this.#connection);
+    return { topic: this.topic, connection: this.#connectionGeneration, state: this.#state, orderedNegativeAck };
   }
 
   /** @throws TransportError */
@@ -146,92 +152,92 @@ export class TopicConsumer implements ConsumerListener {
   }
 
   /** This topic's messages in the receive queue. */
-  get queued(): number {
-    return this.#permits.queued;
+  get queuedMessages(): number {
+    return this.#permits.queuedMessages;
   }
 
   /** How many messages the broker has sent this consumer without an acknowledgement. Undefined if it cannot be asked. */
   async unacknowledgedAtBroker(): Promise<number | undefined> {
     if (!this.canSettle) return undefined;
-    const request = this.#connection?.request('CONSUMER_STATS', { consumerId: this.#id }, this.topic);
+    const request = this.#connection?.request('CONSUMER_STATS', { consumerId: this.#consumerId }, this.topic);
     const stats = await request?.catch(() => undefined);
     return stats?.name === 'CONSUMER_STATS_RESPONSE' ? stats.body.unackedMessages : undefined;
   }
 
   get unusedPermits(): number {
-    return this.#permits.atBroker;
+    return this.#permits.brokerPermits;
   }
 
   /** False while it is disconnected or seeking. */
   get canSettle(): boolean {
-    return this.#connection !== undefined && !this.#seeks.isInFlight;
+    return this.#connection !== undefined && !this.#seekQueue.isInFlight;
   }
 
   /** Whether every acknowledgement has its receipt, and its transaction has ended. */
   get isSettled(): boolean {
-    return this.#acks.isIdle && this.#transactionalAcks.isIdle;
+    return this.#pendingAcks.isIdle && this.#transactionalAcks.isIdle;
   }
 
   get roundTripMs(): number {
-    return this.#acks.roundTripMs;
+    return this.#pendingAcks.roundTripMs;
   }
 
   /**
    * See `PrefetchControl.replaceConsumer`. The new consumer registers first, because a broker forgets all redelivery counts
    * when its last consumer leaves.
    */
-  async replace(isAllowed: () => boolean): Promise<boolean> {
+  async replaceOnBroker(isAllowed: () => boolean): Promise<boolean> {
     const { topic } = this;
     const connection = this.#connection;
     // An aborted transaction gives its messages back to the consumer that held them.
-    if (connection === undefined || this.#seeks.isInFlight || !this.#transactionalAcks.isIdle) return false;
-    const generation = this.#generation;
+    if (connection === undefined || this.#seekQueue.isInFlight || !this.#transactionalAcks.isIdle) return false;
+    const generation = this.#connectionGeneration;
     const consumerId = this.#context.nextId();
-    const body = subscribeBody(this.#spec, { topic: this.#brokerName, consumerId, consumerEpoch: this.#epoch });
+    const body = subscribeBody(this.#spec, { topic: this.#brokerName, consumerId, consumerEpoch: this.#consumerEpoch });
     const accepted = await connection.request('SUBSCRIBE', body, topic).catch(() => undefined);
-    const isUnchanged = this.#generation === generation && this.canSettle && this.#acks.isIdle;
+    const isUnchanged = this.#connectionGeneration === generation && this.canSettle && this.#pendingAcks.isIdle;
     if (accepted === undefined || !isUnchanged || !isAllowed()) {
       this.#closeOnBroker(connection, consumerId);
       return false;
     }
-    connection.consumers.delete(this.#id);
+    connection.consumers.delete(this.#consumerId);
     this.#closeOnBroker(connection);
-    this.#id = consumerId;
-    this.#target = 0;
+    this.#consumerId = consumerId;
+    this.#prefetchTarget = 0;
     connection.consumers.set(consumerId, this);
     this.#unackedWatch?.close();
-    this.#arrivals.reset();
-    this.#drop(() => true);
+    this.#decodeQueue.reset();
+    this.#dropQueuedMessages(() => true);
     this.#changeState('lost');
-    this.#registered(connection);
+    this.#onSubscribed(connection);
     return true;
   }
 
   /** Grants permits so that `target` messages are queued or in flight. */
-  grantUpTo(target: number): void {
-    this.#target = target;
+  grantPermitsUpTo(target: number): void {
+    this.#prefetchTarget = target;
     if (this.#connection === undefined || this.#state === 'suspended' || target < 1) return;
-    const messagePermits = this.#permits.take(target);
+    const messagePermits = this.#permits.topUpTo(target);
     if (messagePermits < 1) return;
-    this.#connection.send('FLOW', { consumerId: this.#id, messagePermits });
+    this.#connection.send('FLOW', { consumerId: this.#consumerId, messagePermits });
     // This event loop turn may last until the queue is empty. Flush so that the broker can refill it meanwhile.
-    if (messagePermits >= LARGE_GRANT) this.#connection.flush();
+    if (messagePermits >= IMMEDIATE_FLUSH_PERMITS) this.#connection.flush();
   }
 
   /** Records messages that left the receive queue, whether delivered or dropped. */
-  dequeued(messages: number): void {
-    this.#permits.dequeued(messages);
-    if (this.#permits.queued <= 0) this.#arrivals.queueEmptied();
+  recordDequeued(messages: number): void {
+    this.#permits.recordDequeued(messages);
+    if (this.#permits.queuedMessages <= 0) this.#decodeQueue.onReceiveQueueEmpty();
   }
 
   /** @throws TransportError NOT_ALLOWED if acknowledging up to `id` would discard an unreadable entry. */
-  checkCumulative(id: MessageId): void {
-    this.#arrivals.checkCumulative(id);
+  checkCumulativeAck(id: MessageId): void {
+    this.#decodeQueue.checkCumulativeAck(id);
   }
 
   /** @throws PulseworkError MESSAGE_ID_INVALID when `id` cannot be acknowledged. */
   checkId(id: MessageId): void {
-    this.#entryAcks.check(id);
+    this.#entryAcks.checkMessageId(id);
   }
 
   /** Not async: calls in one event loop turn share a promise, which avoids a costly allocation per message. */
@@ -244,7 +250,7 @@ export class TopicConsumer implements ConsumerListener {
     let last: Promise<void> | undefined;
     let all: Promise<void> | undefined;
     for (const id of ids) {
-      const receipt = this.#acks.add(this.#entryAcks.acknowledge(id));
+      const receipt = this.#pendingAcks.add(this.#entryAcks.acknowledge(id));
       if (receipt !== last) all = all === undefined ? receipt : Promise.all([all, receipt]).then(() => undefined);
       last = receipt;
     }
@@ -263,27 +269,31 @@ export class TopicConsumer implements ConsumerListener {
   async acknowledgeCumulative(id: MessageId): Promise<void> {
     this.checkCanSettle();
     const items = this.#entryAcks.acknowledgeThrough(id);
-    await Promise.all(items.map((item) => this.#acks.addCumulative(item)));
+    await Promise.all(items.map((item) => this.#pendingAcks.addCumulative(item)));
   }
 
   /** Only on Shared and Key_Shared. */
   redeliver(ids: readonly MessageId[]): void {
     const connection = this.checkCanSettle();
-    this.#acks.flush();
+    this.#pendingAcks.flush();
     const messageIds = this.#releaseEntries(ids);
-    connection.send('REDELIVER_UNACKNOWLEDGED_MESSAGES', { consumerId: this.#id, messageIds });
-    this.grantUpTo(this.#target);
+    connection.send('REDELIVER_UNACKNOWLEDGED_MESSAGES', { consumerId: this.#consumerId, messageIds });
+    this.grantPermitsUpTo(this.#prefetchTarget);
   }
 
   /** See `Subscription`. Without broker support, `returned` is redelivered normally, which raises its count. */
   negativeAcknowledgeOrdered(nacked: readonly MessageId[], returned: readonly MessageId[]): void {
     const connection = this.#connection;
-    if (connection === undefined || this.#seeks.isInFlight) return; // The broker redelivers everything anyway.
-    if (!keepsOrder(this.#spec, connection)) return returned.length === 0 ? undefined : this.redeliver(returned);
-    this.#acks.flush();
-    const commands = orderedNegativeAcks(this.#id, this.#entryAcks.nackIdData(nacked), this.#releaseEntries(returned));
+    if (connection === undefined || this.#seekQueue.isInFlight) return; // The broker redelivers everything anyway.
+    if (!usesOrderedNacks(this.#spec, connection)) return returned.length === 0 ? undefined : this.redeliver(returned);
+    this.#pendingAcks.flush();
+    const commands = orderedNegativeAcks(
+      this.#consumerId,
+      this.#entryAcks.nackIdData(nacked),
+      this.#releaseEntries(returned),
+    );
     for (const command of commands) connection.send('NEGATIVE_ACK', command);
-    this.grantUpTo(this.#target);
+    this.grantPermitsUpTo(this.#prefetchTarget);
   }
 
   /** Requests redelivery of all unacknowledged messages. */
@@ -294,23 +304,30 @@ export class TopicConsumer implements ConsumerListener {
 
   #rewind(): void {
     const connection = this.checkCanSettle();
-    this.#acks.flush();
-    this.#epoch += 1;
-    this.#arrivals.forgetIncomplete();
-    this.#drop(() => true);
-    connection.send('REDELIVER_UNACKNOWLEDGED_MESSAGES', { consumerId: this.#id, consumerEpoch: this.#epoch });
-    this.grantUpTo(this.#target);
+    this.#pendingAcks.flush();
+    this.#consumerEpoch += 1;
+    this.#decodeQueue.discardIncompleteChunks();
+    this.#dropQueuedMessages(() => true);
+    connection.send('REDELIVER_UNACKNOWLEDGED_MESSAGES', {
+      consumerId: this.#consumerId,
+      consumerEpoch: this.#consumerEpoch,
+    });
+    this.grantPermitsUpTo(this.#prefetchTarget);
   }
 
   /** Seeks, then waits up to `requestTimeoutMs` for the consumer to reconnect. */
   seek(to: SeekTarget): Promise<void> {
-    return this.#seeks.run(() => this.#seekNow(to));
+    return this.#seekQueue.run(() => this.#seekNow(to));
   }
 
   /** @throws TransportError; PulseworkError MESSAGE_ID_INVALID above 2^53-1. */
   async lastMessage(): Promise<LastMessage> {
     const { topic } = this;
-    return requestLastMessage(this.checkConnected(), { topic, partition: this.#partition, consumerId: this.#id });
+    return requestLastMessage(this.checkConnected(), {
+      topic,
+      partition: this.#partition,
+      consumerId: this.#consumerId,
+    });
   }
 
   /** @throws TransportError */
@@ -321,7 +338,7 @@ export class TopicConsumer implements ConsumerListener {
 
   /** The unacknowledged entries of the whole subscription. @throws TransportError */
   async backlogEntries(): Promise<number | undefined> {
-    const stats = await this.checkCanSettle().request('CONSUMER_STATS', { consumerId: this.#id }, this.topic);
+    const stats = await this.checkCanSettle().request('CONSUMER_STATS', { consumerId: this.#consumerId }, this.topic);
     return stats.name === 'CONSUMER_STATS_RESPONSE' ? stats.body.msgBacklog : undefined;
   }
 
@@ -337,37 +354,37 @@ export class TopicConsumer implements ConsumerListener {
     this.#dispatchWatch?.stop();
     this.#unackedWatch?.close();
     this.#nextRegistration.resolve();
-    this.#arrivals.reset();
+    this.#decodeQueue.reset();
     const connection = this.#connection;
     if (connection === undefined) return;
-    this.#acks.flush();
+    this.#pendingAcks.flush();
     this.#connection = undefined;
-    connection.consumers.delete(this.#id);
-    await connection.request('CLOSE_CONSUMER', { consumerId: this.#id }, this.topic).catch(() => undefined);
-    this.#acks.failAll(alreadyClosed(`subscription "${this.#spec.subscription}"`));
+    connection.consumers.delete(this.#consumerId);
+    await connection.request('CLOSE_CONSUMER', { consumerId: this.#consumerId }, this.topic).catch(() => undefined);
+    this.#pendingAcks.failAll(alreadyClosed(`subscription "${this.#spec.subscription}"`));
   }
 
   message(message: CommandBody<'MESSAGE'>, section: Buffer): void {
-    this.#attachment.worked();
+    this.#attachment.resetBackoff();
     const { ledgerId, entryId } = message.messageId;
     const position = { ledgerId, entryId, partition: this.#partition };
-    this.#unackedWatch?.arrived(position);
-    if (this.#dispatchWatch !== undefined && (message.consumerEpoch ?? this.#epoch) >= this.#epoch) {
-      if (this.#active === false && this.#dispatchWatch.hasRestarted) this.activeChanged(true);
-      if (this.#active !== false) this.#dispatchWatch.stop();
+    this.#unackedWatch?.recordArrival(position);
+    if (this.#dispatchWatch !== undefined && (message.consumerEpoch ?? this.#consumerEpoch) >= this.#consumerEpoch) {
+      if (this.#isActiveConsumer === false && this.#dispatchWatch.hasRequestedRedelivery) this.activeChanged(true);
+      if (this.#isActiveConsumer !== false) this.#dispatchWatch.stop();
     }
-    this.#arrivals.take(position, message, section, this.#generation);
+    this.#decodeQueue.enqueue(position, message, section, this.#connectionGeneration);
   }
 
   activeChanged(active: boolean): void {
     // An active consumer that is confirmed as active may hold messages.
-    if (this.#connection !== undefined && (!active || this.#active === false)) this.#dispatchWatch?.start();
-    this.#active = active;
+    if (this.#connection !== undefined && (!active || this.#isActiveConsumer === false)) this.#dispatchWatch?.start();
+    this.#isActiveConsumer = active;
     // The broker redelivers all queued and unsettled messages to the new active consumer.
     if (!active) {
-      this.#arrivals.forgetIncomplete();
-      this.#drop(() => true);
-      this.#entryAcks.markAllReturned();
+      this.#decodeQueue.discardIncompleteChunks();
+      this.#dropQueuedMessages(() => true);
+      this.#entryAcks.markAllNacked();
     }
     if (this.#connection !== undefined) this.#changeState(active ? 'active' : 'standby');
   }
@@ -384,18 +401,18 @@ export class TopicConsumer implements ConsumerListener {
     this.#connection = undefined;
     this.#unackedWatch?.close();
     this.#dispatchWatch?.stop();
-    this.#location.left(reason, assigned);
-    this.#arrivals.reset();
+    this.#location.onTopicUnloaded(reason, assigned);
+    this.#decodeQueue.reset();
     const lost = connectionLost(`subscription "${this.#spec.subscription}": ${reason.message}`, reason);
-    this.#acks.failAll(lost);
+    this.#pendingAcks.failAll(lost);
     this.#transactionalAcks.failAll(lost);
-    this.#drop(() => true);
+    this.#dropQueuedMessages(() => true);
     if (this.#state !== 'lost') this.#changeState('lost');
-    this.#attachment.lost(reason);
+    this.#attachment.onDisconnected(reason);
   }
 
   migrated(cluster: readonly HostPort[]): void {
-    this.#location.migratedTo(cluster);
+    this.#location.onTopicMigrated(cluster);
   }
 
   /** @throws TransportError ALREADY_CLOSED, CONNECTION_LOST. */
@@ -409,14 +426,14 @@ export class TopicConsumer implements ConsumerListener {
   /** Like `checkConnected`, but also throws during a seek, when settling could affect replayed messages. */
   checkCanSettle(): Connection {
     const connection = this.checkConnected();
-    if (!this.#seeks.isInFlight) return connection;
+    if (!this.#seekQueue.isInFlight) return connection;
     throw connectionLost(`subscription "${this.#spec.subscription}" on ${this.topic} has a seek in progress`);
   }
 
   async #attach(): Promise<void> {
-    await this.#seeks.whenIdle();
+    await this.#seekQueue.whenIdle();
     // Reconnecting must not create a partition, so it first tries without. A partition can exist in metadata only.
-    const isReconnectToPartition = this.#generation > 0 && this.#partition >= 0;
+    const isReconnectToPartition = this.#connectionGeneration > 0 && this.#partition >= 0;
     if (this.#isPartitionMissing) await checkPartitionExists(this.#context, this.topic);
     const spec =
       isReconnectToPartition && !this.#isPartitionMissing ? { ...this.#spec, createTopics: false } : this.#spec;
@@ -424,51 +441,52 @@ export class TopicConsumer implements ConsumerListener {
     const connection = await this.#location.connect();
     this.#checkOpen();
     // Opening fails; later the topic is suspended instead (K-50).
-    if (lacksRequiredOrder(this.#spec, connection) && !this.#owner.isOpen()) {
+    if (lacksRequiredOrderedNacks(this.#spec, connection) && !this.#owner.isOpen()) {
       throw orderUnsupportedError(this.topic, this.#context.options.experimentalOrderedNegativeAck);
     }
-    this.#active = undefined;
+    this.#isActiveConsumer = undefined;
     this.#endReached = false;
-    connection.consumers.set(this.#id, this);
+    connection.consumers.set(this.#consumerId, this);
     try {
-      const parts = { topic: this.#brokerName, consumerId: this.#id, consumerEpoch: this.#epoch };
+      const parts = { topic: this.#brokerName, consumerId: this.#consumerId, consumerEpoch: this.#consumerEpoch };
       const response = connection.request('SUBSCRIBE', subscribeBody(spec, parts), this.topic);
       await this.#location.rejectIfMoved(response);
     } catch (error) {
-      connection.consumers.delete(this.#id);
+      connection.consumers.delete(this.#consumerId);
       const code = error instanceof TransportError ? error.code : undefined;
       this.#isPartitionMissing = isReconnectToPartition && code === 'TOPIC_NOT_FOUND';
       // After a timeout the broker may still have registered the consumer, which would hold messages forever.
       if (code === 'CALL_TIMED_OUT') this.#closeOnBroker(connection);
-      if (toError(error).message.includes(ID_IN_USE)) {
+      if (toError(error).message.includes(CONSUMER_ID_IN_USE_TEXT)) {
         this.#closeOnBroker(connection);
-        this.#id = this.#context.nextId();
+        this.#consumerId = this.#context.nextId();
       }
       throw error;
     }
     this.#undoRegistrationIfClosed(connection);
-    if (!connection.isOpen || connection.consumers.get(this.#id) !== this) {
+    if (!connection.isOpen || connection.consumers.get(this.#consumerId) !== this) {
       throw connectionLost(`subscription on ${this.topic}: disconnected while registering with the broker`);
     }
-    this.#registered(connection);
+    this.#onSubscribed(connection);
   }
 
-  #registered(connection: Connection): void {
+  #onSubscribed(connection: Connection): void {
     this.#connection = connection;
-    const generation = ++this.#generation;
-    this.#withheld = new WithheldMessages({
+    const generation = ++this.#connectionGeneration;
+    this.#withheldMessages = new WithheldMessages({
       ...{ topic: this.topic, subscription: this.#spec.subscription, connection, logger: this.#context.options.logger },
-      isCurrent: () => this.#generation === generation && this.#connection !== undefined && !this.#seeks.isInFlight,
-      acknowledge: (batch) => containRejection(this.#acks.add(batch)),
+      isRegistrationCurrent: () =>
+        this.#connectionGeneration === generation && this.#connection !== undefined && !this.#seekQueue.isInFlight,
+      acknowledge: (batch) => catchIfPromise(this.#pendingAcks.add(batch)),
     });
     this.#permits.reset();
-    this.#entryAcks.registered();
+    this.#entryAcks.onSubscribed();
     this.#dispatchWatch?.start();
     this.#watchUnacked(connection);
-    this.#changeState(lacksRequiredOrder(this.#spec, connection) ? 'suspended' : 'connected');
-    if (this.#active !== undefined) this.#changeState(this.#active ? 'active' : 'standby');
-    this.#transactionalAcks.repeatCommitted();
-    this.grantUpTo(this.#target);
+    this.#changeState(lacksRequiredOrderedNacks(this.#spec, connection) ? 'suspended' : 'connected');
+    if (this.#isActiveConsumer !== undefined) this.#changeState(this.#isActiveConsumer ? 'active' : 'standby');
+    this.#transactionalAcks.reacknowledgeCommitted();
+    this.grantPermitsUpTo(this.#prefetchTarget);
     this.#nextRegistration.resolve();
     this.#nextRegistration = deferred();
   }
@@ -476,11 +494,11 @@ export class TopicConsumer implements ConsumerListener {
   /** A seek makes the broker disconnect consumers, before or after it responds (G-03). They then reconnect. */
   async #seekNow(to: SeekTarget): Promise<void> {
     const connection = this.checkConnected();
-    this.#acks.flush();
+    this.#pendingAcks.flush();
     const position = seekPosition(this.#entryAcks.seekTarget(to));
-    const response = connection.request('SEEK', { consumerId: this.#id, ...position }, this.topic);
-    await this.#seeks.track(response, () => {
-      this.#entryAcks.batches.seekCompleted(to, this.#partition);
+    const response = connection.request('SEEK', { consumerId: this.#consumerId, ...position }, this.topic);
+    await this.#seekQueue.track(response, () => {
+      this.#entryAcks.batchAcks.onSeekCompleted(to, this.#partition);
       if (this.#connection !== connection) return;
       // Queued and in-flight messages predate the seek. Only a new registration separates them from new ones.
       this.#resubscribe('reconnecting after a seek');
@@ -492,8 +510,8 @@ export class TopicConsumer implements ConsumerListener {
   #resubscribe(reason: string): void {
     const connection = this.#connection;
     if (connection === undefined) return;
-    this.#acks.flush();
-    connection.consumers.delete(this.#id);
+    this.#pendingAcks.flush();
+    connection.consumers.delete(this.#consumerId);
     this.#closeOnBroker(connection);
     this.detached(connectionLost(reason));
   }
@@ -502,13 +520,18 @@ export class TopicConsumer implements ConsumerListener {
   #createDispatchWatch(): DispatchWatch | undefined {
     const { type, subscription, startOf, readCompacted = false } = this.#spec;
     const { topic } = this;
-    if (redeliversSingly(type) || startOf !== undefined || readCompacted || topic.startsWith('non-persistent:'))
+    if (
+      supportsIndividualRedelivery(type) ||
+      startOf !== undefined ||
+      readCompacted ||
+      topic.startsWith('non-persistent:')
+    )
       return undefined;
     return new DispatchWatch(this.#context, {
       topic,
       subscription,
-      wantsMessages: () => this.#connection !== undefined && this.#permits.areAvailable && !this.#seeks.isInFlight,
-      isStandby: () => this.#active === false,
+      wantsMessages: () => this.#connection !== undefined && this.#permits.areAvailable && !this.#seekQueue.isInFlight,
+      isStandby: () => this.#isActiveConsumer === false,
       lastMessage: () => this.lastMessage(),
       redeliverAll: () => this.#rewind(),
     });
@@ -517,19 +540,19 @@ export class TopicConsumer implements ConsumerListener {
   /** Brokers limit unacknowledged messages only on Shared and Key_Shared subscriptions of persistent topics. */
   #watchUnacked(connection: Connection): void {
     const { type, subscription } = this.#spec;
-    if (!redeliversSingly(type) || this.topic.startsWith('non-persistent:')) return;
+    if (!supportsIndividualRedelivery(type) || this.topic.startsWith('non-persistent:')) return;
     this.#unackedWatch = new UnackedWatch(this.#context, {
-      ...{ topic: this.topic, partition: this.#partition, subscription, consumerId: this.#id, connection },
-      isStarved: () => this.#permits.areAvailable && this.#permits.queued === 0,
-      isSeeking: () => this.#seeks.isInFlight,
+      ...{ topic: this.topic, partition: this.#partition, subscription, consumerId: this.#consumerId, connection },
+      isStarved: () => this.#permits.areAvailable && this.#permits.queuedMessages === 0,
+      isSeeking: () => this.#seekQueue.isInFlight,
       // Pulsar 4.0.7 can skip a Key_Shared replay and then wait for the next publish. Any grant makes it read again.
-      idleWithBacklog: () => {
-        if (type !== 'key-shared' || this.#target < 1) return;
-        connection.send('FLOW', { consumerId: this.#id, messagePermits: this.#permits.takeExtra() });
+      onIdleWithBacklog: () => {
+        if (type !== 'key-shared' || this.#prefetchTarget < 1) return;
+        connection.send('FLOW', { consumerId: this.#consumerId, messagePermits: this.#permits.grantExtraPermit() });
       },
-      permitsLost: (atBroker) => {
-        this.#permits.correct(atBroker);
-        this.grantUpTo(this.#target);
+      onPermitsLost: (atBroker) => {
+        this.#permits.syncWithBroker(atBroker);
+        this.grantPermitsUpTo(this.#prefetchTarget);
       },
     });
   }
@@ -541,35 +564,39 @@ export class TopicConsumer implements ConsumerListener {
   /** Undoes a registration that completed after `close()`, so that it does not hold messages. */
   #undoRegistrationIfClosed(connection: Connection): void {
     if (!this.#closed) return;
-    connection.consumers.delete(this.#id);
+    connection.consumers.delete(this.#consumerId);
     this.#closeOnBroker(connection);
     this.#checkOpen();
   }
 
-  #closeOnBroker(connection: Connection, consumerId: number = this.#id): void {
+  #closeOnBroker(connection: Connection, consumerId: number = this.#consumerId): void {
     connection.request('CLOSE_CONSUMER', { consumerId }, this.topic).catch(() => undefined);
   }
 
-  #applyVerdict(verdict: Verdict, permitsUsed: number): void {
+  #applyVerdict(verdict: EntryVerdict, permitsUsed: number): void {
     const messages = verdict.kind === 'deliver' ? this.#location.withSchemaCluster(verdict.messages) : [];
-    this.#permits.arrived(permitsUsed, messages.length);
+    this.#permits.recordArrival(permitsUsed, messages.length);
     if (permitsUsed > 0) this.#unackedWatch?.recordEntrySize(permitsUsed);
-    if (messages.length > 0) this.#owner.arrived(this, messages);
-    else this.grantUpTo(this.#target);
-    if (verdict.kind === 'discard') this.#discard(verdict.entries);
+    if (messages.length > 0) this.#owner.onMessages(this, messages);
+    else this.grantPermitsUpTo(this.#prefetchTarget);
+    if (verdict.kind === 'discard') this.#discardEntries(verdict.entries);
     if (verdict.kind === 'resubscribe') this.#resubscribe('a corrupt entry is requested again');
     if (verdict.kind === 'redeliver') this.#requestRedelivery(verdict.entries);
   }
 
-  #discard(entries: readonly EntryPosition[]): void {
-    const body = { consumerId: this.#id, ackType: ACK_NUMBERS.individual, messageId: entries.map(entryIdData) };
+  #discardEntries(entries: readonly EntryPosition[]): void {
+    const body = {
+      consumerId: this.#consumerId,
+      ackType: ACK_TYPE_NUMBERS.individual,
+      messageId: entries.map(entryIdData),
+    };
     this.#connection?.send('ACK', body);
   }
 
   #requestRedelivery(entries: readonly EntryPosition[]): void {
-    if (this.#seeks.isInFlight) return; // The broker redelivers everything anyway.
-    if (!redeliversSingly(this.#spec.type)) return this.redeliverAll();
-    const body = { consumerId: this.#id, messageIds: entries.map(entryIdData) };
+    if (this.#seekQueue.isInFlight) return; // The broker redelivers everything anyway.
+    if (!supportsIndividualRedelivery(this.#spec.type)) return this.redeliverAll();
+    const body = { consumerId: this.#consumerId, messageIds: entries.map(entryIdData) };
     this.#connection?.send('REDELIVER_UNACKNOWLEDGED_MESSAGES', body);
   }
 
@@ -577,7 +604,10 @@ export class TopicConsumer implements ConsumerListener {
     if (this.#connection === undefined) {
       return Promise.reject(connectionLost(`cannot acknowledge on ${this.topic}: the connection was lost`));
     }
-    return this.#connection.requestAck({ consumerId: this.#id, ackType: ACK_NUMBERS[type], messageId }, this.topic);
+    return this.#connection.requestAck(
+      { consumerId: this.#consumerId, ackType: ACK_TYPE_NUMBERS[type], messageId },
+      this.topic,
+    );
   }
 
   /** Releases messages locally and returns their entry ids for the broker. */
@@ -585,16 +615,16 @@ export class TopicConsumer implements ConsumerListener {
     const partitionIds = ids.map((id) => ({ ...id, partition: this.#partition }));
     const entries = new Set(ids.map(({ ledgerId, entryId }) => `${ledgerId}:${entryId}`));
     // Drop queued copies first, or they would be delivered in addition to the redelivered ones (N-33).
-    this.#drop(({ id }) => entries.has(`${id.ledgerId}:${id.entryId}`));
-    return this.#entryAcks.markReturned(partitionIds).map(entryIdData);
+    this.#dropQueuedMessages(({ id }) => entries.has(`${id.ledgerId}:${id.entryId}`));
+    return this.#entryAcks.markNacked(partitionIds).map(entryIdData);
   }
 
-  #drop(drop: (message: ReceivedMessage) => boolean): void {
-    this.dequeued(this.#owner.dropQueued(this, drop));
+  #dropQueuedMessages(drop: (message: ReceivedMessage) => boolean): void {
+    this.recordDequeued(this.#owner.dropQueued(this, drop));
   }
 
   #changeState(state: SubscriptionState['state']): void {
     this.#state = state;
-    this.#owner.stateChanged(this);
+    this.#owner.onStateChanged(this);
   }
 }

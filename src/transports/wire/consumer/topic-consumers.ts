@@ -6,7 +6,7 @@ import { partitionOf, withoutPartition } from '../../../core/message/topic-name.
 import type { Timer } from '../../../ports/clock.js';
 import type { StallSlot } from '../../../ports/stall-slot.js';
 import { ConcurrencyLimit } from '../cluster/concurrency-limit.js';
-import { reconnectWaits } from '../network/retry-transient.js';
+import { reconnectBackoff } from '../network/retry-transient.js';
 import type { TopicConsumer } from './topic-consumer.js';
 import type { ResolvedWireOptions } from '../network/wire-options.js';
 
@@ -15,15 +15,15 @@ const MAX_CONCURRENT_SUBSCRIBES = 50;
 /** How many removed topics to remember, because their messages may still be settled. */
 const MAX_REMOVED_TOPICS = 1_000;
 
-export interface TopicConsumersParts {
+export interface TopicConsumersDependencies {
   /** For logs. */
-  readonly subject: string;
+  readonly logLabel: string;
   /** Set while a new topic or partition has no consumer. */
   readonly stall: StallSlot;
   /** @param isNewPartition whether other partitions of the topic are already being consumed. */
   readonly create: (topic: string, isNewPartition: boolean) => TopicConsumer;
   /** Whether to skip a topic that was deleted after it was listed. */
-  readonly skipsMissing: (topic: string) => boolean;
+  readonly skipsMissingTopics: (topic: string) => boolean;
   /** Called when a consumer is added after the initial ones. */
   readonly onAdded: (consumer: TopicConsumer) => void;
   /** Called after the consumer of a removed topic has closed. */
@@ -31,20 +31,20 @@ export interface TopicConsumersParts {
 }
 
 export class TopicConsumers {
-  readonly #parts: TopicConsumersParts;
+  readonly #deps: TopicConsumersDependencies;
   readonly #options: ResolvedWireOptions;
-  readonly #limit = new ConcurrencyLimit(MAX_CONCURRENT_SUBSCRIBES);
+  readonly #subscribeLimit = new ConcurrencyLimit(MAX_CONCURRENT_SUBSCRIBES);
   readonly #byTopic = new Map<string, TopicConsumer>();
-  readonly #removed = new Set<string>();
+  readonly #removedTopics = new Set<string>();
   /** The desired topics, or undefined if no change is pending. */
-  #wanted: readonly string[] | undefined;
+  #desiredTopics: readonly string[] | undefined;
   #isUpdating = false;
   #failures = 0;
   #timer: Timer | undefined;
   #closed = false;
 
-  constructor(parts: TopicConsumersParts, options: ResolvedWireOptions) {
-    this.#parts = parts;
+  constructor(deps: TopicConsumersDependencies, options: ResolvedWireOptions) {
+    this.#deps = deps;
     this.#options = options;
   }
 
@@ -66,7 +66,7 @@ export class TopicConsumers {
 
   /** Whether the topic was recently removed. */
   wasRemoved(topic: string): boolean {
-    return this.#removed.has(topic);
+    return this.#removedTopics.has(topic);
   }
 
   /** Opens the initial consumers. @throws TransportError if any of them fails. */
@@ -78,13 +78,13 @@ export class TopicConsumers {
 
   /** Sets the desired topics and applies the change in the background. */
   setTopics(topics: readonly string[]): void {
-    this.#wanted = topics;
+    this.#desiredTopics = topics;
     if (!this.#isUpdating) void this.#applyChanges();
   }
 
   async close(): Promise<void> {
     this.#closed = true;
-    this.#parts.stall.clear();
+    this.#deps.stall.clear();
     this.#timer?.cancel();
     await Promise.all(this.all().map((consumer) => consumer.close()));
   }
@@ -92,12 +92,12 @@ export class TopicConsumers {
   async #applyChanges(): Promise<void> {
     this.#isUpdating = true;
     this.#timer?.cancel();
-    while (this.#wanted !== undefined && !this.#closed) {
-      const wanted = this.#wanted;
-      this.#wanted = undefined;
-      const failed = await this.#change(new Set(wanted));
+    while (this.#desiredTopics !== undefined && !this.#closed) {
+      const wanted = this.#desiredTopics;
+      this.#desiredTopics = undefined;
+      const failed = await this.#reconcileTopics(new Set(wanted));
       if (failed === 0) this.#failures = 0;
-      else if ((this.#wanted as readonly string[] | undefined) === undefined) {
+      else if ((this.#desiredTopics as readonly string[] | undefined) === undefined) {
         this.#scheduleRetry(wanted);
         break;
       }
@@ -106,37 +106,37 @@ export class TopicConsumers {
   }
 
   /** Returns the number of failed registrations. */
-  async #change(wanted: ReadonlySet<string>): Promise<number> {
+  async #reconcileTopics(wanted: ReadonlySet<string>): Promise<number> {
     const subscribed = new Set(this.all().map(({ topic }) => withoutPartition(topic)));
     const obsolete = this.all().filter(({ topic }) => !wanted.has(topic));
     await Promise.all(obsolete.map((consumer) => this.#remove(consumer)));
     const added = [...wanted].filter((topic) => !this.#byTopic.has(topic));
     if (added.length > 0 && this.#failures === 0 && !this.#closed)
-      this.#parts.stall.set(new Error(`${this.#parts.subject}: the broker has not accepted a consumer on a new topic`));
+      this.#deps.stall.set(new Error(`${this.#deps.logLabel}: the broker has not accepted a consumer on a new topic`));
     const additions = added.map(async (topic) => {
       const consumer = await this.#add(topic, partitionOf(topic) >= 0 && subscribed.has(withoutPartition(topic)));
-      if (consumer !== undefined) this.#parts.onAdded(consumer);
+      if (consumer !== undefined) this.#deps.onAdded(consumer);
     });
     const failed = (await Promise.allSettled(additions)).filter((addition) => addition.status === 'rejected');
     if (failed.length > 0 && !this.#closed) this.#reportFailure(failed.length, failed[0]?.reason);
-    else this.#parts.stall.clear();
+    else this.#deps.stall.clear();
     return failed.length;
   }
 
   /** Returns undefined for a skipped topic. @throws TransportError */
   #add(topic: string, isNewPartition: boolean): Promise<TopicConsumer | undefined> {
-    return this.#limit.run(async () => {
+    return this.#subscribeLimit.run(async () => {
       if (this.#closed) return undefined;
-      const consumer = this.#parts.create(topic, isNewPartition);
+      const consumer = this.#deps.create(topic, isNewPartition);
       this.#byTopic.set(topic, consumer);
-      this.#removed.delete(topic);
+      this.#removedTopics.delete(topic);
       try {
         await consumer.open();
         return consumer;
       } catch (error) {
         this.#byTopic.delete(topic);
         await consumer.close();
-        if (this.#parts.skipsMissing(topic) && error instanceof TransportError && error.code === 'TOPIC_NOT_FOUND')
+        if (this.#deps.skipsMissingTopics(topic) && error instanceof TransportError && error.code === 'TOPIC_NOT_FOUND')
           return;
         throw error;
       }
@@ -145,21 +145,21 @@ export class TopicConsumers {
 
   async #remove(consumer: TopicConsumer): Promise<void> {
     this.#byTopic.delete(consumer.topic);
-    this.#removed.add(consumer.topic);
-    evictOldest(this.#removed, MAX_REMOVED_TOPICS);
+    this.#removedTopics.add(consumer.topic);
+    evictOldest(this.#removedTopics, MAX_REMOVED_TOPICS);
     await consumer.close();
-    this.#parts.onRemoved(consumer);
+    this.#deps.onRemoved(consumer);
   }
 
   #scheduleRetry(wanted: readonly string[]): void {
     this.#failures += 1;
-    const waitMs = reconnectWaits(this.#options)(this.#failures);
-    this.#timer = this.#options.clock.setTimer(waitMs, () => this.setTopics(this.#wanted ?? wanted));
+    const waitMs = reconnectBackoff(this.#options)(this.#failures);
+    this.#timer = this.#options.clock.setTimer(waitMs, () => this.setTopics(this.#desiredTopics ?? wanted));
   }
 
   #reportFailure(count: number, reason: unknown): void {
-    this.#parts.stall.set(toError(reason));
-    const text = `${this.#parts.subject}: ${count} topics could not be subscribed to and will be retried`;
+    this.#deps.stall.set(toError(reason));
+    const text = `${this.#deps.logLabel}: ${count} topics could not be subscribed to and will be retried`;
     this.#options.logger?.warn(`${text}; first error: ${toError(reason).message}`, { error: reason });
   }
 }

@@ -1,7 +1,7 @@
 // A consumer's transactional acknowledgements. They cover only the given ids, because repeating an earlier
 // acknowledgement from the same batch causes a conflict (T-10).
 import { deferred } from '../../../core/base/waits.js';
-import { containRejection } from '../../../core/base/errors.js';
+import { catchIfPromise } from '../../../core/base/errors.js';
 import type { MessageId } from '../../../core/message/message-id.js';
 import { AckSet } from '../../../core/client/ack-set.js';
 import { BatchEntry } from './batch-acks.js';
@@ -12,7 +12,7 @@ import type { MessageIdData } from '../protocol/message-metadata.js';
 import type { ConsumerSpec } from './subscribe-command.js';
 import type { OpenTransaction } from '../../../transactions/open-transaction.js';
 
-const INDIVIDUAL = 0;
+const INDIVIDUAL_ACK_TYPE = 0;
 const CUMULATIVE = 1;
 
 interface AckRequest {
@@ -32,7 +32,7 @@ export interface SettlingConsumer {
   acknowledgeCumulative(id: MessageId): Promise<void>;
 }
 
-export interface TransactionalAcksParts {
+export interface TransactionalAcksDependencies {
   readonly consumerId: () => number;
   readonly spec: ConsumerSpec;
   readonly entryAcks: EntryAcks;
@@ -41,17 +41,17 @@ export interface TransactionalAcksParts {
 
 export class TransactionalAcks {
   readonly #consumer: SettlingConsumer;
-  readonly #parts: TransactionalAcksParts;
+  readonly #deps: TransactionalAcksDependencies;
   /** Reject callbacks of the pending requests. */
-  readonly #waiting = new Set<(error: Error) => void>();
+  readonly #pendingRejecters = new Set<(error: Error) => void>();
   /** Committed acknowledgements whose repeat the broker has not confirmed yet. */
-  readonly #toRepeat = new Set<() => Promise<void>>();
-  #disconnects = 0;
+  readonly #idsToReacknowledge = new Set<() => Promise<void>>();
+  #disconnectCount = 0;
   #openTransactionAcks = 0;
 
-  constructor(consumer: SettlingConsumer, parts: TransactionalAcksParts) {
+  constructor(consumer: SettlingConsumer, deps: TransactionalAcksDependencies) {
     this.#consumer = consumer;
-    this.#parts = parts;
+    this.#deps = deps;
   }
 
   /** Whether every acknowledgement's transaction is known to have ended. */
@@ -66,9 +66,9 @@ export class TransactionalAcks {
    */
   acknowledge(transaction: OpenTransaction, ids: readonly MessageId[], sending: () => void): Promise<void> {
     return this.#send(transaction, sending, {
-      ackType: INDIVIDUAL,
-      idData: () => this.#exactIds(ids),
-      committed: (hasDisconnected) => (hasDisconnected ? this.#repeat(ids) : this.#committed(ids)),
+      ackType: INDIVIDUAL_ACK_TYPE,
+      idData: () => this.#toAckIdData(ids),
+      committed: (hasDisconnected) => (hasDisconnected ? this.#reacknowledge(ids) : this.#onCommitted(ids)),
     });
   }
 
@@ -81,7 +81,7 @@ export class TransactionalAcks {
         // Only this consumer may know that the rest of the batch is acknowledged.
         if (hasDisconnected || id.batchIndex >= 0)
           this.#repeatUntilConfirmed(() => this.#consumer.acknowledgeCumulative(id));
-        else this.#parts.entryAcks.acknowledgeThrough(id);
+        else this.#deps.entryAcks.acknowledgeThrough(id);
       },
     });
   }
@@ -89,84 +89,84 @@ export class TransactionalAcks {
   async #send(transaction: OpenTransaction, sending: () => void, request: AckRequest): Promise<void> {
     const { topic } = this.#consumer;
     this.#consumer.checkCanSettle();
-    await transaction.addSubscription(topic, this.#parts.spec.subscription);
-    transaction.checkMayChange();
+    await transaction.addSubscription(topic, this.#deps.spec.subscription);
+    transaction.checkAcceptsOperations();
     const connection = this.#consumer.checkCanSettle();
-    const disconnects = this.#disconnects;
+    const disconnects = this.#disconnectCount;
     this.#openTransactionAcks += 1;
     const committed = (): void => {
       this.#openTransactionAcks -= 1;
-      request.committed(disconnects !== this.#disconnects);
+      request.committed(disconnects !== this.#disconnectCount);
     };
     // If the broker does not redeliver after an abort, the port requires the caller to request it (T-17).
     transaction.join({ committed, aborted: () => void (this.#openTransactionAcks -= 1) });
     const { mostBits: txnidMostBits, leastBits: txnidLeastBits } = transaction.id;
     const body = {
-      consumerId: this.#parts.consumerId(),
+      consumerId: this.#deps.consumerId(),
       ackType: request.ackType,
       messageId: request.idData(),
       txnidLeastBits,
       txnidMostBits,
     };
     sending();
-    await this.#unlessDetached(connection.requestAck(body, topic));
+    await this.#rejectOnDisconnect(connection.requestAck(body, topic));
   }
 
   /** Call on disconnect, after which no responses arrive. */
   failAll(error: Error): void {
-    this.#disconnects += 1;
-    for (const fail of this.#waiting) fail(error);
+    this.#disconnectCount += 1;
+    for (const fail of this.#pendingRejecters) fail(error);
   }
 
   /**
    * Acknowledges committed messages again, outside a transaction. If a topic moves during a commit, Pulsar can confirm the
    * commit but later abort its acknowledgement and redeliver the message. Call after each reconnect to retry the failed ones.
    */
-  repeatCommitted(): void {
-    for (const acknowledge of this.#toRepeat) this.#repeatUntilConfirmed(acknowledge);
+  reacknowledgeCommitted(): void {
+    for (const acknowledge of this.#idsToReacknowledge) this.#repeatUntilConfirmed(acknowledge);
   }
 
-  #repeat(ids: readonly MessageId[]): void {
+  #reacknowledge(ids: readonly MessageId[]): void {
     this.#repeatUntilConfirmed(() => this.#consumer.acknowledge(ids));
   }
 
   #repeatUntilConfirmed(acknowledge: () => Promise<void>): void {
-    this.#toRepeat.add(acknowledge);
-    containRejection(acknowledge().then(() => this.#toRepeat.delete(acknowledge)));
+    this.#idsToReacknowledge.add(acknowledge);
+    catchIfPromise(acknowledge().then(() => this.#idsToReacknowledge.delete(acknowledge)));
   }
 
-  async #unlessDetached(response: Promise<unknown>): Promise<void> {
+  async #rejectOnDisconnect(response: Promise<unknown>): Promise<void> {
     const { promise: detached, reject: fail } = deferred<never>();
-    this.#waiting.add(fail);
+    this.#pendingRejecters.add(fail);
     try {
       await Promise.race([response, detached]);
     } finally {
-      this.#waiting.delete(fail);
+      this.#pendingRejecters.delete(fail);
     }
   }
 
-  #exactIds(ids: readonly MessageId[]): readonly MessageIdData[] {
-    const { chunked, batches } = this.#parts.entryAcks;
+  #toAckIdData(ids: readonly MessageId[]): readonly MessageIdData[] {
+    const { chunkedAcks, batchAcks } = this.#deps.entryAcks;
     const data: MessageIdData[] = [];
     const parts = new Map<string, BatchEntry>();
     for (const id of ids) {
-      const entries = chunked.get(id)?.entries;
+      const entries = chunkedAcks.get(id)?.entries;
       if (entries !== undefined || id.batchIndex < 0) {
         data.push(...(entries ?? [id]).map(({ ledgerId, entryId }) => ({ ledgerId, entryId })));
         continue;
       }
       const key = `${id.ledgerId}:${id.entryId}`;
-      const part = parts.get(key) ?? new BatchEntry(id, new AckSet(batches.sizeOf(id)));
+      const part = parts.get(key) ?? new BatchEntry(id, new AckSet(batchAcks.batchSizeOf(id)));
       part.acknowledge(id.batchIndex);
       parts.set(key, part);
     }
     // A transactional acknowledgement needs the batch size even when it covers the whole batch.
-    return [...data, ...[...parts.values()].map((part) => ({ ...part.idData(), batchSize: part.unacknowledged.size }))];
+    return [...data, ...[...parts.values()].map((part) => ({ ...part.idData(), batchSize: part.unackedIndexes.size }))];
   }
 
   #cumulativeId(id: MessageId): MessageIdData {
     if (id.batchIndex < 0) return { ledgerId: id.ledgerId, entryId: id.entryId };
-    const part = new BatchEntry(id, new AckSet(this.#parts.entryAcks.batches.sizeOf(id)));
+    const part = new BatchEntry(id, new AckSet(this.#deps.entryAcks.batchAcks.batchSizeOf(id)));
     part.acknowledgeThrough(id.batchIndex);
     return part.idData();
   }
@@ -175,14 +175,14 @@ export class TransactionalAcks {
    * Records committed acknowledgements. A completed batch is also acknowledged as a whole entry, because the broker may
    * have lost its per-message state.
    */
-  #committed(ids: readonly MessageId[]): void {
-    const { entryAcks, acks } = this.#parts;
+  #onCommitted(ids: readonly MessageId[]): void {
+    const { entryAcks, acks } = this.#deps;
     for (const id of ids) {
-      const chunked = entryAcks.chunked.get(id);
-      if (chunked !== undefined) entryAcks.confirmed([chunked]);
+      const chunked = entryAcks.chunkedAcks.get(id);
+      if (chunked !== undefined) entryAcks.onAcksConfirmed([chunked]);
       else if (id.batchIndex >= 0) {
         const item = entryAcks.acknowledge(id);
-        if (item instanceof BatchEntry && item.unacknowledged.isEmpty) acks.add(item).catch(() => undefined);
+        if (item instanceof BatchEntry && item.unackedIndexes.isEmpty) acks.add(item).catch(() => undefined);
       }
     }
   }

@@ -23,13 +23,13 @@ const WARNING_INTERVAL_MS = minutes(10);
  * Without the admin API, a blocked subscription is suspected after this many checks in a row, with this many messages held
  * here and more than this many entries missed. By default, a broker sends up to 20 entries to each consumer in turn.
  */
-const SUSPECT = { checks: 3, unacked: 10, missed: 20 } as const;
+const SUSPECTED_BLOCK_THRESHOLDS = { checks: 3, unacked: 10, missed: 20 } as const;
 /** A suspicion counts as a stall at the scale of Pulsar's default limit. */
-const LIKELY = { backlog: 200_000, unacked: 1_000 } as const;
+const LIKELY_BLOCK_THRESHOLDS = { backlog: 200_000, unacked: 1_000 } as const;
 /** Averages follow about this many of the latest values. */
-const AVERAGE_WINDOW = 32;
+const MOVING_AVERAGE_SAMPLES = 32;
 
-export interface UnackedWatchParts {
+export interface UnackedWatchDependencies {
   readonly topic: string;
   readonly partition: number;
   readonly subscription: string;
@@ -39,54 +39,55 @@ export interface UnackedWatchParts {
   readonly isStarved: () => boolean;
   readonly isSeeking: () => boolean;
   /** The broker has no permits left although the consumer counts some, as after a batch with damaged metadata. */
-  readonly permitsLost: (atBroker: number) => void;
+  readonly onPermitsLost: (atBroker: number) => void;
   /** The consumer is idle although the backlog holds more than its own messages. Called once after each arrival. */
-  readonly idleWithBacklog: () => void;
+  readonly onIdleWithBacklog: () => void;
 }
 
 /** Watches one registration of a Shared or Key_Shared consumer. */
 export class UnackedWatch {
   readonly #context: WireContext;
-  readonly #parts: UnackedWatchParts;
+  readonly #deps: UnackedWatchDependencies;
   readonly #stall: StallSlot;
   #timer: Timer | undefined;
   #adminRequest: AbortController | undefined;
   /** Redeliveries continue while a subscription is blocked, so only a newer entry is progress. */
-  #newest: EntryPosition | undefined;
+  #newestPosition: EntryPosition | undefined;
   /** The distance between the entries that arrive here: 1 for the only consumer, about 2 for one of two. */
-  readonly #stride: MovingAverage = new MovingAverage();
+  readonly #averageEntryGap: MovingAverage = new MovingAverage();
   readonly #messagesPerEntry: MovingAverage = new MovingAverage();
-  #progressed = false;
-  #arrivals = 0;
-  #arrivalsWhenIdle = 0;
+  #receivedNewerEntry = false;
+  #arrivalCount = 0;
+  #arrivalCountAtIdle = 0;
   /** Whether the consumer may hold enough unacknowledged messages for a check to find something. */
   #mayHoldUnacked = false;
   #blocked = false;
-  #suspicions = 0;
-  #warnedMs = -Infinity;
+  #suspectedBlockCount = 0;
+  #lastWarningMs = -Infinity;
   #closed = false;
 
-  constructor(context: WireContext, parts: UnackedWatchParts) {
+  constructor(context: WireContext, deps: UnackedWatchDependencies) {
     this.#context = context;
-    this.#parts = parts;
-    const { topic, subscription } = parts;
+    this.#deps = deps;
+    const { topic, subscription } = deps;
     this.#stall = new StallSlot(context.reports, { kind: 'unacked-limit', topic, subscription });
-    this.#schedule();
+    this.#scheduleCheck();
   }
 
   get isBlocked(): boolean {
     return this.#blocked;
   }
 
-  arrived(position: EntryPosition): void {
+  recordArrival(position: EntryPosition): void {
     this.#mayHoldUnacked = true;
-    this.#arrivals += 1;
-    if (this.#newest === undefined || comparePositions(position, this.#newest) > 0) {
-      if (this.#newest?.ledgerId === position.ledgerId) this.#stride.add(position.entryId - this.#newest.entryId);
-      this.#newest = position;
-      this.#progressed = true;
+    this.#arrivalCount += 1;
+    if (this.#newestPosition === undefined || comparePositions(position, this.#newestPosition) > 0) {
+      if (this.#newestPosition?.ledgerId === position.ledgerId)
+        this.#averageEntryGap.add(position.entryId - this.#newestPosition.entryId);
+      this.#newestPosition = position;
+      this.#receivedNewerEntry = true;
     }
-    if (this.#timer === undefined) this.#schedule();
+    if (this.#timer === undefined) this.#scheduleCheck();
   }
 
   /** Records how many messages an entry contained. */
@@ -101,70 +102,70 @@ export class UnackedWatch {
     this.#stall.clear();
   }
 
-  #schedule(): void {
+  #scheduleCheck(): void {
     const { clock, adminUrl } = this.#context.options;
     const isNeeded = !this.#closed && (this.#mayHoldUnacked || adminUrl !== undefined);
-    this.#timer = isNeeded ? clock.setTimer(CHECK_INTERVAL_MS, () => void this.#check()) : undefined;
+    this.#timer = isNeeded ? clock.setTimer(CHECK_INTERVAL_MS, () => void this.#checkIfBlocked()) : undefined;
   }
 
-  async #check(): Promise<void> {
+  async #checkIfBlocked(): Promise<void> {
     // After a pause of this process, the broker's notice of a removal may still be unread.
     await new Promise<void>((resolve) => this.#context.options.clock.nextTurn(resolve));
-    const isQuiet = !this.#progressed && this.#isRegistered() && (this.#blocked || this.#parts.isStarved());
-    this.#progressed = false;
-    if (!isQuiet) this.#suspicions = 0;
+    const isQuiet = !this.#receivedNewerEntry && this.#isRegistered() && (this.#blocked || this.#deps.isStarved());
+    this.#receivedNewerEntry = false;
+    if (!isQuiet) this.#suspectedBlockCount = 0;
     // A failing connection is reported elsewhere.
-    const cause = isQuiet ? await this.#findCause().catch(() => undefined) : undefined;
+    const cause = isQuiet ? await this.#findBlockCause().catch(() => undefined) : undefined;
     if (this.#closed) return;
     this.#blocked = cause !== undefined;
     if (cause === undefined) this.#stall.clear();
     else this.#stall.set(cause);
-    this.#schedule();
+    this.#scheduleCheck();
   }
 
   #isRegistered(): boolean {
-    return !this.#closed && !this.#parts.isSeeking();
+    return !this.#closed && !this.#deps.isSeeking();
   }
 
-  async #findCause(): Promise<Error | undefined> {
-    const { connection, consumerId, topic } = this.#parts;
-    const arrivals = this.#arrivals;
+  async #findBlockCause(): Promise<Error | undefined> {
+    const { connection, consumerId, topic } = this.#deps;
+    const arrivals = this.#arrivalCount;
     const answer = await connection.request('CONSUMER_STATS', { consumerId }, topic);
     if (answer.name !== 'CONSUMER_STATS_RESPONSE' || answer.body.errorCode !== undefined) return undefined;
     const { blockedConsumerOnUnackedMsgs, unackedMessages: unacked = 0, msgBacklog: backlog = 0 } = answer.body;
     if (blockedConsumerOnUnackedMsgs === true)
       return unackedLimitError('consumer', topic, 'maxUnackedMessagesPerConsumer');
-    if (arrivals === this.#arrivals) this.#applyBrokerCounts(unacked, answer.body.availablePermits);
+    if (arrivals === this.#arrivalCount) this.#applyBrokerCounts(unacked, answer.body.availablePermits);
     if (backlog === 0) return undefined;
     if (backlog > unacked) this.#reportIdle(arrivals);
     const isBlocked = await this.#queryAdminApi();
-    if (isBlocked === undefined) return this.#inferLimit(unacked, backlog);
+    if (isBlocked === undefined) return this.#inferUnackedLimitError(unacked, backlog);
     return isBlocked ? unackedLimitError('subscription', topic, 'maxUnackedMessagesPerSubscription') : undefined;
   }
 
   #reportIdle(arrivals: number): void {
-    if (arrivals !== this.#arrivals || arrivals === this.#arrivalsWhenIdle || !this.#isRegistered()) return;
-    this.#arrivalsWhenIdle = arrivals;
-    if (this.#parts.isStarved()) this.#parts.idleWithBacklog();
+    if (arrivals !== this.#arrivalCount || arrivals === this.#arrivalCountAtIdle || !this.#isRegistered()) return;
+    this.#arrivalCountAtIdle = arrivals;
+    if (this.#deps.isStarved()) this.#deps.onIdleWithBacklog();
   }
 
   /** Uses the broker's counts. No entry arrived while they were requested. */
   #applyBrokerCounts(unacked: number, permits: number | undefined): void {
     // Only another arrival can take the consumer to its own limit.
-    if (unacked < SUSPECT.unacked) this.#mayHoldUnacked = false;
-    if (permits !== undefined && permits <= 0 && !this.#closed && this.#parts.isStarved())
-      this.#parts.permitsLost(permits);
+    if (unacked < SUSPECTED_BLOCK_THRESHOLDS.unacked) this.#mayHoldUnacked = false;
+    if (permits !== undefined && permits <= 0 && !this.#closed && this.#deps.isStarved())
+      this.#deps.onPermitsLost(permits);
   }
 
   /** Undefined if the admin API is not configured or fails, and for a segment. */
   async #queryAdminApi(): Promise<boolean | undefined> {
     const { options } = this.#context;
     const { adminUrl } = options;
-    if (adminUrl === undefined || this.#closed || isSegmentPart(this.#parts.topic)) return undefined;
+    if (adminUrl === undefined || this.#closed || isSegmentPart(this.#deps.topic)) return undefined;
     const request = (this.#adminRequest = new AbortController());
     const timeout = options.clock.setTimer(options.requestTimeoutMs, () => request.abort());
     try {
-      return await isSubscriptionBlocked({ ...this.#parts, adminUrl, signal: request.signal }, options);
+      return await isSubscriptionBlocked({ ...this.#deps, adminUrl, signal: request.signal }, options);
     } catch (error) {
       this.#warn(
         `cannot read topic statistics; check "adminUrl" and the role's permissions: ${toError(error).message}`,
@@ -176,41 +177,41 @@ export class UnackedWatch {
   }
 
   /** Over the binary protocol, a blocked subscription looks like one whose newer messages are delayed or held elsewhere. */
-  async #inferLimit(unacked: number, backlog: number): Promise<Error | undefined> {
-    const newer = unacked >= SUSPECT.unacked ? await this.#newerEntries() : 0;
-    const isSuspect = newer > 0 && this.#suggestsLimit(unacked, backlog, newer);
-    this.#suspicions = isSuspect ? this.#suspicions + 1 : 0;
+  async #inferUnackedLimitError(unacked: number, backlog: number): Promise<Error | undefined> {
+    const newer = unacked >= SUSPECTED_BLOCK_THRESHOLDS.unacked ? await this.#countNewerEntries() : 0;
+    const isSuspect = newer > 0 && this.#suggestsUnackedLimit(unacked, backlog, newer);
+    this.#suspectedBlockCount = isSuspect ? this.#suspectedBlockCount + 1 : 0;
     if (!isSuspect) return undefined;
-    const text = `no new messages arrive from ${this.#parts.topic} although its backlog is ${backlog} entries and this consumer holds ${unacked} unacknowledged messages; the subscription may have reached maxUnackedMessagesPerSubscription (set "adminUrl" for an exact check)`;
-    if (backlog >= LIKELY.backlog && unacked >= LIKELY.unacked)
+    const text = `no new messages arrive from ${this.#deps.topic} although its backlog is ${backlog} entries and this consumer holds ${unacked} unacknowledged messages; the subscription may have reached maxUnackedMessagesPerSubscription (set "adminUrl" for an exact check)`;
+    if (backlog >= LIKELY_BLOCK_THRESHOLDS.backlog && unacked >= LIKELY_BLOCK_THRESHOLDS.unacked)
       return new TransportError('BROKER_ERROR', text, { retriable: true });
-    if (this.#suspicions >= SUSPECT.checks) this.#warn(text);
+    if (this.#suspectedBlockCount >= SUSPECTED_BLOCK_THRESHOLDS.checks) this.#warn(text);
     return undefined;
   }
 
   /** The backlog may have reached the default limit, or other consumers cannot account for it, as under a lower limit. */
-  #suggestsLimit(unacked: number, backlog: number, newer: number): boolean {
+  #suggestsUnackedLimit(unacked: number, backlog: number, newer: number): boolean {
     const size = this.#messagesPerEntry.value;
-    if (backlog * size >= LIKELY.backlog && unacked >= LIKELY.unacked) return true;
-    const stride = this.#stride.value;
+    if (backlog * size >= LIKELY_BLOCK_THRESHOLDS.backlog && unacked >= LIKELY_BLOCK_THRESHOLDS.unacked) return true;
+    const stride = this.#averageEntryGap.value;
     // Assumes that the other consumers hold the same part of their entries as this one.
     const undelivered = Math.min(newer, backlog - (unacked / size) * stride);
-    return undelivered / stride > SUSPECT.missed;
+    return undelivered / stride > SUSPECTED_BLOCK_THRESHOLDS.missed;
   }
 
   /** The number of entries after the newest that arrived. Across ledgers, this is a lower bound. */
-  async #newerEntries(): Promise<number> {
-    const { last } = await requestLastMessage(this.#parts.connection, this.#parts);
-    const newest = this.#newest;
+  async #countNewerEntries(): Promise<number> {
+    const { last } = await requestLastMessage(this.#deps.connection, this.#deps);
+    const newest = this.#newestPosition;
     if (last === undefined || newest === undefined || comparePositions(last, newest) <= 0) return 0;
     return last.entryId - (last.ledgerId === newest.ledgerId ? newest.entryId : -1);
   }
 
   #warn(text: string): void {
     const { clock, logger } = this.#context.options;
-    if (this.#closed || clock.elapsedMs() - this.#warnedMs < WARNING_INTERVAL_MS) return;
-    this.#warnedMs = clock.elapsedMs();
-    const { topic, subscription } = this.#parts;
+    if (this.#closed || clock.elapsedMs() - this.#lastWarningMs < WARNING_INTERVAL_MS) return;
+    this.#lastWarningMs = clock.elapsedMs();
+    const { topic, subscription } = this.#deps;
     logger?.warn(text, { topic, subscription });
   }
 }
@@ -220,7 +221,7 @@ class MovingAverage {
   #count = 0;
 
   add(value: number): void {
-    this.#count = Math.min(this.#count + 1, AVERAGE_WINDOW);
+    this.#count = Math.min(this.#count + 1, MOVING_AVERAGE_SAMPLES);
     this.value += (value - this.value) / this.#count;
   }
 }

@@ -11,7 +11,12 @@ import type {
 } from '../../../core/message/subscription-spec.js';
 import { fullTopicName, isScalableTopic } from '../../../core/message/topic-name.js';
 import { MIN_ACK_TIMEOUT_MS } from '../../../redelivery/ack-timeout-tracker.js';
-import { checkShownProperties, checkUpdateMs, shownProperties, updateMs } from '../cluster/attachment-options.js';
+import {
+  checkMetadataProperties,
+  checkUpdateInterval,
+  toMetadataKeyValues,
+  resolveUpdateIntervalMs,
+} from '../cluster/attachment-options.js';
 import { DEFAULT_CHUNK_LIMITS, type ChunkLimits } from '../../../chunks/chunk.js';
 import { checkDeadLetterPolicy, type DeadLetterPolicy } from './dead-letter-policy.js';
 import type { ConsumerSpec } from './subscribe-command.js';
@@ -23,8 +28,8 @@ import {
   type PatternDomain,
   type TopicPattern,
 } from '../../../core/message/topic-pattern.js';
-import { checkSchema, schemaData, type WireSchema } from '../cluster/topic-schema.js';
-import type { Intervals } from '../cluster/topic-source.js';
+import { checkSchema, toSchemaData, type WireSchema } from '../cluster/topic-schema.js';
+import type { TopicUpdateIntervals } from '../cluster/topic-source.js';
 import type { SchemaInfo } from '../../../core/message/schema-info.js';
 import { checkScalableConsumer } from '../../../core/message/scalable-topic-options.js';
 
@@ -161,7 +166,7 @@ export interface WireConsumerOptions extends WireSubscribeOptions {
 }
 
 /** Adds `orderedNegativeAck`, for callers that hold back later messages of a failed key themselves. */
-export type OwnerSubscribeOptions = WireSubscribeOptions & Pick<SubscriptionSpec, 'orderedNegativeAck'>;
+export type OrderedSubscribeOptions = WireSubscribeOptions & Pick<SubscriptionSpec, 'orderedNegativeAck'>;
 
 /** The client options that affect consumer defaults. */
 type ClientOptions = Pick<ResolvedWireOptions, 'random' | 'experimentalOrderedNegativeAck'>;
@@ -191,7 +196,7 @@ const REDELIVERY_OPTIONS = [
 ] as const satisfies readonly (keyof WireConsumerOptions)[];
 
 /** Validated subscription options. */
-export interface ResolvedSubscription extends Intervals {
+export interface ResolvedSubscription extends TopicUpdateIntervals {
   readonly spec: ConsumerSpec;
   /** If set, `spec.topics` is empty. */
   readonly pattern: TopicPattern | undefined;
@@ -201,14 +206,17 @@ export interface ResolvedSubscription extends Intervals {
  * Validates options and expands topic names.
  * @throws ConfigurationError with every problem; PulseworkError TOPIC_NAME_INVALID.
  */
-export function resolveSubscribeOptions(options: OwnerSubscribeOptions, random: () => number): ResolvedSubscription {
+export function resolveSubscribeOptions(options: OrderedSubscribeOptions, random: () => number): ResolvedSubscription {
   const check = (checker: OptionChecker): void => checkOrderedNegativeAck(options, checker);
-  const resolved = resolve(options, random, { names: ['orderedNegativeAck'], check });
-  return withOrder(resolved, options.orderedNegativeAck);
+  const resolved = resolveSubscription(options, random, { names: ['orderedNegativeAck'], check });
+  return withOrderedNackMode(resolved, options.orderedNegativeAck);
 }
 
 /** Ordered negative acknowledgements apply only to Key_Shared. */
-function withOrder(resolved: ResolvedSubscription, mode: OrderedNegativeAckMode | undefined): ResolvedSubscription {
+function withOrderedNackMode(
+  resolved: ResolvedSubscription,
+  mode: OrderedNegativeAckMode | undefined,
+): ResolvedSubscription {
   const orderedNegativeAck = resolved.spec.type === 'key-shared' ? mode : undefined;
   return { ...resolved, spec: { ...resolved.spec, orderedNegativeAck } };
 }
@@ -216,7 +224,7 @@ function withOrder(resolved: ResolvedSubscription, mode: OrderedNegativeAckMode 
 export interface ResolvedConsumer extends ResolvedSubscription {
   readonly redelivery: RedeliveryOptions;
   readonly hasAdmission: boolean;
-  readonly delaysInClient: boolean;
+  readonly delaysDeliveryInClient: boolean;
   readonly deadLetterPolicy: DeadLetterPolicy | undefined;
 }
 
@@ -236,32 +244,39 @@ export function resolveConsumerOptions(options: WireConsumerOptions, client: Cli
     'orderedNegativeAck',
     'orderedProcessingAdmission',
   ];
-  const resolved = withOrder(resolve(options, client.random, { names, check }), orderMode(options, client));
+  const resolved = withOrderedNackMode(
+    resolveSubscription(options, client.random, { names, check }),
+    orderedNackMode(options, client),
+  );
   const { negativeAckRedeliveryDelayMs, negativeAckBackoff, ackTimeoutMs, ackTimeoutBackoff } = options;
   const redelivery = { negativeAckRedeliveryDelayMs, negativeAckBackoff, ackTimeoutMs, ackTimeoutBackoff };
   const { deadLetterPolicy } = options;
   // A consumer that publishes no dead letters cannot start a chain of dead letter topics.
-  const pattern = deadLetterPolicy === undefined ? resolved.pattern?.withLetterTopics() : resolved.pattern;
+  const pattern = deadLetterPolicy === undefined ? resolved.pattern?.includingDlqAndRetryTopics() : resolved.pattern;
   return {
     ...resolved,
     pattern,
     deadLetterPolicy,
     redelivery,
     hasAdmission: options.orderedProcessingAdmission === true,
-    delaysInClient: options.delayedDelivery === 'client',
+    delaysDeliveryInClient: options.delayedDelivery === 'client',
   };
 }
 
-function resolve(options: WireSubscribeOptions, random: () => number, extra: ExtraOptions): ResolvedSubscription {
+function resolveSubscription(
+  options: WireSubscribeOptions,
+  random: () => number,
+  extra: ExtraOptions,
+): ResolvedSubscription {
   const objectCheck = new OptionChecker('subscribe');
   if (!objectCheck.object('options', options)) throw new ConfigurationError(objectCheck.problems);
   let pattern: TopicPattern | undefined;
   const all = withDefaults(options, random);
   const check = (checker: OptionChecker): void => {
-    pattern = checkedPattern(options, checker);
-    checkUpdateMs('patternUpdateMs', options.patternUpdateMs, checker);
-    checkUpdateMs('partitionsUpdateMs', options.partitionsUpdateMs, checker);
-    checkShownProperties(options.properties, checker);
+    pattern = parseTopicPattern(options, checker);
+    checkUpdateInterval('patternUpdateMs', options.patternUpdateMs, checker);
+    checkUpdateInterval('partitionsUpdateMs', options.partitionsUpdateMs, checker);
+    checkMetadataProperties(options.properties, checker);
     checkChunkLimits(options, checker);
     checkSchema(options.schema, checker);
     extra.check(checker);
@@ -275,7 +290,7 @@ function resolve(options: WireSubscribeOptions, random: () => number, extra: Ext
   const topics = (options.topics ?? []).map((topic) => fullTopicName(topic));
   if (topics.some(isScalableTopic)) checkScalableConsumer(options, objectCheck);
   objectCheck.throwIfAny();
-  const properties = shownProperties(options.properties);
+  const properties = toMetadataKeyValues(options.properties);
   // A pattern subscription must not recreate a deleted topic.
   const createTopics = pattern === undefined ? undefined : false;
   return {
@@ -290,11 +305,11 @@ function resolve(options: WireSubscribeOptions, random: () => number, extra: Ext
       transactionalAcks: options.transactionalAcks,
       deliverUnreadable: options.deliverUnreadable,
       chunkLimits: chunkLimitsOf(options),
-      schema: schemaData(options.schema),
+      schema: toSchemaData(options.schema),
     },
     pattern,
-    patternUpdateMs: updateMs(options.patternUpdateMs),
-    partitionsUpdateMs: updateMs(options.partitionsUpdateMs),
+    patternUpdateMs: resolveUpdateIntervalMs(options.patternUpdateMs),
+    partitionsUpdateMs: resolveUpdateIntervalMs(options.partitionsUpdateMs),
   };
 }
 
@@ -317,7 +332,7 @@ function chunkLimitsOf(options: ChunkOptions): ChunkLimits {
   };
 }
 
-function checkedPattern(options: WireSubscribeOptions, check: OptionChecker): TopicPattern | undefined {
+function parseTopicPattern(options: WireSubscribeOptions, check: OptionChecker): TopicPattern | undefined {
   const { pattern, patternDomain, topics, subscription } = options;
   check.oneOf('patternDomain', patternDomain, PATTERN_DOMAINS);
   if (pattern === undefined) {
@@ -346,12 +361,12 @@ function withDefaults<T extends WireSubscribeOptions>(options: T, random: () => 
   };
 }
 
-function checkOrderedNegativeAck({ type, orderedNegativeAck }: OwnerSubscribeOptions, check: OptionChecker): void {
+function checkOrderedNegativeAck({ type, orderedNegativeAck }: OrderedSubscribeOptions, check: OptionChecker): void {
   if (orderedNegativeAck !== 'required' || type === 'key-shared') return;
   check.problem('"orderedNegativeAck" can only be "required" with the type "key-shared"');
 }
 
-function orderMode({ orderedNegativeAck }: WireConsumerOptions, client: ClientOptions): OrderedNegativeAckMode {
+function orderedNackMode({ orderedNegativeAck }: WireConsumerOptions, client: ClientOptions): OrderedNegativeAckMode {
   return orderedNegativeAck ?? (client.experimentalOrderedNegativeAck ? 'best-effort' : 'disabled');
 }
 
@@ -360,7 +375,7 @@ function checkAdmission(options: WireConsumerOptions, client: ClientOptions, che
   check.boolean('orderedProcessingAdmission', options.orderedProcessingAdmission);
   if (options.orderedProcessingAdmission !== true) return;
   if (options.type !== 'key-shared') check.problem('"orderedProcessingAdmission" needs the type "key-shared"');
-  if (orderMode(options, client) !== 'disabled') return;
+  if (orderedNackMode(options, client) !== 'disabled') return;
   const remedy = client.experimentalOrderedNegativeAck ? '' : '; set "experimentalOrderedNegativeAck" on the client';
   check.problem(`"orderedProcessingAdmission" needs an "orderedNegativeAck" that is not "disabled"${remedy}`);
 }

@@ -9,7 +9,7 @@ import { OrderedAdmission, type Admission } from '../../../redelivery/ordered-ad
 import type { ConsumerRedelivery } from './wire-consumer-redelivery.js';
 import type { MessageWatch, WireSubscription } from './wire-subscription.js';
 
-export interface ConsumerOrderParts {
+export interface ConsumerOrderDependencies {
   readonly subscription: Pick<WireSubscription, 'negativeAcknowledgeOrdered' | 'queued'>;
   /** Notified of messages that this consumer no longer holds. */
   readonly redelivery: Pick<ConsumerRedelivery, 'redeliveryRequested' | 'discarded'>;
@@ -19,22 +19,22 @@ export interface ConsumerOrderParts {
 }
 
 export class ConsumerOrder implements MessageWatch {
-  readonly #parts: ConsumerOrderParts;
-  readonly #guards: KeyGuards;
+  readonly #deps: ConsumerOrderDependencies;
+  readonly #keyGuards: KeyGuards;
   readonly #admission: OrderedAdmission | undefined;
   /** Topics whose broker keeps the order of a key that failed. */
-  readonly #ordered = new Set<string>();
+  readonly #orderedNackTopics = new Set<string>();
 
-  constructor(parts: ConsumerOrderParts) {
-    this.#parts = parts;
-    this.#guards = new KeyGuards(parts.clock);
-    if (parts.hasAdmission)
-      this.#admission = new OrderedAdmission({ giveBack: ({ id }) => this.#returnToBroker([id]) });
+  constructor(deps: ConsumerOrderDependencies) {
+    this.#deps = deps;
+    this.#keyGuards = new KeyGuards(deps.clock);
+    if (deps.hasAdmission)
+      this.#admission = new OrderedAdmission({ giveBack: ({ id }) => this.#requestRedelivery([id]) });
   }
 
   /** Whether there is no state for an acknowledgement to update. */
   get isIdle(): boolean {
-    return this.#guards.size === 0 && (this.#admission?.isEmpty ?? true);
+    return this.#keyGuards.size === 0 && (this.#admission?.isEmpty ?? true);
   }
 
   /**
@@ -43,31 +43,32 @@ export class ConsumerOrder implements MessageWatch {
    */
   failed(message: KeyedMessage, dueMs: number): void {
     const { id } = message;
-    const delayMs = Math.max(0, dueMs - this.#parts.clock.now());
-    if (!this.#ordered.has(id.topic) || !this.#guards.add(message, delayMs)) {
+    const delayMs = Math.max(0, dueMs - this.#deps.clock.now());
+    if (!this.#orderedNackTopics.has(id.topic) || !this.#keyGuards.add(message, delayMs)) {
       this.#admission?.failed(id, false);
       return;
     }
     this.#admission?.failed(id, true);
     // Exclude the failed entry itself. Returning it would skip its retry delay.
-    const isBehind = (queued: ReceivedMessage): boolean => !sameEntry(queued.id, id) && this.#guards.turnsBack(queued);
-    const behind = this.#parts.subscription.queued(isBehind).map((queued) => queued.id);
-    this.#parts.subscription.negativeAcknowledgeOrdered([id], behind);
-    this.#parts.redelivery.redeliveryRequested(behind);
+    const isBehind = (queued: ReceivedMessage): boolean =>
+      !sameEntry(queued.id, id) && this.#keyGuards.turnsBack(queued);
+    const behind = this.#deps.subscription.queued(isBehind).map((queued) => queued.id);
+    this.#deps.subscription.negativeAcknowledgeOrdered([id], behind);
+    this.#deps.redelivery.redeliveryRequested(behind);
   }
 
   /** Call just before delivery. @returns true if the message was returned to the broker instead. */
   returnIfKeyBlocked(message: ReceivedMessage): boolean {
-    if (!this.#guards.turnsBack(message)) return false;
+    if (!this.#keyGuards.turnsBack(message)) return false;
     this.#admission?.wentBack(message.id);
-    this.#returnToBroker([message.id]);
+    this.#requestRedelivery([message.id]);
     return true;
   }
 
   /** Unblocks keys as the acknowledgement is sent, because the broker's deliveries are in order from then on. */
   acknowledged(ids: readonly MessageId[]): void {
     for (const id of ids) {
-      this.#guards.acknowledged(id);
+      this.#keyGuards.acknowledged(id);
       this.#admission?.acknowledged(id);
     }
   }
@@ -81,7 +82,7 @@ export class ConsumerOrder implements MessageWatch {
   acquire(message: ReceivedMessage): Admission | undefined {
     const admission = this.#admission?.acquire(message);
     if (admission?.outcome === 'returned' && this.#admission?.isHere(message.id) === false) {
-      this.#parts.redelivery.discarded(message.id);
+      this.#deps.redelivery.discarded(message.id);
     }
     return admission;
   }
@@ -89,9 +90,9 @@ export class ConsumerOrder implements MessageWatch {
   arrived(messages: readonly ReceivedMessage[]): void {
     this.#admission?.arrived(messages);
     const id = messages[0]?.id;
-    if (id === undefined || id.batchIndex < 0 || this.#guards.size === 0) return;
+    if (id === undefined || id.batchIndex < 0 || this.#keyGuards.size === 0) return;
     const unacknowledged = messages.map((queued) => queued.id.batchIndex);
-    this.#guards.cameAgain(id, unacknowledged);
+    this.#keyGuards.cameAgain(id, unacknowledged);
   }
 
   dropped(messages: readonly ReceivedMessage[]): void {
@@ -104,23 +105,23 @@ export class ConsumerOrder implements MessageWatch {
 
   stateChanged({ topic, connection, state, orderedNegativeAck = false }: SubscriptionState): void {
     if (state === 'lost') {
-      this.#ordered.delete(topic);
-      this.#guards.connectionLost(topic);
+      this.#orderedNackTopics.delete(topic);
+      this.#keyGuards.connectionLost(topic);
       this.#admission?.connectionLost(topic);
       return;
     }
-    if (orderedNegativeAck) this.#ordered.add(topic);
+    if (orderedNegativeAck) this.#orderedNackTopics.add(topic);
     this.#admission?.connected(topic, connection, orderedNegativeAck);
   }
 
   close(): void {
-    this.#ordered.clear();
-    this.#guards.clear();
+    this.#orderedNackTopics.clear();
+    this.#keyGuards.clear();
     this.#admission?.clear();
   }
 
-  #returnToBroker(ids: readonly MessageId[]): void {
-    this.#parts.subscription.negativeAcknowledgeOrdered([], ids);
-    this.#parts.redelivery.redeliveryRequested(ids);
+  #requestRedelivery(ids: readonly MessageId[]): void {
+    this.#deps.subscription.negativeAcknowledgeOrdered([], ids);
+    this.#deps.redelivery.redeliveryRequested(ids);
   }
 }

@@ -1,6 +1,6 @@
 // Schedules a consumer's redeliveries for negative acknowledgements and ack timeouts. An entry is requested once, by
 // whichever is due first.
-import type { EarlyMessages } from './early-messages.js';
+import type { DelayedDeliveryBuffer } from './early-messages.js';
 import { toError } from '../../../core/base/errors.js';
 import type { MessageId } from '../../../core/message/message-id.js';
 import type { ReceivedMessage } from '../../../core/message/message.js';
@@ -13,11 +13,11 @@ import type { ResolvedWireOptions } from '../network/wire-options.js';
 
 const DEAD_LETTER_RETRY_MS = 5_000;
 
-export interface ConsumerRedeliveryParts {
+export interface ConsumerRedeliveryDependencies {
   /** Undefined without `deadLetterPolicy`. */
   readonly deadLetters?: ConsumerDeadLetters | undefined;
   /** Undefined unless the client delays messages. */
-  readonly early?: EarlyMessages | undefined;
+  readonly early?: DelayedDeliveryBuffer | undefined;
   readonly subscription: Pick<Subscription, 'redeliver'>;
   /** Whether entries can be redelivered individually, as on Shared and Key_Shared (N-31). */
   readonly redeliversIndividually: boolean;
@@ -31,128 +31,128 @@ export interface ConsumerRedeliveryParts {
  * A received message to negatively acknowledge. Without `redeliveryCount` the fixed delay applies. Without `connection`
  * a stale delivery cannot be detected. Without keys, key order is not protected.
  */
-export interface NackedArrival extends NackedMessage, Pick<ReceivedMessage, 'key' | 'orderingKey'> {
+export interface NackedDelivery extends NackedMessage, Pick<ReceivedMessage, 'key' | 'orderingKey'> {
   readonly connection?: number | undefined;
 }
 
 export class ConsumerRedelivery {
-  readonly #parts: ConsumerRedeliveryParts;
-  readonly #client: ResolvedWireOptions;
+  readonly #deps: ConsumerRedeliveryDependencies;
+  readonly #clientOptions: ResolvedWireOptions;
   readonly #nacks: NegativeAckTracker;
-  readonly #timeouts: AckTimeoutTracker | undefined;
+  readonly #ackTimeouts: AckTimeoutTracker | undefined;
   /** The connection generation of each topic that this consumer is active on. */
-  readonly #connections = new Map<string, number>();
+  readonly #generationByTopic = new Map<string, number>();
 
-  constructor(parts: ConsumerRedeliveryParts, options: RedeliveryOptions, client: ResolvedWireOptions) {
-    this.#parts = parts;
-    this.#client = client;
-    const { clock, random, logger } = client;
+  constructor(deps: ConsumerRedeliveryDependencies, options: RedeliveryOptions, clientOptions: ResolvedWireOptions) {
+    this.#deps = deps;
+    this.#clientOptions = clientOptions;
+    const { clock, random, logger } = clientOptions;
     const shared = {
       clock,
       random,
       redeliver: (ids: readonly MessageId[]) => this.#redeliver(ids),
       onRequestFailed: (error: Error, { length }: readonly MessageId[]) =>
         logger?.debug(
-          `${parts.subject}: redelivery of ${length} entries could not be requested, will retry: ${error.message}`,
+          `${deps.subject}: redelivery of ${length} entries could not be requested, will retry: ${error.message}`,
         ),
       onBackoffFailed: (error: Error) =>
-        logger?.error(`${parts.subject}: the backoff function failed: ${error.message}`),
+        logger?.error(`${deps.subject}: the backoff function failed: ${error.message}`),
     };
     const { negativeAckRedeliveryDelayMs: delayMs, negativeAckBackoff, ackTimeoutMs = 0, ackTimeoutBackoff } = options;
     this.#nacks = new NegativeAckTracker({ ...shared, delayMs, backoff: negativeAckBackoff });
     if (ackTimeoutMs > 0) {
-      this.#timeouts = new AckTimeoutTracker({ ...shared, timeoutMs: ackTimeoutMs, backoff: ackTimeoutBackoff });
+      this.#ackTimeouts = new AckTimeoutTracker({ ...shared, timeoutMs: ackTimeoutMs, backoff: ackTimeoutBackoff });
     }
   }
 
   /** Whether `delivered` must be called for each delivery. */
   get tracksDeliveries(): boolean {
-    return this.#timeouts !== undefined || this.#parts.deadLetters !== undefined;
+    return this.#ackTimeouts !== undefined || this.#deps.deadLetters !== undefined;
   }
 
   /** Whether no redelivery or timeout is pending. */
   get isIdle(): boolean {
-    return this.#nacks.size === 0 && (this.#timeouts?.size ?? 0) === 0 && (this.#parts.deadLetters?.size ?? 0) === 0;
+    return this.#nacks.size === 0 && (this.#ackTimeouts?.size ?? 0) === 0 && (this.#deps.deadLetters?.size ?? 0) === 0;
   }
 
   /** Call before delivery. @returns true if the message is dead-lettered instead. */
   deadLetterIfOverLimit(message: ReceivedMessage): boolean {
-    if (this.#parts.deadLetters?.isOverLimit(message) !== true) return false;
+    if (this.#deps.deadLetters?.isOverLimit(message) !== true) return false;
     void this.#deadLetter(message);
     return true;
   }
 
   delivered(message: ReceivedMessage): void {
     if (!this.#isFromCurrentConnection(message)) return;
-    this.#timeouts?.add(message);
-    this.#parts.deadLetters?.received(message);
+    this.#ackTimeouts?.add(message);
+    this.#deps.deadLetters?.received(message);
   }
 
   /**
    * Ignores a message whose connection was lost, because the broker redelivers it anyway.
    * @returns the redelivery time in epoch milliseconds, or undefined if the message was ignored.
    */
-  negativeAcknowledge(message: NackedArrival): number | undefined {
+  negativeAcknowledge(message: NackedDelivery): number | undefined {
     if (!this.#isFromCurrentConnection(message)) return undefined;
-    this.#timeouts?.remove(message.id);
+    this.#ackTimeouts?.remove(message.id);
     return this.#nacks.negativeAcknowledge(message);
   }
 
   /** Cancels the ack timeout of a message whose entry is already being redelivered. */
   discarded(id: MessageId): void {
-    this.#parts.deadLetters?.forget(id);
-    this.#timeouts?.remove(id);
+    this.#deps.deadLetters?.forget(id);
+    this.#ackTimeouts?.remove(id);
   }
 
   /** Cancels the delays and timeouts of acknowledged messages. */
   acknowledged(ids: readonly MessageId[]): void {
     for (const id of ids) {
       this.#nacks.acknowledge(id);
-      this.#parts.deadLetters?.forget(id);
-      this.#timeouts?.remove(id);
+      this.#deps.deadLetters?.forget(id);
+      this.#ackTimeouts?.remove(id);
     }
   }
 
   /** Like `acknowledged`, for all messages up to `id`. */
   acknowledgedThrough(id: MessageId): void {
     this.#nacks.acknowledgeCumulative(id);
-    this.#timeouts?.removeThrough(id);
+    this.#ackTimeouts?.removeThrough(id);
   }
 
   /** Cancels the timers of returned entries, including other messages of the same batches. */
   redeliveryRequested(ids: readonly MessageId[]): void {
-    if (!this.#parts.redeliversIndividually) return this.#clear();
-    this.#parts.early?.dropEntries(ids);
+    if (!this.#deps.redeliversIndividually) return this.#clearTopic();
+    this.#deps.early?.dropEntries(ids);
     this.acknowledged(ids.map((id) => ({ ...id, batchIndex: -1 })));
   }
 
   /** On disconnect or standby, the broker takes back unacknowledged messages without counting it. */
   stateChanged({ topic, connection, state }: SubscriptionState): void {
     if (state !== 'lost' && state !== 'standby') {
-      this.#connections.set(topic, connection);
+      this.#generationByTopic.set(topic, connection);
       return;
     }
-    this.#connections.delete(topic);
-    this.#clear(topic);
+    this.#generationByTopic.delete(topic);
+    this.#clearTopic(topic);
   }
 
   async close(): Promise<void> {
     this.#nacks.close();
-    this.#parts.early?.drop(() => true);
-    this.#timeouts?.close();
-    await this.#parts.deadLetters?.close();
+    this.#deps.early?.drop(() => true);
+    this.#ackTimeouts?.close();
+    await this.#deps.deadLetters?.close();
   }
 
   async #redeliver(due: readonly MessageId[]): Promise<void> {
     const ids = due.filter((entry) => !this.#deadLetterIfExhausted(entry));
     if (ids.length === 0) return;
-    await this.#parts.subscription.redeliver(ids);
+    await this.#deps.subscription.redeliver(ids);
     this.redeliveryRequested(ids);
-    this.#parts.onRedeliveryRequested?.(ids);
+    this.#deps.onRedeliveryRequested?.(ids);
   }
 
   #deadLetterIfExhausted(entry: MessageId): boolean {
-    const messages = this.#parts.deadLetters?.exhausted(entry) ?? [];
+    const messages = this.#deps.deadLetters?.exhausted(entry) ?? [];
     if (messages.length === 0) return false;
     this.acknowledged([{ ...entry, batchIndex: -1 }]);
     for (const message of messages) void this.#deadLetter(message);
@@ -160,8 +160,8 @@ export class ConsumerRedelivery {
   }
 
   async #deadLetter(message: ReceivedMessage): Promise<void> {
-    const { deadLetters, subject } = this.#parts;
-    const { clock, logger } = this.#client;
+    const { deadLetters, subject } = this.#deps;
+    const { clock, logger } = this.#clientOptions;
     try {
       await deadLetters?.move(message);
     } catch (error) {
@@ -172,17 +172,17 @@ export class ConsumerRedelivery {
     }
   }
 
-  #isFromCurrentConnection({ id, connection }: NackedArrival): boolean {
+  #isFromCurrentConnection({ id, connection }: NackedDelivery): boolean {
     const { topic } = id;
-    if (topic === '') return this.#connections.size > 0; // Valid only on a single-topic subscription.
-    const now = this.#connections.get(topic);
+    if (topic === '') return this.#generationByTopic.size > 0; // Valid only on a single-topic subscription.
+    const now = this.#generationByTopic.get(topic);
     return now !== undefined && (connection === undefined || connection === now);
   }
 
-  #clear(topic?: string): void {
+  #clearTopic(topic?: string): void {
     this.#nacks.clear(topic);
-    this.#parts.early?.drop((id) => topic === undefined || id.topic === topic);
-    this.#parts.deadLetters?.clear(topic);
-    this.#timeouts?.clear(topic);
+    this.#deps.early?.drop((id) => topic === undefined || id.topic === topic);
+    this.#deps.deadLetters?.clear(topic);
+    this.#ackTimeouts?.clear(topic);
   }
 }

@@ -1,8 +1,8 @@
 // The standalone consumer: a subscription plus negative acknowledgement backoff (PIP-106) and an ack timeout. The
 // runtime manages its own delays and uses `WireSubscription` directly.
 import { signalProblem } from '../../../core/client/receive-queue.js';
-import type { EarlyMessages } from './early-messages.js';
-import { PulseworkError, TransportError, notSent } from '../../../core/base/errors.js';
+import type { DelayedDeliveryBuffer } from './early-messages.js';
+import { PulseworkError, TransportError, markNotSent } from '../../../core/base/errors.js';
 import type { ReceivedMessage } from '../../../core/message/message.js';
 import { checkMessageId, type MessageId } from '../../../core/message/message-id.js';
 import { StateListener } from '../../../core/client/state-listener.js';
@@ -10,19 +10,19 @@ import type { Subscription, SubscriptionState } from '../../../ports/transport.j
 import type { Admission } from '../../../redelivery/ordered-admission.js';
 import { transactionOf } from '../../../transactions/open-transaction.js';
 import type { ConsumerOrder } from './wire-consumer-order.js';
-import type { ConsumerRedelivery, NackedArrival } from './wire-consumer-redelivery.js';
+import type { ConsumerRedelivery, NackedDelivery } from './wire-consumer-redelivery.js';
 import type { SeekTarget } from '../../../core/client/topic-parts.js';
 import type { InTransaction } from '../../../ports/transaction.js';
 import type { WireSubscription } from './wire-subscription.js';
 
 export type { Admission, ReturnReason } from '../../../redelivery/ordered-admission.js';
 
-export interface WireConsumerParts {
+export interface WireConsumerDependencies {
   readonly redelivery: ConsumerRedelivery;
   /** Undefined if ordered negative acknowledgements are disabled. */
   readonly order: ConsumerOrder | undefined;
   /** Undefined unless the client delays messages. */
-  readonly early: EarlyMessages | undefined;
+  readonly early: DelayedDeliveryBuffer | undefined;
   /** Called once at close. */
   readonly forget: (closed: WireConsumer) => void;
 }
@@ -30,28 +30,28 @@ export interface WireConsumerParts {
 export class WireConsumer implements Subscription {
   readonly #subscription: WireSubscription;
   readonly #redelivery: ConsumerRedelivery;
-  readonly #order: ConsumerOrder | undefined;
-  readonly #early: EarlyMessages | undefined;
-  readonly #forget: (closed: WireConsumer) => void;
-  readonly #listener = new StateListener<SubscriptionState>();
+  readonly #keyOrdering: ConsumerOrder | undefined;
+  readonly #delayedMessages: DelayedDeliveryBuffer | undefined;
+  readonly #onClosed: (closed: WireConsumer) => void;
+  readonly #stateListener = new StateListener<SubscriptionState>();
   #closed = false;
 
-  constructor(subscription: WireSubscription, { redelivery, order, early, forget }: WireConsumerParts) {
+  constructor(subscription: WireSubscription, { redelivery, order, early, forget }: WireConsumerDependencies) {
     this.#subscription = subscription;
     this.#redelivery = redelivery;
-    this.#order = order;
-    this.#early = early;
-    this.#forget = forget;
+    this.#keyOrdering = order;
+    this.#delayedMessages = early;
+    this.#onClosed = forget;
     if (order !== undefined) subscription.watchMessages(order);
-    subscription.onState((state) => this.#stateChanged(state));
+    subscription.onState((state) => this.#onStateChanged(state));
   }
 
   /**
    * Waits for the next message. Returns undefined after `close()` or when `signal` aborts. Do not call concurrently.
    */
   receive(signal: AbortSignal): Promise<ReceivedMessage | undefined> {
-    const next = this.#next(signal);
-    return this.#order === undefined && !this.#redelivery.tracksDeliveries ? next : this.#deliver(next, signal);
+    const next = this.#receiveNext(signal);
+    return this.#keyOrdering === undefined && !this.#redelivery.tracksDeliveries ? next : this.#deliver(next, signal);
   }
 
   /**
@@ -66,12 +66,12 @@ export class WireConsumer implements Subscription {
    * until this one is acknowledged. This excludes chunked messages and messages without a key.
    * @throws PulseworkError MESSAGE_ID_INVALID if the message is not from this subscription.
    */
-  negativeAcknowledge(message: NackedArrival): void {
+  negativeAcknowledge(message: NackedDelivery): void {
     if (this.#closed) return;
-    const { id } = (message as NackedArrival | null | undefined) ?? {};
+    const { id } = (message as NackedDelivery | null | undefined) ?? {};
     if (!this.#subscription.readsTopicOf(id as MessageId)) return;
     const dueMs = this.#redelivery.negativeAcknowledge(message);
-    if (dueMs !== undefined) this.#order?.failed(message, dueMs);
+    if (dueMs !== undefined) this.#keyOrdering?.failed(message, dueMs);
   }
 
   /**
@@ -98,7 +98,7 @@ export class WireConsumer implements Subscription {
     const { id } = (message as ReceivedMessage | null | undefined) ?? {};
     checkMessageId(id as MessageId);
     if (!this.#closed) this.#subscription.readsTopicOf(id as MessageId);
-    const admission = this.#order?.acquire(message);
+    const admission = this.#keyOrdering?.acquire(message);
     if (admission !== undefined) return admission;
     const text = 'acquireForOrderedProcessing() needs the consumer option "orderedProcessingAdmission"';
     throw new PulseworkError('ILLEGAL_STATE', text);
@@ -114,7 +114,7 @@ export class WireConsumer implements Subscription {
    * PulseworkError MESSAGE_ID_INVALID.
    */
   acknowledge(ids: readonly MessageId[], options?: InTransaction): Promise<void> {
-    const isIdle = this.#redelivery.isIdle && (this.#order?.isIdle ?? true);
+    const isIdle = this.#redelivery.isIdle && (this.#keyOrdering?.isIdle ?? true);
     return isIdle ? this.#subscription.acknowledge(ids, options) : this.#acknowledge(ids, options);
   }
 
@@ -128,7 +128,7 @@ export class WireConsumer implements Subscription {
     try {
       this.#checkCumulative(id);
     } catch (error) {
-      throw notSent(error);
+      throw markNotSent(error);
     }
     this.#redelivery.acknowledgedThrough(id);
     await this.#subscription.acknowledgeCumulative(id, options);
@@ -136,7 +136,7 @@ export class WireConsumer implements Subscription {
 
   #checkCumulative(id: MessageId): void {
     this.#subscription.checkCumulative(id);
-    if (this.#early?.hasBefore(id) === true) {
+    if (this.#delayedMessages?.hasBefore(id) === true) {
       const text =
         'a cumulative acknowledgement would include a delayed message that is not due yet; acknowledge individually';
       throw new TransportError('NOT_ALLOWED', text, { retriable: false });
@@ -148,7 +148,7 @@ export class WireConsumer implements Subscription {
     await this.#subscription.redeliver(ids);
     if (ids.length === 0) return;
     this.#redelivery.redeliveryRequested(ids);
-    this.#order?.redeliveryRequested(ids.map((id) => ({ ...id, batchIndex: -1 })));
+    this.#keyOrdering?.redeliveryRequested(ids.map((id) => ({ ...id, batchIndex: -1 })));
   }
 
   pause(): void {
@@ -182,7 +182,7 @@ export class WireConsumer implements Subscription {
   }
 
   onState(report: (state: SubscriptionState) => void): void {
-    this.#listener.listen(report, this.#subscription.states());
+    this.#stateListener.listen(report, this.#subscription.states());
   }
 
   /**
@@ -191,18 +191,19 @@ export class WireConsumer implements Subscription {
    */
   async close(): Promise<void> {
     this.#closed = true;
-    this.#order?.close();
-    this.#forget(this);
+    this.#keyOrdering?.close();
+    this.#onClosed(this);
     await Promise.all([this.#redelivery.close(), this.#subscription.close()]);
   }
 
-  #next(signal: AbortSignal): Promise<ReceivedMessage | undefined> {
-    if (this.#early === undefined || signalProblem(signal) !== undefined) return this.#subscription.receive(signal);
-    return this.#early.next((interruption) => this.#subscription.receive(interruption), signal);
+  #receiveNext(signal: AbortSignal): Promise<ReceivedMessage | undefined> {
+    if (this.#delayedMessages === undefined || signalProblem(signal) !== undefined)
+      return this.#subscription.receive(signal);
+    return this.#delayedMessages.next((interruption) => this.#subscription.receive(interruption), signal);
   }
 
-  #withholds(message: ReceivedMessage): boolean {
-    return this.#order?.returnIfKeyBlocked(message) === true || this.#redelivery.deadLetterIfOverLimit(message);
+  #shouldWithhold(message: ReceivedMessage): boolean {
+    return this.#keyOrdering?.returnIfKeyBlocked(message) === true || this.#redelivery.deadLetterIfOverLimit(message);
   }
 
   async #deliver(
@@ -210,7 +211,7 @@ export class WireConsumer implements Subscription {
     signal: AbortSignal,
   ): Promise<ReceivedMessage | undefined> {
     let message = await first;
-    while (message !== undefined && this.#withholds(message)) message = await this.#next(signal);
+    while (message !== undefined && this.#shouldWithhold(message)) message = await this.#receiveNext(signal);
     if (message !== undefined) this.#redelivery.delivered(message);
     return message;
   }
@@ -220,7 +221,7 @@ export class WireConsumer implements Subscription {
     try {
       this.#subscription.checkIds(ids);
     } catch (error) {
-      throw notSent(error);
+      throw markNotSent(error);
     }
     this.#redelivery.acknowledged(ids);
     const receipt = this.#subscription.acknowledge(ids, options);
@@ -230,16 +231,16 @@ export class WireConsumer implements Subscription {
 
   /** Unblocks keys synchronously. Waiting for the receipt would bounce the messages that the broker sends next. */
   #unblockKeys(ids: readonly MessageId[], options: InTransaction | undefined): void {
-    if (this.#order === undefined) return;
+    if (this.#keyOrdering === undefined) return;
     const transaction = transactionOf(options);
-    if (transaction === undefined) return this.#order.acknowledged(ids);
+    if (transaction === undefined) return this.#keyOrdering.acknowledged(ids);
     // Keys stay blocked until the commit, because an abort redelivers these messages.
-    transaction.join({ committed: () => this.#order?.acknowledged(ids), aborted: () => undefined });
+    transaction.join({ committed: () => this.#keyOrdering?.acknowledged(ids), aborted: () => undefined });
   }
 
-  #stateChanged(state: SubscriptionState): void {
+  #onStateChanged(state: SubscriptionState): void {
     this.#redelivery.stateChanged(state);
-    this.#order?.stateChanged(state);
-    this.#listener.notify(state);
+    this.#keyOrdering?.stateChanged(state);
+    this.#stateListener.notify(state);
   }
 }

@@ -4,9 +4,14 @@ import { checkMessageId, type MessageId } from '../../../core/message/message-id
 import { OptionChecker } from '../../../core/base/options.js';
 import type { SubscriptionSpec } from '../../../core/message/subscription-spec.js';
 import { fullTopicName, partitionOf } from '../../../core/message/topic-name.js';
-import { checkShownProperties, checkUpdateMs, shownProperties, updateMs } from '../cluster/attachment-options.js';
+import {
+  checkMetadataProperties,
+  checkUpdateInterval,
+  toMetadataKeyValues,
+  resolveUpdateIntervalMs,
+} from '../cluster/attachment-options.js';
 import type { ConsumerSpec } from './subscribe-command.js';
-import type { Intervals } from '../cluster/topic-source.js';
+import type { TopicUpdateIntervals } from '../cluster/topic-source.js';
 
 export interface WireReaderOptions {
   /** A short or full topic name. All partitions are read, unless the name ends in `-partition-N`. */
@@ -34,7 +39,7 @@ export interface WireReaderOptions {
   readonly partitionsUpdateMs?: number | false | undefined;
 }
 
-export interface ResolvedReaderOptions extends Intervals {
+export interface ResolvedReaderOptions extends TopicUpdateIntervals {
   /** Full name. */
   readonly topic: string;
   readonly start: 'earliest' | 'latest' | MessageId | Date;
@@ -42,7 +47,7 @@ export interface ResolvedReaderOptions extends Intervals {
   readonly spec: Omit<ConsumerSpec, 'startOf'>;
 }
 
-const KNOWN: readonly (keyof WireReaderOptions)[] = [
+const OPTION_NAMES: readonly (keyof WireReaderOptions)[] = [
   'topic',
   'start',
   'startInclusive',
@@ -59,7 +64,7 @@ export function resolveReaderOptions(options: WireReaderOptions, random: () => n
   const check = new OptionChecker('reader');
   const unchecked: unknown = options;
   if (!check.object('options', unchecked)) throw new ConfigurationError(check.problems);
-  check.unknownOptions(options, KNOWN);
+  check.unknownOptions(options, OPTION_NAMES);
   check.required(options, { topic: 'the name of a topic', start: 'earliest, latest, a message id or a Date' });
   check.nonEmptyString('topic', options.topic);
   checkStart(options.start, check);
@@ -67,8 +72,8 @@ export function resolveReaderOptions(options: WireReaderOptions, random: () => n
   check.positiveInteger('prefetch', options.prefetch);
   check.boolean('deliverUnreadable', options.deliverUnreadable);
   check.nonEmptyString('readerName', options.readerName);
-  checkShownProperties(options.properties, check);
-  checkUpdateMs('partitionsUpdateMs', options.partitionsUpdateMs, check);
+  checkMetadataProperties(options.properties, check);
+  checkUpdateInterval('partitionsUpdateMs', options.partitionsUpdateMs, check);
   check.throwIfAny();
   const topic = resolveTopic(options);
   const name = `pulsework-reader-${random().toString(36).slice(2, 12)}`;
@@ -85,8 +90,8 @@ export function resolveReaderOptions(options: WireReaderOptions, random: () => n
     topic,
     start: options.start,
     startInclusive: options.startInclusive ?? false,
-    spec: { ...spec, properties: shownProperties(options.properties) },
-    partitionsUpdateMs: updateMs(options.partitionsUpdateMs),
+    spec: { ...spec, properties: toMetadataKeyValues(options.properties) },
+    partitionsUpdateMs: resolveUpdateIntervalMs(options.partitionsUpdateMs),
     patternUpdateMs: 0,
   };
 }

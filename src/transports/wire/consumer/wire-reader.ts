@@ -28,7 +28,7 @@ export class WireReader {
   /** By topic, the last connection generation before a seek. Messages up to that generation are stale. */
   readonly #generationBeforeSeek = new Map<string, number>();
 
-  readonly #forget: (closed: WireReader) => void;
+  readonly #onClosed: (closed: WireReader) => void;
 
   private constructor(
     subscription: WireSubscription,
@@ -37,7 +37,7 @@ export class WireReader {
   ) {
     this.#subscription = subscription;
     this.#positions = positions;
-    this.#forget = forget;
+    this.#onClosed = forget;
   }
 
   /** @param forget is called once at close. @throws TransportError */
@@ -55,13 +55,13 @@ export class WireReader {
     let isPositioned = false;
     const spec: ConsumerSpec = {
       ...options.spec,
-      startOf: (name) => startOf(positions.get(name), isPositioned ? 'earliest' : start),
+      startOf: (name) => startMessageIdOf(positions.get(name), isPositioned ? 'earliest' : start),
     };
     const source = new NamedTopics(context, [topic], options);
     const subscription = await WireSubscription.open(context, spec, { source, forget: () => undefined, paused: true });
     const reader = new WireReader(subscription, positions, forget);
     try {
-      await reader.#begin(options);
+      await reader.#pinStartPosition(options);
       isPositioned = true;
     } catch (error) {
       await reader.close();
@@ -129,23 +129,23 @@ export class WireReader {
 
   /** Closes the reader. Idempotent. */
   close(): Promise<void> {
-    this.#forget(this);
+    this.#onClosed(this);
     return this.#subscription.close();
   }
 
   /** Fixes the start position before requesting messages, so that it survives a reconnect. */
-  async #begin({ topic, start, startInclusive: inclusive }: ResolvedReaderOptions): Promise<void> {
+  async #pinStartPosition({ topic, start, startInclusive: inclusive }: ResolvedReaderOptions): Promise<void> {
     const isMessage = typeof start === 'object' && !(start instanceof Date);
     if (isMessage && !this.topics().includes(topic)) {
       const rule = `"start" is a message id, but ${topic} is partitioned; set "topic" to the message's partition`;
       throw new ConfigurationError([`reader: ${rule}`]);
     }
     if (start instanceof Date) await this.seek(start);
-    if (start === 'latest') await this.#beginAtEnd(inclusive);
+    if (start === 'latest') await this.#pinStartToLatest(inclusive);
     this.#subscription.resume();
   }
 
-  async #beginAtEnd(inclusive: boolean): Promise<void> {
+  async #pinStartToLatest(inclusive: boolean): Promise<void> {
     const last = await this.#subscription.lastMessageIds();
     for (const [topic, id] of last) this.#positions.set(topic, positionAfter(id));
     if (!inclusive) return;
@@ -210,7 +210,7 @@ function positionAfter(last: MessageId | undefined): ReadPosition {
 }
 
 /** The inclusive start entry for SUBSCRIBE. Until `latest` is resolved to an id, it means the end of the topic. */
-function startOf(position: ReadPosition | undefined, start: SeekTarget): MessageIdData {
+function startMessageIdOf(position: ReadPosition | undefined, start: SeekTarget): MessageIdData {
   if (position === undefined) return start === 'latest' ? LATEST : EARLIEST;
   if (position.from !== 'message') return EARLIEST;
   const { ledgerId, entryId } = position.id.firstChunk ?? position.id;

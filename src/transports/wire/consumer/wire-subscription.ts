@@ -5,17 +5,17 @@ import type { ReceivedMessage } from '../../../core/message/message.js';
 import { checkMessageIdList, type MessageId } from '../../../core/message/message-id.js';
 import { ReceiveQueue, signalProblem } from '../../../core/client/receive-queue.js';
 import { StateListener } from '../../../core/client/state-listener.js';
-import { redeliversSingly } from '../../../core/message/subscription-spec.js';
+import { supportsIndividualRedelivery } from '../../../core/message/subscription-spec.js';
 import type { Subscription, SubscriptionState } from '../../../ports/transport.js';
 import { MAX_BATCH_SIZE } from '../../../core/client/ack-set.js';
 import { BacklogPoller } from './backlog-poller.js';
 import { FlowControl } from './flow-control.js';
 import type { LastMessage } from './last-message.js';
 import {
-  groupedByPart,
+  groupIdsByTopic,
   foreignMessageIdError,
-  partOf,
-  seeksMessage,
+  findByMessageTopic,
+  isMessageIdTarget,
   type SeekTarget,
 } from '../../../core/client/topic-parts.js';
 import { alreadyClosed } from '../network/server-errors.js';
@@ -24,9 +24,9 @@ import { SuspensionLog } from './ordered-negative-ack.js';
 import type { BacklogExtent } from '../../../ports/backlog-browsing.js';
 import { StallSlot } from '../../../ports/stall-slot.js';
 import { TopicConsumer, type ConsumerOwner } from './topic-consumer.js';
-import { TopicConsumers, type TopicConsumersParts } from './topic-consumers.js';
+import { TopicConsumers, type TopicConsumersDependencies } from './topic-consumers.js';
 import type { TopicSource } from '../cluster/topic-source.js';
-import { acknowledgingIn } from '../../../transactions/acknowledging-in.js';
+import { acknowledgeInTransaction } from '../../../transactions/acknowledging-in.js';
 import { transactionOf, type OpenTransaction } from '../../../transactions/open-transaction.js';
 import type { InTransaction } from '../../../ports/transaction.js';
 import type { WireContext } from '../cluster/wire-context.js';
@@ -35,7 +35,7 @@ import { SegmentSource } from '../cluster/segment-source.js';
 import { SegmentGate } from './segment-gate.js';
 
 /** Dependencies and initial state of a subscription. */
-export interface WireSubscriptionParts {
+export interface WireSubscriptionDependencies {
   readonly source: TopicSource;
   /** Called once at close. */
   readonly forget: (closed: WireSubscription) => void;
@@ -53,15 +53,15 @@ export interface MessageWatch {
 
 export class WireSubscription implements Subscription {
   readonly #spec: ConsumerSpec;
-  readonly #parts: WireSubscriptionParts;
+  readonly #deps: WireSubscriptionDependencies;
   readonly #queue = new ReceiveQueue();
   /** Keyed by the full name of the topic or partition. */
   readonly #consumers: TopicConsumers;
-  readonly #listener = new StateListener<SubscriptionState>();
-  readonly #suspensions: SuspensionLog;
-  #watch: MessageWatch | undefined;
-  readonly #flow: FlowControl;
-  readonly #backlog: BacklogPoller;
+  readonly #stateListener = new StateListener<SubscriptionState>();
+  readonly #suspensionLog: SuspensionLog;
+  #messageWatch: MessageWatch | undefined;
+  readonly #flowControl: FlowControl;
+  readonly #backlogPoller: BacklogPoller;
   readonly #source: SegmentSource;
   readonly #gate: SegmentGate;
   #isOpen = false;
@@ -69,15 +69,15 @@ export class WireSubscription implements Subscription {
   /** Identifies the client whose transactions this subscription accepts. */
   readonly #context: WireContext;
 
-  private constructor(context: WireContext, spec: ConsumerSpec, parts: WireSubscriptionParts) {
+  private constructor(context: WireContext, spec: ConsumerSpec, parts: WireSubscriptionDependencies) {
     this.#context = context;
     this.#spec = spec;
-    this.#parts = parts;
-    this.#suspensions = new SuspensionLog(context.options.logger, context.options.clock);
+    this.#deps = parts;
+    this.#suspensionLog = new SuspensionLog(context.options.logger, context.options.clock);
     const owner: ConsumerOwner = {
-      arrived: (_consumer, messages) => this.#arrived(messages),
+      onMessages: (_consumer, messages) => this.#onMessages(messages),
       dropQueued: (consumer, drop) => this.#dropQueued(consumer, drop),
-      stateChanged: ({ state }) => this.#stateChanged(state),
+      onStateChanged: ({ state }) => this.#onStateChanged(state),
       isOpen: () => this.#isOpen,
     };
     this.#source = new SegmentSource(context, parts.source, {
@@ -87,32 +87,36 @@ export class WireSubscription implements Subscription {
       isTransactional: spec.transactionalAcks === true,
       createsTopics: spec.createTopics !== false,
     });
-    const consumers: TopicConsumersParts = {
-      subject: `subscription "${spec.subscription}" on ${parts.source.text}`,
+    const consumers: TopicConsumersDependencies = {
+      logLabel: `subscription "${spec.subscription}" on ${parts.source.text}`,
       stall: new StallSlot(context.reports, { kind: 'connection', subscription: spec.subscription }),
       create: (topic, isNewPartition) => this.#createConsumer(topic, isNewPartition, owner),
-      skipsMissing: (topic) => {
+      skipsMissingTopics: (topic) => {
         const segment = this.#source.segment(topic);
         // A sealed segment may have been removed just now. If it stays in the layout, a later attempt reports it.
         return segment === undefined ? spec.createTopics === false : segment.isSealed && !this.#isOpen;
       },
-      onAdded: (consumer) => this.#flow.grant(consumer),
-      onRemoved: (consumer) => this.#consumerRemoved(consumer),
+      onAdded: (consumer) => this.#flowControl.grantPermits(consumer),
+      onRemoved: (consumer) => this.#onConsumerRemoved(consumer),
     };
     this.#consumers = new TopicConsumers(consumers, context.options);
-    this.#flow = new FlowControl(spec, this.#consumers, this.#queue, context.options.clock);
+    this.#flowControl = new FlowControl(spec, this.#consumers, this.#queue, context.options.clock);
     this.#gate = new SegmentGate(context, spec, {
       source: this.#source,
       consumers: this.#consumers,
-      onReleased: (consumer) => this.#flow.grant(consumer),
+      onReleased: (consumer) => this.#flowControl.grantPermits(consumer),
       onFinished: () => this.#topicsChanged(),
     });
-    this.#backlog = new BacklogPoller(context.options.clock, () => this.#consumers.all());
-    this.#flow.setPaused(parts.paused === true);
+    this.#backlogPoller = new BacklogPoller(context.options.clock, () => this.#consumers.all());
+    this.#flowControl.setPaused(parts.paused === true);
   }
 
   /** Subscribes to all current topics or to none. Later topics are added as they appear. @throws TransportError */
-  static async open(context: WireContext, spec: ConsumerSpec, parts: WireSubscriptionParts): Promise<WireSubscription> {
+  static async open(
+    context: WireContext,
+    spec: ConsumerSpec,
+    parts: WireSubscriptionDependencies,
+  ): Promise<WireSubscription> {
     const subscription = new WireSubscription(context, spec, parts);
     try {
       await subscription.#open();
@@ -129,7 +133,7 @@ export class WireSubscription implements Subscription {
     await this.#source.register();
     await this.#gate.checkTransactions();
     this.#isOpen = true;
-    this.#flow.grantAll();
+    this.#flowControl.grantPermitsToAll();
     this.#topicsChanged();
   }
 
@@ -162,8 +166,8 @@ export class WireSubscription implements Subscription {
     if (problem !== undefined) return Promise.reject(problem);
     if (this.#closed || signal.aborted) return Promise.resolve(undefined);
     const message = this.#queue.take();
-    if (message === undefined) return this.#next(signal);
-    this.#delivered(message);
+    if (message === undefined) return this.#receiveNext(signal);
+    this.#onDelivered(message);
     return Promise.resolve(message);
   }
 
@@ -175,9 +179,9 @@ export class WireSubscription implements Subscription {
       this.#checkOpen();
       checkMessageIdList(ids);
       // Validate all ids before acknowledging any.
-      const only = this.#onlyConsumerOf(ids);
+      const only = this.#singleConsumerOf(ids);
       if (only !== undefined) return only.acknowledge(ids);
-      const byConsumer = groupedByPart(ids, (id) => this.#checkedConsumerOf(id));
+      const byConsumer = groupIdsByTopic(ids, (id) => this.#checkedConsumerOf(id));
       const receipts = [...byConsumer].map(([consumer, consumerIds]) => consumer.acknowledge(consumerIds));
       return Promise.all(receipts).then(() => undefined);
     } catch (error) {
@@ -193,9 +197,9 @@ export class WireSubscription implements Subscription {
   }
 
   #acknowledgeIn(transaction: OpenTransaction, ids: readonly MessageId[]): Promise<void> {
-    return acknowledgingIn(transaction, () => {
+    return acknowledgeInTransaction(transaction, () => {
       this.checkIds(ids);
-      return [...this.#byConsumer(ids)].map(
+      return [...this.#groupByConsumer(ids)].map(
         ([consumer, consumerIds]) =>
           (sending) =>
             consumer.acknowledgeIn(transaction, consumerIds, sending),
@@ -206,7 +210,7 @@ export class WireSubscription implements Subscription {
   async acknowledgeCumulative(id: MessageId, options?: InTransaction): Promise<void> {
     const transaction = transactionOf(options, this.#context);
     if (transaction !== undefined) {
-      return acknowledgingIn(transaction, () => {
+      return acknowledgeInTransaction(transaction, () => {
         this.checkCumulative(id);
         const consumer = this.#consumerOf(id);
         return [(sending) => consumer.acknowledgeCumulativeIn(transaction, id, sending)];
@@ -217,9 +221,9 @@ export class WireSubscription implements Subscription {
   }
 
   async redeliver(ids: readonly MessageId[]): Promise<void> {
-    const byConsumer = this.#byConsumer(ids);
+    const byConsumer = this.#groupByConsumer(ids);
     if (ids.length === 0) return;
-    if (!redeliversSingly(this.#spec.type)) {
+    if (!supportsIndividualRedelivery(this.#spec.type)) {
       this.#redeliverAll();
       return;
     }
@@ -229,8 +233,8 @@ export class WireSubscription implements Subscription {
   }
 
   negativeAcknowledgeOrdered(nacked: readonly MessageId[], returned: readonly MessageId[]): void {
-    const failed = this.#byConsumerIfSubscribed(nacked);
-    const returnedByConsumer = this.#byConsumerIfSubscribed(returned);
+    const failed = this.#groupBySubscribedConsumer(nacked);
+    const returnedByConsumer = this.#groupBySubscribedConsumer(returned);
     for (const consumer of new Set([...failed.keys(), ...returnedByConsumer.keys()])) {
       consumer.negativeAcknowledgeOrdered(failed.get(consumer) ?? [], returnedByConsumer.get(consumer) ?? []);
     }
@@ -247,11 +251,11 @@ export class WireSubscription implements Subscription {
    * @throws TransportError NOT_SUPPORTED on Shared and Key_Shared.
    */
   checkCumulative(id: MessageId): void {
-    if (redeliversSingly(this.#spec.type)) {
+    if (supportsIndividualRedelivery(this.#spec.type)) {
       const text = `subscription "${this.#spec.subscription}" is ${this.#spec.type}: cumulative acknowledgement needs exclusive or failover`;
       throw new TransportError('NOT_SUPPORTED', text, { retriable: false });
     }
-    this.#checkedConsumerOf(id).checkCumulative(id);
+    this.#checkedConsumerOf(id).checkCumulativeAck(id);
   }
 
   /**
@@ -264,20 +268,20 @@ export class WireSubscription implements Subscription {
 
   /** @internal */
   get prefetchControl(): PrefetchControl {
-    return this.#flow;
+    return this.#flowControl;
   }
 
   /** Raises an adaptive prefetch to its limit, regardless of how fast messages are taken. */
   readAhead(): void {
-    this.#flow.readAhead();
+    this.#flowControl.readAhead();
   }
 
   pause(): void {
-    this.#flow.setPaused(true);
+    this.#flowControl.setPaused(true);
   }
 
   resume(): void {
-    this.#flow.setPaused(false);
+    this.#flowControl.setPaused(false);
   }
 
   async seek(to: SeekTarget): Promise<void> {
@@ -303,7 +307,7 @@ export class WireSubscription implements Subscription {
 
   /** The unacknowledged entries across all consumers, as of the last poll. The first call starts the polling. */
   backlog(): number | undefined {
-    return this.#backlog.read();
+    return this.#backlogPoller.read();
   }
 
   /** The last message and the number of unacknowledged entries of each topic or partition. */
@@ -333,12 +337,12 @@ export class WireSubscription implements Subscription {
   }
 
   onState(report: (state: SubscriptionState) => void): void {
-    this.#listener.listen(report, this.states());
+    this.#stateListener.listen(report, this.states());
   }
 
   /** Sets the message observer. Call it in the event loop turn that opened the subscription, before messages arrive. */
   watchMessages(watch: MessageWatch): void {
-    this.#watch = watch;
+    this.#messageWatch = watch;
   }
 
   /** Returns the queued messages that match `wanted`, in order. */
@@ -351,27 +355,27 @@ export class WireSubscription implements Subscription {
     this.#closed = true;
     this.#queue.remove(() => true);
     this.#queue.resolveWaiter(undefined);
-    this.#flow.close();
-    this.#backlog.close();
-    this.#parts.forget(this);
+    this.#flowControl.close();
+    this.#backlogPoller.close();
+    this.#deps.forget(this);
     this.#source.close();
     this.#gate.close();
-    this.#suspensions.close();
+    this.#suspensionLog.close();
     await this.#consumers.close();
   }
 
-  async #next(signal: AbortSignal): Promise<ReceivedMessage | undefined> {
+  async #receiveNext(signal: AbortSignal): Promise<ReceivedMessage | undefined> {
     const next = this.#queue.wait(signal);
-    this.#flow.starved();
+    this.#flowControl.onReceiveBlocked();
     if (this.#spec.prefetch > 0) return next;
     const message = await next;
     // Reset the target, so that a reconnecting topic requests nothing. Permits already granted remain.
-    this.#flow.grantAll();
+    this.#flowControl.grantPermitsToAll();
     return message;
   }
 
   /** Validates ids that all belong to one consumer, and returns it. Otherwise returns undefined. */
-  #onlyConsumerOf(ids: readonly MessageId[]): TopicConsumer | undefined {
+  #singleConsumerOf(ids: readonly MessageId[]): TopicConsumer | undefined {
     let only: TopicConsumer | undefined;
     for (const id of ids) {
       const consumer = this.#checkedConsumerOf(id);
@@ -387,40 +391,40 @@ export class WireSubscription implements Subscription {
     return consumer;
   }
 
-  #arrived(messages: readonly ReceivedMessage[]): void {
-    this.#watch?.arrived(messages);
+  #onMessages(messages: readonly ReceivedMessage[]): void {
+    this.#messageWatch?.arrived(messages);
     for (const message of messages) this.#queue.push(message);
-    this.#flow.arrived(messages);
+    this.#flowControl.onMessagesQueued(messages);
     if (!this.#queue.hasWaiter) return;
     const first = this.#queue.take();
     if (first === undefined) return;
     this.#queue.resolveWaiter(first);
-    this.#delivered(first);
+    this.#onDelivered(first);
   }
 
-  #delivered(message: ReceivedMessage): void {
+  #onDelivered(message: ReceivedMessage): void {
     const consumer = this.#consumers.get(message.id.topic);
     if (consumer === undefined) return;
-    consumer.dequeued(1);
-    this.#flow.taken(consumer);
+    consumer.recordDequeued(1);
+    this.#flowControl.onMessageConsumed(consumer);
   }
 
   #dropQueued({ topic }: TopicConsumer, drop: (message: ReceivedMessage) => boolean): number {
     const dropped = this.#queue.remove((message) => message.id.topic === topic && drop(message));
-    if (dropped.length > 0) this.#watch?.dropped(dropped);
+    if (dropped.length > 0) this.#messageWatch?.dropped(dropped);
     return dropped.length;
   }
 
-  #stateChanged(state: SubscriptionState): void {
-    if (state.state === 'suspended') this.#suspensions.suspended(this.#spec.subscription, state.topic);
-    this.#listener.notify(state);
+  #onStateChanged(state: SubscriptionState): void {
+    if (state.state === 'suspended') this.#suspensionLog.logSuspended(this.#spec.subscription, state.topic);
+    this.#stateListener.notify(state);
   }
 
-  #consumerRemoved(consumer: TopicConsumer): void {
+  #onConsumerRemoved(consumer: TopicConsumer): void {
     this.#dropQueued(consumer, () => true);
     const isSegment = this.#source.layoutOf(consumer.topic).length > 0;
-    this.#listener.notify({ ...consumer.state, state: 'lost', ...(isSegment && { isFinished: true }) });
-    if (!this.#closed) this.#flow.grantAll();
+    this.#stateListener.notify({ ...consumer.state, state: 'lost', ...(isSegment && { isFinished: true }) });
+    if (!this.#closed) this.#flowControl.grantPermitsToAll();
   }
 
   #redeliverAll(): void {
@@ -431,16 +435,16 @@ export class WireSubscription implements Subscription {
     for (const consumer of consumers) consumer.redeliverAll();
   }
 
-  #byConsumer(ids: readonly MessageId[]): Map<TopicConsumer, MessageId[]> {
-    const byConsumer = groupedByPart(ids, (id) => this.#consumerOf(id));
+  #groupByConsumer(ids: readonly MessageId[]): Map<TopicConsumer, MessageId[]> {
+    const byConsumer = groupIdsByTopic(ids, (id) => this.#consumerOf(id));
     this.#checkOpen();
     return byConsumer;
   }
 
-  /** Like `#byConsumer`, ignoring removed topics. */
-  #byConsumerIfSubscribed(ids: readonly MessageId[]): Map<TopicConsumer, MessageId[]> {
+  /** Like `#groupByConsumer`, ignoring removed topics. */
+  #groupBySubscribedConsumer(ids: readonly MessageId[]): Map<TopicConsumer, MessageId[]> {
     checkMessageIdList(ids);
-    return this.#byConsumer(ids.filter((id) => this.readsTopicOf(id)));
+    return this.#groupByConsumer(ids.filter((id) => this.readsTopicOf(id)));
   }
 
   #consumerOf(id: MessageId): TopicConsumer {
@@ -453,7 +457,7 @@ export class WireSubscription implements Subscription {
   /** Returns undefined if the message's topic was removed. */
   #consumerIfSubscribed(id: MessageId): TopicConsumer | undefined {
     this.#checkOpen();
-    const consumer = partOf(this.#consumers, id);
+    const consumer = findByMessageTopic(this.#consumers, id);
     if (id.batchSize > MAX_BATCH_SIZE) {
       throw new PulseworkError(
         'MESSAGE_ID_INVALID',
@@ -473,7 +477,7 @@ export class WireSubscription implements Subscription {
       const text = `subscription "${this.#spec.subscription}" cannot seek on a scalable topic; ${remedy}`;
       throw new TransportError('NOT_SUPPORTED', text, { retriable: false });
     }
-    return seeksMessage(to) ? [this.#consumerOf(to)] : this.#consumers.all();
+    return isMessageIdTarget(to) ? [this.#consumerOf(to)] : this.#consumers.all();
   }
 
   #checkOpen(): void {

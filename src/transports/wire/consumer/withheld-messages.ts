@@ -9,40 +9,40 @@ import type { BatchEntry } from './batch-acks.js';
 /** Pulsar creates this log before it accepts the first transactional acknowledgement of a subscription. */
 const PENDING_ACK_SUFFIX = '__transaction_pending_ack';
 
-export interface WithheldMessagesParts {
+export interface WithheldMessagesDependencies {
   readonly topic: string;
   readonly subscription: string;
   readonly connection: Connection;
   readonly logger: Logger | undefined;
   /** Whether the registration that received the batches can still acknowledge them. */
-  readonly isCurrent: () => boolean;
+  readonly isRegistrationCurrent: () => boolean;
   readonly acknowledge: (batch: BatchEntry) => void;
 }
 
 /** Serves one registration of a consumer. */
 export class WithheldMessages {
-  readonly #parts: WithheldMessagesParts;
-  readonly #waiting: { readonly batch: BatchEntry; readonly delivered: readonly bigint[] }[] = [];
+  readonly #deps: WithheldMessagesDependencies;
+  readonly #uncheckedBatches: { readonly batch: BatchEntry; readonly delivered: readonly bigint[] }[] = [];
   #isChecking = false;
   #hasLogged = false;
 
-  constructor(parts: WithheldMessagesParts) {
-    this.#parts = parts;
+  constructor(deps: WithheldMessagesDependencies) {
+    this.#deps = deps;
   }
 
   /** Call when a batch arrives without some messages that this consumer has not acknowledged. */
-  arrived(batch: BatchEntry): void {
-    this.#waiting.push({ batch, delivered: batch.deliverable.words() });
-    if (!this.#isChecking) void this.#check();
+  recordPartialBatch(batch: BatchEntry): void {
+    this.#uncheckedBatches.push({ batch, delivered: batch.deliverableIndexes.words() });
+    if (!this.#isChecking) void this.#checkBatches();
   }
 
   /** An answer covers only the batches that arrived before the question, because transactions may begin at any time. */
-  async #check(): Promise<void> {
+  async #checkBatches(): Promise<void> {
     this.#isChecking = true;
-    while (this.#waiting.length > 0) {
-      const waiting = this.#waiting.splice(0);
+    while (this.#uncheckedBatches.length > 0) {
+      const waiting = this.#uncheckedBatches.splice(0);
       const isSafe = await this.#neverHadTransactions();
-      if (!this.#parts.isCurrent()) continue;
+      if (!this.#deps.isRegistrationCurrent()) continue;
       if (isSafe) for (const { batch, delivered } of waiting) this.#countAsAcknowledged(batch, delivered);
       else this.#logOnce();
     }
@@ -50,12 +50,12 @@ export class WithheldMessages {
   }
 
   #countAsAcknowledged(batch: BatchEntry, delivered: readonly bigint[]): void {
-    batch.unacknowledged.intersect(delivered);
-    if (batch.unacknowledged.isEmpty) this.#parts.acknowledge(batch);
+    batch.unackedIndexes.intersect(delivered);
+    if (batch.unackedIndexes.isEmpty) this.#deps.acknowledge(batch);
   }
 
   async #neverHadTransactions(): Promise<boolean> {
-    const { topic, subscription, connection } = this.#parts;
+    const { topic, subscription, connection } = this.#deps;
     // The name of the log may contain the subscription in URL encoding.
     const encoded = new URLSearchParams({ s: subscription }).toString().slice('s='.length);
     for (const name of new Set([subscription, encoded]))
@@ -66,7 +66,7 @@ export class WithheldMessages {
   #logOnce(): void {
     if (this.#hasLogged) return;
     this.#hasLogged = true;
-    const { topic, subscription, logger } = this.#parts;
+    const { topic, subscription, logger } = this.#deps;
     logger?.info(
       'part of a batch may be in an open transaction; if the batch stays in the backlog, enable batch index acknowledgement on the brokers',
       { topic, subscription },

@@ -1,7 +1,7 @@
 // Parses and validates the named keys for end-to-end encryption.
 import { createPrivateKey, createPublicKey, type KeyObject } from 'node:crypto';
 import type { OptionChecker } from '../../../core/base/options.js';
-import { pemText } from '../authentication/secret-text.js';
+import { normalizePem } from '../authentication/secret-text.js';
 import { wrapKey } from './key-wrapping.js';
 
 export interface KeyPair {
@@ -21,7 +21,7 @@ export function resolveKeyRing(keys: unknown, check: OptionChecker): KeyRing {
   }
   for (const [name, pem] of Object.entries(keys)) {
     try {
-      ring.set(name, keyPairOf(pemText(pem as string | Uint8Array)));
+      ring.set(name, keyPairOf(normalizePem(pem as string | Uint8Array)));
     } catch {
       check.problem(
         `"encryptionKeys.${name}" must be the contents of a PEM file with an RSA, P-256, P-384 or P-521 key that has no passphrase`,

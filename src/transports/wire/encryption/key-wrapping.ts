@@ -18,30 +18,31 @@ export function wrapKey(dataKey: Buffer, publicKey: KeyObject): Buffer {
   if (publicKey.asymmetricKeyType === 'rsa') return publicEncrypt({ key: publicKey, oaepHash: 'sha1' }, dataKey);
   const { x = '', y = '' } = publicKey.export({ format: 'jwk' });
   const recipient = Buffer.concat([UNCOMPRESSED_POINT, Buffer.from(x, 'base64url'), Buffer.from(y, 'base64url')]);
-  const exchange = exchangeFor(publicKey);
+  const exchange = createKeyExchange(publicKey);
   const point = exchange.generateKeys();
-  const { macKey, masked } = mask(dataKey, point, exchange.computeSecret(recipient));
-  return Buffer.concat([point, masked, tagOf(masked, macKey)]);
+  const { macKey, masked } = maskWithDerivedKey(dataKey, point, exchange.computeSecret(recipient));
+  return Buffer.concat([point, masked, computeMacTag(masked, macKey)]);
 }
 
 /** @throws if the data key was wrapped for another key. */
 export function unwrapKey(wrapped: Uint8Array, privateKey: KeyObject): Buffer {
   if (privateKey.asymmetricKeyType === 'rsa') return privateDecrypt({ key: privateKey, oaepHash: 'sha1' }, wrapped);
-  const exchange = exchangeFor(privateKey);
+  const exchange = createKeyExchange(privateKey);
   exchange.setPrivateKey(privateKey.export({ format: 'jwk' }).d ?? '', 'base64url');
   const point = wrapped.subarray(0, exchange.getPublicKey().length);
   const body = wrapped.subarray(point.length, -SHA1_BYTES);
-  const { macKey, masked } = mask(body, point, exchange.computeSecret(point));
-  if (!timingSafeEqual(tagOf(body, macKey), wrapped.subarray(-SHA1_BYTES))) throw new Error('the key does not match');
+  const { macKey, masked } = maskWithDerivedKey(body, point, exchange.computeSecret(point));
+  if (!timingSafeEqual(computeMacTag(body, macKey), wrapped.subarray(-SHA1_BYTES)))
+    throw new Error('the key does not match');
   return masked;
 }
 
-function exchangeFor(key: KeyObject): ECDH {
+function createKeyExchange(key: KeyObject): ECDH {
   return createECDH(key.asymmetricKeyDetails?.namedCurve ?? '');
 }
 
 /** KDF2 with SHA-1 yields the MAC key, followed by the bytes that `data` is XORed with. */
-function mask(data: Uint8Array, point: Uint8Array, secret: Buffer): { macKey: Buffer; masked: Buffer } {
+function maskWithDerivedKey(data: Uint8Array, point: Uint8Array, secret: Buffer): { macKey: Buffer; masked: Buffer } {
   const blocks = Array.from({ length: Math.ceil((MAC_KEY_BYTES + data.length) / SHA1_BYTES) }, (_, index) => {
     const counter = Buffer.alloc(4);
     counter.writeUInt32BE(index + 1);
@@ -53,6 +54,6 @@ function mask(data: Uint8Array, point: Uint8Array, secret: Buffer): { macKey: Bu
 }
 
 /** The eight zero bytes are the length of the empty encoding parameter. */
-function tagOf(body: Uint8Array, macKey: Buffer): Buffer {
+function computeMacTag(body: Uint8Array, macKey: Buffer): Buffer {
   return createHmac('sha1', macKey).update(body).update(Buffer.alloc(8)).digest();
 }

@@ -15,25 +15,25 @@ const MAX_CACHED_KEYS = 1_000;
 
 export type Encrypt = (metadata: MessageMetadata, payload: Uint8Array) => Entry;
 
-export interface Decrypted {
+export interface DecryptedEntry {
   readonly entry: Entry;
   /** The entry's keys that this client can encrypt for. */
   readonly encryptWith: readonly string[];
 }
 
 export class MessageCrypto {
-  readonly #ring: KeyRing;
+  readonly #keyRing: KeyRing;
   /** By key name and wrapped key. Unwrapping takes about a millisecond. */
   readonly #dataKeys: Map<string, Buffer> = new Map();
 
-  constructor(ring: KeyRing) {
-    this.#ring = ring;
+  constructor(keyRing: KeyRing) {
+    this.#keyRing = keyRing;
   }
 
   /** One problem for each name without a key. */
   missingKeys(names: readonly string[]): readonly string[] {
     return names
-      .filter((name) => !this.#ring.has(name))
+      .filter((name) => !this.#keyRing.has(name))
       .map((name) => `"encryptWith" names the key "${name}"; add it to the transport's "encryptionKeys"`);
   }
 
@@ -42,7 +42,7 @@ export class MessageCrypto {
     const problems = this.missingKeys(names);
     if (problems.length > 0) throw new ConfigurationError(problems);
     let current: DataKey | undefined;
-    const recipients = [...this.#ring].filter(([name]) => names.includes(name));
+    const recipients = [...this.#keyRing].filter(([name]) => names.includes(name));
     return (metadata, payload) => {
       if (current === undefined || metadata.publishTime >= current.expiresMs)
         current = newDataKey(recipients, metadata.publishTime);
@@ -50,22 +50,25 @@ export class MessageCrypto {
       const cipher = createCipheriv('aes-256-gcm', current.secret, iv);
       const uncompressedSize = metadata.uncompressedSize ?? metadata.totalChunkMsgSize ?? payload.length;
       return {
-        metadata: { ...metadata, uncompressedSize, encryptionKeys: current.wrapped, encryptionParam: iv },
+        metadata: { ...metadata, uncompressedSize, encryptionKeys: current.encryptedKeys, encryptionParam: iv },
         payload: Buffer.concat([cipher.update(payload), cipher.final(), cipher.getAuthTag()]),
       };
     };
   }
 
   /** Returns the entry in clear text, or the reason why it cannot be decrypted. */
-  decrypt({ metadata: { encryptionKeys = [], encryptionParam, ...metadata }, payload }: Entry): Decrypted | string {
+  decrypt({
+    metadata: { encryptionKeys = [], encryptionParam, ...metadata },
+    payload,
+  }: Entry): DecryptedEntry | string {
     const names = encryptionKeys.map(({ key }) => key);
     let reason = `it is encrypted with the key "${names.join('" or "')}"; add the private key to "encryptionKeys"`;
     for (const { key: name, value } of encryptionKeys) {
       try {
-        const dataKey = this.#dataKey(name, value);
+        const dataKey = this.#unwrapDataKey(name, value);
         if (dataKey === undefined) continue;
-        const entry = { metadata, payload: decrypted(payload, dataKey, encryptionParam ?? Buffer.alloc(0)) };
-        return { entry, encryptWith: names.filter((each) => this.#ring.has(each)) };
+        const entry = { metadata, payload: decryptPayload(payload, dataKey, encryptionParam ?? Buffer.alloc(0)) };
+        return { entry, encryptWith: names.filter((each) => this.#keyRing.has(each)) };
       } catch {
         reason = `it is encrypted with the key "${name}", but the private key of that name does not decrypt it`;
       }
@@ -73,8 +76,8 @@ export class MessageCrypto {
     return reason;
   }
 
-  #dataKey(name: string, wrapped: Uint8Array): Buffer | undefined {
-    const privateKey = this.#ring.get(name)?.privateKey;
+  #unwrapDataKey(name: string, wrapped: Uint8Array): Buffer | undefined {
+    const privateKey = this.#keyRing.get(name)?.privateKey;
     if (privateKey === undefined) return undefined;
     const id = `${Buffer.from(wrapped).toString('base64')} ${name}`;
     let dataKey = this.#dataKeys.get(id);
@@ -89,17 +92,17 @@ export class MessageCrypto {
 
 interface DataKey {
   readonly secret: Buffer;
-  readonly wrapped: MessageMetadata['encryptionKeys'];
+  readonly encryptedKeys: MessageMetadata['encryptionKeys'];
   readonly expiresMs: number;
 }
 
 function newDataKey(recipients: readonly (readonly [string, KeyPair])[], nowMs: number): DataKey {
   const secret = randomBytes(32);
   const wrapped = recipients.map(([key, { publicKey }]) => ({ key, value: wrapKey(secret, publicKey) }));
-  return { secret, wrapped, expiresMs: nowMs + DATA_KEY_LIFETIME_MS };
+  return { secret, encryptedKeys: wrapped, expiresMs: nowMs + DATA_KEY_LIFETIME_MS };
 }
 
-function decrypted(payload: Buffer, dataKey: Buffer, iv: Uint8Array): Buffer {
+function decryptPayload(payload: Buffer, dataKey: Buffer, iv: Uint8Array): Buffer {
   // A JVM with restricted cryptography uses 128-bit keys.
   const algorithm = dataKey.length === 16 ? 'aes-128-gcm' : 'aes-256-gcm';
   const decipher = createDecipheriv(algorithm, dataKey, iv, { authTagLength: TAG_BYTES });

@@ -3,7 +3,7 @@ import { request as httpRequest, type IncomingMessage } from 'node:http';
 import { request as httpsRequest } from 'node:https';
 import { text } from 'node:stream/consumers';
 import { credentialsOf } from '../authentication/credentials.js';
-import { tlsConnection } from './tls-options.js';
+import { tlsConnectionOptions } from './tls-options.js';
 import type { ResolvedWireOptions } from './wire-options.js';
 
 /** A broker redirects to the owner of the topic, possibly through the leader. */
@@ -72,7 +72,7 @@ async function send(
   if (write !== undefined) headers['content-type'] = 'application/json';
   const common = { method: write?.method, headers, signal, agent: false };
   const address = { host: url.hostname, port: url.port === '' ? 443 : Number(url.port) };
-  const tls = options.tls && tlsConnection(address, options.tls);
+  const tls = options.tls && tlsConnectionOptions(address, options.tls);
   return new Promise((resolve, reject) => {
     const sent = url.protocol === 'https:' ? httpsRequest(url, { ...tls, ...common }) : httpRequest(url, common);
     sent.on('response', resolve).on('error', reject).end(write?.json);

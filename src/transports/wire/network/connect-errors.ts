@@ -31,15 +31,15 @@ const CLIENT_CERTIFICATE_REJECTED =
   /^ERR_SSL_.*ALERT_(BAD_CERTIFICATE|UNSUPPORTED_CERTIFICATE|CERTIFICATE_(REVOKED|EXPIRED|UNKNOWN|REQUIRED)|UNKNOWN_CA|ACCESS_DENIED)$/;
 
 /** OpenSSL's codes for a first answer that is not a TLS record. */
-const NOT_TLS = /^ERR_SSL_(WRONG_VERSION_NUMBER|PACKET_LENGTH_TOO_LONG)$/;
-const USE_PLAIN = "use pulsar:// or the broker's TLS port, usually 6651";
-const SET_CA = `set "tls.caFile" or PULSAR_TLS_CA_FILE to the PEM file of the broker's certificate authority`;
-const CHECK_CA = `"tls.ca" must be the PEM text of the broker's certificate authority, not a file path; for a file, use "tls.caFile" or PULSAR_TLS_CA_FILE instead`;
+const NOT_TLS_CODE_PATTERN = /^ERR_SSL_(WRONG_VERSION_NUMBER|PACKET_LENGTH_TOO_LONG)$/;
+const USE_PLAINTEXT_HINT = "use pulsar:// or the broker's TLS port, usually 6651";
+const SET_CA_HINT = `set "tls.caFile" or PULSAR_TLS_CA_FILE to the PEM file of the broker's certificate authority`;
+const CHECK_CA_HINT = `"tls.ca" must be the PEM text of the broker's certificate authority, not a file path; for a file, use "tls.caFile" or PULSAR_TLS_CA_FILE instead`;
 const TLS_ALERT = 0x15;
 const TLS_MAJOR_VERSION = 3;
 
 /** Names the protocol of a server's first bytes, if it is a known one other than Pulsar's. */
-export function wrongProtocol(first: Buffer): string | undefined {
+export function detectWrongProtocol(first: Buffer): string | undefined {
   if (first.toString('latin1', 0, 4) === 'HTTP')
     return 'this port speaks HTTP; use the broker port, usually 6650 (6651 with TLS)';
   if (first[0] === TLS_ALERT && first[1] === TLS_MAJOR_VERSION) return 'this port speaks TLS; use pulsar+ssl://';
@@ -47,17 +47,18 @@ export function wrongProtocol(first: Buffer): string | undefined {
 }
 
 /** A TLS port may close a plain connection without an alert, which looks like a broker that is shutting down. */
-export function closedBeforeAnswer(usesTls: boolean): string {
+export function describeEarlyClose(usesTls: boolean): string {
   return `closed by the server without answering${usesTls ? '' : '; if this port expects TLS, use pulsar+ssl://'}`;
 }
 
 /** Like `socketError`, for an error during the TLS handshake. A plain broker port just closes the connection. */
 export function tlsHandshakeError(what: string, error: Error, tls: ResolvedTls | undefined): TransportError {
   const code = errorCode(error);
-  if (NOT_TLS.test(code)) return connectionLost(`${what}: this port does not speak TLS; ${USE_PLAIN}`, error);
+  if (NOT_TLS_CODE_PATTERN.test(code))
+    return connectionLost(`${what}: this port does not speak TLS; ${USE_PLAINTEXT_HINT}`, error);
   if (code !== 'ECONNRESET') return socketError(what, error, tls);
   return connectionLost(
-    `${what}: closed during the TLS handshake; if this port does not speak TLS, ${USE_PLAIN}`,
+    `${what}: closed during the TLS handshake; if this port does not speak TLS, ${USE_PLAINTEXT_HINT}`,
     error,
   );
 }
@@ -69,7 +70,7 @@ export function socketError(what: string, error: Error, tls?: ResolvedTls): Tran
   const text = `${what}: ${describeError(error)}`;
   if (certificateCode !== undefined) {
     const remedy =
-      certificateCode === 'CERTIFICATE_UNTRUSTED' ? `; ${tls?.hasInlineCa === true ? CHECK_CA : SET_CA}` : '';
+      certificateCode === 'CERTIFICATE_UNTRUSTED' ? `; ${tls?.hasInlineCa === true ? CHECK_CA_HINT : SET_CA_HINT}` : '';
     return new TransportError(certificateCode, `${text} (${code})${remedy}`, { retriable: false, cause: error });
   }
   if (!CLIENT_CERTIFICATE_REJECTED.test(code)) return connectionLost(text, error);

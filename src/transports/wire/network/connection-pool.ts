@@ -2,18 +2,18 @@
 import { setMaxListeners } from 'node:events';
 import { connect as connectPlain, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
-import { TransportError, isClosed, toError } from '../../../core/base/errors.js';
+import { TransportError, isClosedError, toError } from '../../../core/base/errors.js';
 import { socketError, tlsHandshakeError } from './connect-errors.js';
 import { Connection } from './connection.js';
-import { HostRotation, type ReachOptions } from './host-rotation.js';
+import { HostRotation, type HostAttemptOptions } from './host-rotation.js';
 import { HttpDiscovery } from './http-discovery.js';
 import { isPermanent } from './retry-transient.js';
 import { alreadyClosed, connectionLost } from './server-errors.js';
-import { hostPortText, type HostPort } from './service-url.js';
-import { tlsConnection } from './tls-options.js';
+import { formatHostPort, type HostPort } from './service-url.js';
+import { tlsConnectionOptions } from './tls-options.js';
 import type { ResolvedWireOptions } from './wire-options.js';
 
-interface QueryOptions extends ReachOptions {
+interface QueryOptions extends HostAttemptOptions {
   /** The hosts of the cluster that a topic migrated to. @default those of the service URL */
   readonly cluster?: readonly HostPort[] | undefined;
 }
@@ -21,17 +21,17 @@ interface QueryOptions extends ReachOptions {
 export class ConnectionPool {
   readonly #options: ResolvedWireOptions;
   readonly #connections = new Map<string, Promise<Connection>>();
-  readonly #service: HostRotation;
+  readonly #serviceHosts: HostRotation;
   /** Callbacks that abort connection attempts in progress. */
-  readonly #opening = new Set<(reason: Error) => void>();
+  readonly #connectAborters = new Set<(reason: Error) => void>();
   readonly #sockets = new Set<Socket>();
-  readonly #closing = new AbortController();
+  readonly #closeController = new AbortController();
   /** Aborts when the pool closes. */
-  readonly closed: AbortSignal = this.#closing.signal;
+  readonly closed: AbortSignal = this.#closeController.signal;
   /** Set for an `http(s)://` service URL. */
   readonly discovery: HttpDiscovery | undefined;
   /** The connection to the broker that each HTTP host named, until it closes. */
-  readonly #discovered = new Map<HostPort, Promise<Connection>>();
+  readonly #discoveredConnections = new Map<HostPort, Promise<Connection>>();
   #maxMessageBytes: number | undefined;
   #hasScalableBroker = false;
   /** Called when `hasScalableBroker` becomes true. */
@@ -39,7 +39,7 @@ export class ConnectionPool {
 
   constructor(options: ResolvedWireOptions) {
     this.#options = options;
-    this.#service = new HostRotation(options.serviceUrl.hosts, options.clock, options.random);
+    this.#serviceHosts = new HostRotation(options.serviceUrl.hosts, options.clock, options.random);
     this.discovery = options.serviceUrl.http && new HttpDiscovery(options, this.closed);
     // Every producer and consumer listens.
     setMaxListeners(0, this.closed);
@@ -57,16 +57,16 @@ export class ConnectionPool {
 
   /** A connection to one of the hosts of the service URL. @throws TransportError, see `HostRotation`. */
   toService(): Promise<Connection> {
-    return this.#service.reach((host) => this.#toServiceHost(host));
+    return this.#serviceHosts.tryHosts((host) => this.#connectToServiceHost(host));
   }
 
-  #toServiceHost(host: HostPort): Promise<Connection> {
+  #connectToServiceHost(host: HostPort): Promise<Connection> {
     if (this.discovery === undefined) return this.to(host);
-    const known = this.#discovered.get(host);
+    const known = this.#discoveredConnections.get(host);
     if (known !== undefined) return known;
     const opening = this.discovery.connect(host, (address) => this.to(address));
-    this.#discovered.set(host, opening);
-    const forget = (): void => void this.#discovered.delete(host);
+    this.#discoveredConnections.set(host, opening);
+    const forget = (): void => void this.#discoveredConnections.delete(host);
     opening.then((connection) => connection.closed.then(forget), forget);
     return opening;
   }
@@ -76,16 +76,16 @@ export class ConnectionPool {
     query: (connection: Connection) => Promise<T>,
     { cluster, hedge }: QueryOptions = {},
   ): Promise<T> {
-    const hosts = cluster === undefined ? this.#service : new HostRotation(cluster, this.#options.clock, () => 0);
+    const hosts = cluster === undefined ? this.#serviceHosts : new HostRotation(cluster, this.#options.clock, () => 0);
     const queryHost = async (host: HostPort): Promise<{ readonly answer: Promise<T> }> => {
-      const answer = query(await (cluster === undefined ? this.#toServiceHost(host) : this.to(host)));
+      const answer = query(await (cluster === undefined ? this.#connectToServiceHost(host) : this.to(host)));
       // A permanent error, such as a missing topic, is an answer: every host would give it.
       await answer.catch((error: unknown) => {
         if (!isPermanent(error)) throw error;
       });
       return { answer };
     };
-    return (await hosts.reach(queryHost, { hedge })).answer;
+    return (await hosts.tryHosts(queryHost, { hedge })).answer;
   }
 
   /**
@@ -96,15 +96,15 @@ export class ConnectionPool {
    */
   to(physical: HostPort, proxyToBroker?: string): Promise<Connection> {
     if (this.closed.aborted) return Promise.reject(alreadyClosed('the wire client'));
-    const key = `${hostPortText(physical)} ${proxyToBroker ?? ''}`;
+    const key = `${formatHostPort(physical)} ${proxyToBroker ?? ''}`;
     const known = this.#connections.get(key);
     if (known !== undefined) return known;
     const opening = this.#open(physical, proxyToBroker);
     this.#connections.set(key, opening);
     const forget = (reason: Error): void => {
       if (this.#connections.get(key) === opening) this.#connections.delete(key);
-      if (isClosed(reason)) return;
-      const broker = proxyToBroker ?? hostPortText(physical);
+      if (isClosedError(reason)) return;
+      const broker = proxyToBroker ?? formatHostPort(physical);
       this.#options.logger?.warn('broker connection failed or was lost', { broker, error: reason });
     };
     const failed = (error: unknown): void => forget(toError(error));
@@ -114,9 +114,9 @@ export class ConnectionPool {
 
   /** Also aborts connection attempts, so that an unresponsive host cannot keep the client open. */
   async close(): Promise<void> {
-    this.#closing.abort();
+    this.#closeController.abort();
     const reason = alreadyClosed('the wire client');
-    for (const abort of this.#opening) abort(reason);
+    for (const abort of this.#connectAborters) abort(reason);
     const opened = await Promise.allSettled(this.#connections.values());
     for (const result of opened) if (result.status === 'fulfilled') result.value.close(reason);
   }
@@ -142,15 +142,15 @@ export class ConnectionPool {
     const socket = await this.#connect(physical);
     this.#sockets.add(socket);
     socket.once('close', () => this.#sockets.delete(socket));
-    const target = { physical, address: hostPortText(physical), proxyToBroker };
+    const target = { physical, address: formatHostPort(physical), proxyToBroker };
     const connection = new Connection(socket, target, this.#options);
     const abort = (reason: Error): void => connection.close(reason);
-    this.#opening.add(abort);
+    this.#connectAborters.add(abort);
     try {
       if (this.closed.aborted) abort(alreadyClosed('the wire client'));
       await connection.handshake();
     } finally {
-      this.#opening.delete(abort);
+      this.#connectAborters.delete(abort);
     }
     this.#maxMessageBytes = connection.maxMessageBytes ?? this.#maxMessageBytes;
     if (connection.features.supportsScalableTopics === true && !this.#hasScalableBroker) {
@@ -162,12 +162,12 @@ export class ConnectionPool {
 
   #connect(physical: HostPort): Promise<Socket> {
     const { tls, connectTimeoutMs, clock } = this.#options;
-    const what = `cannot connect to ${hostPortText(physical)}`;
+    const what = `cannot connect to ${formatHostPort(physical)}`;
     return new Promise((resolve, reject) => {
-      const socket = tls === undefined ? connectPlain(physical) : connectTls(tlsConnection(physical, tls));
+      const socket = tls === undefined ? connectPlain(physical) : connectTls(tlsConnectionOptions(physical, tls));
       const abort = (reason: Error): void => {
         timer.cancel();
-        this.#opening.delete(abort);
+        this.#connectAborters.delete(abort);
         // A late socket error must not crash the process.
         socket.on('error', () => undefined);
         socket.destroy();
@@ -177,11 +177,11 @@ export class ConnectionPool {
         abort(tls === undefined ? socketError(what, error) : tlsHandshakeError(what, error, tls));
       const onTimeout = (): void => abort(connectionLost(`${what}: timed out after ${connectTimeoutMs} ms`));
       const timer = clock.setTimer(connectTimeoutMs, onTimeout);
-      this.#opening.add(abort);
+      this.#connectAborters.add(abort);
       socket.once('error', failed);
       socket.once(tls === undefined ? 'connect' : 'secureConnect', () => {
         timer.cancel();
-        this.#opening.delete(abort);
+        this.#connectAborters.delete(abort);
         socket.off('error', failed);
         socket.setNoDelay(true);
         resolve(socket);

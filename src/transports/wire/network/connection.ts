@@ -1,10 +1,10 @@
 // One TCP or TLS connection to a broker or proxy. Handles the handshake, keep-alive and requests, and routes incoming
 // commands to producers and consumers. It never reopens; the pool creates a replacement.
 import type { Socket } from 'node:net';
-import { PulseworkError, isClosed, isPermanentError, toError, isError } from '../../../core/base/errors.js';
+import { PulseworkError, isClosedError, isPermanentError, toError, isError } from '../../../core/base/errors.js';
 import { VERSION } from '../../../core/base/version.js';
 import { credentialsOf, withoutSecrets, type Credentials } from '../authentication/credentials.js';
-import { closedBeforeAnswer, socketError, wrongProtocol } from './connect-errors.js';
+import { describeEarlyClose, socketError, detectWrongProtocol } from './connect-errors.js';
 import { KeepAlive } from './keep-alive.js';
 import type { Command, CommandBody, CommandName } from '../protocol/commands.js';
 import { FrameReader } from '../protocol/frame-reader.js';
@@ -12,7 +12,7 @@ import { decodeFrame, encodeCommand } from '../protocol/frames.js';
 import { WireFormatError } from '../protocol/wire-format-error.js';
 import { RequestTable } from './request-table.js';
 import { connectionLost, serverError } from './server-errors.js';
-import { advertisedHost, hostPortText, parseServiceUrl, type HostPort } from './service-url.js';
+import { advertisedHost, formatHostPort, parseServiceUrl, type HostPort } from './service-url.js';
 import { SilenceWatch } from './silence-watch.js';
 import { SocketWriter } from './socket-writer.js';
 import type { ResolvedWireOptions } from './wire-options.js';
@@ -98,7 +98,7 @@ export class Connection {
   readonly silence: SilenceWatch;
   /** Set by the handshake. */
   serverVersion = '';
-  #hasAnswered = false;
+  #hasReceivedData = false;
   #features: BrokerFeatures = {};
   #maxMessageBytes: number | undefined;
   readonly #options: ResolvedWireOptions;
@@ -109,23 +109,23 @@ export class Connection {
   #keepAlive: KeepAlive | undefined;
   #closeReason: Error | undefined;
   /** Aborts when the connection closes. */
-  readonly #closing = new AbortController();
+  readonly #closeController = new AbortController();
   /** The last credentials sent, kept to redact them from broker errors. */
-  #secret = '';
+  #lastCredentials = '';
   #resolveClosed: (reason: Error) => void = () => undefined;
-  #connected: ((answer: CommandBody<'CONNECTED'>) => void) | undefined;
+  #resolveHandshake: ((answer: CommandBody<'CONNECTED'>) => void) | undefined;
 
   readonly #handlers: { readonly [N in CommandName]?: (body: CommandBody<N>) => void } = {
-    CONNECTED: (answer) => this.#connected?.(answer),
+    CONNECTED: (answer) => this.#resolveHandshake?.(answer),
     PING: () => this.send('PONG', {}),
     PONG: () => undefined,
-    AUTH_CHALLENGE: () => void this.#answerChallenge(),
+    AUTH_CHALLENGE: () => void this.#answerAuthChallenge(),
     SEND_RECEIPT: (receipt) => this.producers.get(receipt.producerId)?.receipt(receipt),
     SEND_ERROR: (error) => this.producers.get(error.producerId)?.sendFailed(error),
     ACTIVE_CONSUMER_CHANGE: (change) => this.consumers.get(change.consumerId)?.activeChanged(change.isActive ?? false),
-    CLOSE_PRODUCER: (close) => this.#closedByBroker(this.producers, close.producerId, close),
-    CLOSE_CONSUMER: (close) => this.#closedByBroker(this.consumers, close.consumerId, close),
-    TOPIC_MIGRATED: (migration) => this.#migrated(migration),
+    CLOSE_PRODUCER: (close) => this.#onClosedByBroker(this.producers, close.producerId, close),
+    CLOSE_CONSUMER: (close) => this.#onClosedByBroker(this.consumers, close.consumerId, close),
+    TOPIC_MIGRATED: (migration) => this.#onTopicMigrated(migration),
     PRODUCER_SUCCESS: (answer) => this.#onProducerSuccess(answer),
     WATCH_TOPIC_UPDATE: (update) => this.watchers.get(update.watcherId)?.topicsChanged(update),
     SCALABLE_TOPIC_UPDATE: (update) => this.scalableWatches.get(update.watchId)?.updated(update),
@@ -144,10 +144,12 @@ export class Connection {
     this.#reader = new FrameReader(DEFAULT_MAX_MESSAGE_BYTES + FRAME_MARGIN_BYTES, (frame) => this.#onFrame(frame));
     this.silence = new SilenceWatch(options.clock, target.proxyToBroker ?? target.address, () => this.send('PING', {}));
     this.closed = new Promise((resolve) => (this.#resolveClosed = resolve));
-    socket.on('data', (chunk: Buffer) => this.#received(chunk));
-    socket.on('error', (error) => this.#failed(socketError(`connection to ${target.address}`, error)));
+    socket.on('data', (chunk: Buffer) => this.#onData(chunk));
+    socket.on('error', (error) => this.#closeWithError(socketError(`connection to ${target.address}`, error)));
     socket.on('close', () =>
-      this.#lost(this.#hasAnswered ? 'closed by the server' : closedBeforeAnswer(options.serviceUrl.tls)),
+      this.#onConnectionLost(
+        this.#hasReceivedData ? 'closed by the server' : describeEarlyClose(options.serviceUrl.tls),
+      ),
     );
   }
 
@@ -175,10 +177,10 @@ export class Connection {
   async handshake(): Promise<void> {
     const { authentication, connectTimeoutMs, clock } = this.#options;
     const timer = clock.setTimer(connectTimeoutMs, () =>
-      this.#lost(`handshake timed out after ${connectTimeoutMs} ms`),
+      this.#onConnectionLost(`handshake timed out after ${connectTimeoutMs} ms`),
     );
     try {
-      const connected = new Promise<CommandBody<'CONNECTED'>>((resolve) => (this.#connected = resolve));
+      const connected = new Promise<CommandBody<'CONNECTED'>>((resolve) => (this.#resolveHandshake = resolve));
       const credentials = authentication === undefined ? {} : await this.#credentials();
       if (this.#closeReason !== undefined) throw this.#closeReason;
       this.send('CONNECT', {
@@ -193,7 +195,7 @@ export class Connection {
       });
       const answer = await Promise.race([connected, this.closed]);
       if (isError(answer)) throw answer;
-      this.#established(answer);
+      this.#onConnected(answer);
     } catch (error) {
       this.close(error instanceof PulseworkError ? error : connectionLost(toError(error).message, error));
       throw this.#closeReason ?? error;
@@ -213,7 +215,7 @@ export class Connection {
 
   /** Calls `send` just before this event loop turn's frames are written. It must not throw. */
   atEndOfTurn(send: () => void): void {
-    this.#writer.atEndOfTurn(send);
+    this.#writer.runBeforeFlush(send);
   }
 
   /** Writes buffered frames without waiting for the end of the event loop turn. */
@@ -235,7 +237,12 @@ export class Connection {
   ): Promise<Command> {
     if (this.#closeReason !== undefined) return Promise.reject(asTransient(this.#closeReason));
     const requestId = this.#requests.nextId();
-    const answer = this.#requests.wait(requestId, `${name} of ${about}`, this.#options.requestTimeoutMs, queued);
+    const answer = this.#requests.awaitResponse(
+      requestId,
+      `${name} of ${about}`,
+      this.#options.requestTimeoutMs,
+      queued,
+    );
     // TypeScript cannot infer that adding `requestId` restores the full body type.
     this.send(name, { ...body, requestId } as unknown as CommandBody<N>);
     return answer;
@@ -245,7 +252,7 @@ export class Connection {
   requestAck(body: Omit<CommandBody<'ACK'>, 'requestId'>, about: string): Promise<Command> {
     if (this.#closeReason !== undefined) return Promise.reject(asTransient(this.#closeReason));
     const requestId = this.#requests.nextId();
-    const answer = this.#requests.wait(requestId, `ACK on ${about}`, this.#options.requestTimeoutMs);
+    const answer = this.#requests.awaitResponse(requestId, `ACK on ${about}`, this.#options.requestTimeoutMs);
     this.send('ACK', { ...body, requestId });
     return answer;
   }
@@ -257,7 +264,7 @@ export class Connection {
     this.#closeReason = reason;
     this.#keepAlive?.stop();
     this.silence.stop();
-    this.#closing.abort();
+    this.#closeController.abort();
     this.#socket.destroySoon();
     this.#requests.failAll(asTransient(reason));
     const tables = [this.producers, this.consumers, this.watchers, this.scalableWatches];
@@ -267,47 +274,47 @@ export class Connection {
     this.#resolveClosed(reason);
   }
 
-  #lost(what: string, cause?: unknown): void {
-    this.#failed(connectionLost(`connection to ${this.target.address}: ${what}`, cause));
+  #onConnectionLost(what: string, cause?: unknown): void {
+    this.#closeWithError(connectionLost(`connection to ${this.target.address}: ${what}`, cause));
   }
 
-  #failed(reason: Error): void {
+  #closeWithError(reason: Error): void {
     if (this.#closeReason !== undefined) return;
     this.close(reason);
     this.#socket.destroy();
   }
 
-  #established(answer: CommandBody<'CONNECTED'>): void {
+  #onConnected(answer: CommandBody<'CONNECTED'>): void {
     this.#maxMessageBytes = answer.maxMessageSize;
     this.serverVersion = answer.serverVersion;
     this.#features = answer.featureFlags ?? {};
     this.#reader.maxFrameBytes = (answer.maxMessageSize ?? DEFAULT_MAX_MESSAGE_BYTES) + FRAME_MARGIN_BYTES;
     if ((answer.protocolVersion ?? 0) < 1) return; // Version 0 has no PING.
     const { clock, keepAliveMs } = this.#options;
-    const onTimeout = (): void => this.#lost(`no response to a ping within ${keepAliveMs} ms`);
+    const onTimeout = (): void => this.#onConnectionLost(`no response to a ping within ${keepAliveMs} ms`);
     this.#keepAlive = new KeepAlive(clock, keepAliveMs, () => this.send('PING', {}), onTimeout);
   }
 
   /** Stops waiting when the connection closes, because the supplier may never return. */
   async #credentials(): Promise<Credentials> {
-    const credentials = credentialsOf(this.#options.authentication, this.#closing.signal);
+    const credentials = credentialsOf(this.#options.authentication, this.#closeController.signal);
     const first = await Promise.race([credentials, this.closed]);
     if (isError(first)) throw first;
-    this.#secret = Buffer.from(first.authData ?? []).toString();
+    this.#lastCredentials = Buffer.from(first.authData ?? []).toString();
     return first;
   }
 
-  #received(chunk: Buffer): void {
-    const mismatch = this.#hasAnswered ? undefined : wrongProtocol(chunk);
-    if (mismatch !== undefined) return this.#lost(mismatch);
-    this.#hasAnswered = true;
+  #onData(chunk: Buffer): void {
+    const mismatch = this.#hasReceivedData ? undefined : detectWrongProtocol(chunk);
+    if (mismatch !== undefined) return this.#onConnectionLost(mismatch);
+    this.#hasReceivedData = true;
     this.silence.heard();
-    this.#keepAlive?.heard();
+    this.#keepAlive?.onCommandReceived();
     try {
       this.#reader.push(chunk);
     } catch (error) {
       if (!(error instanceof WireFormatError)) throw error;
-      this.#lost(`received invalid Pulsar protocol data: ${error.message}`, error);
+      this.#onConnectionLost(`received invalid Pulsar protocol data: ${error.message}`, error);
     }
   }
 
@@ -326,14 +333,14 @@ export class Connection {
     else handle(command.body);
   }
 
-  #closedByBroker(listeners: Map<number, ProducerListener | ConsumerListener>, id: number, urls: AssignedUrls): void {
+  #onClosedByBroker(listeners: Map<number, ProducerListener | ConsumerListener>, id: number, urls: AssignedUrls): void {
     const listener = listeners.get(id);
     listeners.delete(id);
     const reason = `the broker at ${this.target.address} closed the producer or consumer, e.g. to unload the topic`;
-    listener?.detached(connectionLost(reason), this.#assigned(urls));
+    listener?.detached(connectionLost(reason), this.#assignedBrokerOf(urls));
   }
 
-  #migrated({ resourceId, resourceType, ...urls }: CommandBody<'TOPIC_MIGRATED'>): void {
+  #onTopicMigrated({ resourceId, resourceType, ...urls }: CommandBody<'TOPIC_MIGRATED'>): void {
     const listener = (resourceType === 0 ? this.producers : this.consumers).get(resourceId);
     const { tls } = this.#options.serviceUrl;
     const cluster = parseServiceUrl(tls ? urls.brokerServiceUrlTls : urls.brokerServiceUrl);
@@ -345,24 +352,27 @@ export class Connection {
 
   /** A producer that waits for exclusive access gets a second response when it is ready. */
   #onProducerSuccess(answer: CommandBody<'PRODUCER_SUCCESS'>): void {
-    if (answer.producerReady === false) this.#requests.queued(answer.requestId);
+    if (answer.producerReady === false) this.#requests.markQueued(answer.requestId);
     else this.#settleRequest({ name: 'PRODUCER_SUCCESS', body: answer });
   }
 
-  #assigned({ assignedBrokerServiceUrl: plain, assignedBrokerServiceUrlTls: tls }: AssignedUrls) {
+  #assignedBrokerOf({ assignedBrokerServiceUrl: plain, assignedBrokerServiceUrlTls: tls }: AssignedUrls) {
     const broker = advertisedHost({ plain, tls }, this.#options.serviceUrl.tls);
     if (broker === undefined) return undefined;
     const { physical, proxyToBroker } = this.target;
     if (proxyToBroker === undefined) return { physical: broker, proxyToBroker };
-    return { physical, proxyToBroker: hostPortText(broker) };
+    return { physical, proxyToBroker: formatHostPort(broker) };
   }
 
   #onError({ requestId, error, message }: CommandBody<'ERROR'>): void {
-    const subject = this.#requests.subjectOf(requestId);
+    const subject = this.#requests.descriptionOf(requestId);
     if (subject !== undefined) return this.#requests.fail(requestId, serverError(subject, error, message));
     if (requestId !== -1) return;
     // For basic authentication, also redact the password on its own.
-    const redacted = withoutSecrets(message, [this.#secret, this.#secret.slice(this.#secret.indexOf(':') + 1)]);
+    const redacted = withoutSecrets(message, [
+      this.#lastCredentials,
+      this.#lastCredentials.slice(this.#lastCredentials.indexOf(':') + 1),
+    ]);
     this.close(serverError(`connection to ${this.target.address}`, error, redacted));
   }
 
@@ -370,16 +380,16 @@ export class Connection {
   #settleRequest(command: Command): void {
     const { requestId, error, message } = command.body as { requestId?: RequestId; error?: number; message?: string };
     if (requestId === undefined) return;
-    const subject = this.#requests.subjectOf(requestId);
+    const subject = this.#requests.descriptionOf(requestId);
     if (subject === undefined) return; // A late or unsolicited response.
     // Compare with undefined, because 0 means UnknownError.
     if (error !== undefined) this.#requests.fail(requestId, serverError(subject, error, message));
-    else this.#requests.answer(requestId, command);
+    else this.#requests.resolve(requestId, command);
   }
 
-  async #answerChallenge(): Promise<void> {
+  async #answerAuthChallenge(): Promise<void> {
     const { authentication, connectTimeoutMs, clock } = this.#options;
-    const late = (): void => this.#lost(`refreshing credentials timed out after ${connectTimeoutMs} ms`);
+    const late = (): void => this.#onConnectionLost(`refreshing credentials timed out after ${connectTimeoutMs} ms`);
     const timer = clock.setTimer(connectTimeoutMs, late);
     try {
       authentication?.refused?.();
@@ -390,7 +400,7 @@ export class Connection {
         protocolVersion: PROTOCOL_VERSION,
       });
     } catch (error) {
-      this.#lost(`refreshing credentials failed: ${toError(error).message}`, error);
+      this.#onConnectionLost(`refreshing credentials failed: ${toError(error).message}`, error);
     } finally {
       timer.cancel();
     }
@@ -402,6 +412,6 @@ export class Connection {
  * new connection.
  */
 function asTransient(reason: Error): Error {
-  if (!(reason instanceof PulseworkError) || isClosed(reason)) return reason;
+  if (!(reason instanceof PulseworkError) || isClosedError(reason)) return reason;
   return isPermanentError(reason) ? connectionLost(reason.message, reason) : reason;
 }

@@ -2,7 +2,7 @@
 // The host that answered is asked first from then on.
 import { TransportError, toError, type ErrorCode } from '../../../core/base/errors.js';
 import type { Clock, Timer } from '../../../ports/clock.js';
-import { hostPortText, type HostPort } from './service-url.js';
+import { formatHostPort, type HostPort } from './service-url.js';
 
 /** Client-side errors, which another host cannot fix. */
 const CLIENT_SIDE_CODES: readonly ErrorCode[] = ['ALREADY_CLOSED', 'CREDENTIALS_UNAVAILABLE'];
@@ -10,7 +10,7 @@ const CLIENT_SIDE_CODES: readonly ErrorCode[] = ['ALREADY_CLOSED', 'CREDENTIALS_
 /** How long a host may take before the next one is asked as well. */
 const HEDGE_AFTER_MS = 2_000;
 
-export interface ReachOptions {
+export interface HostAttemptOptions {
   /** False for work that must not run on two hosts at once. @default true */
   readonly hedge?: boolean | undefined;
 }
@@ -18,13 +18,13 @@ export interface ReachOptions {
 export class HostRotation {
   readonly #hosts: readonly HostPort[];
   readonly #clock: Clock;
-  #first: number;
+  #firstHostIndex: number;
 
   /** @param hosts at least one. @param random a number in [0, 1). */
   constructor(hosts: readonly HostPort[], clock: Clock, random: () => number) {
     this.#hosts = hosts;
     this.#clock = clock;
-    this.#first = Math.floor(random() * hosts.length) % hosts.length;
+    this.#firstHostIndex = Math.floor(random() * hosts.length) % hosts.length;
   }
 
   /**
@@ -32,22 +32,22 @@ export class HostRotation {
    * While a slow host is awaited, hosts with a transient error are asked again.
    * @throws TransportError with each host's error once all have failed, `retriable` if one of the errors is.
    */
-  async reach<T>(reach: (host: HostPort) => Promise<T>, { hedge = true }: ReachOptions = {}): Promise<T> {
-    const queue = [...this.#hosts.slice(this.#first), ...this.#hosts.slice(0, this.#first)];
-    const pending = new Map<HostPort, Promise<Attempt<T>>>();
+  async tryHosts<T>(reach: (host: HostPort) => Promise<T>, { hedge = true }: HostAttemptOptions = {}): Promise<T> {
+    const queue = [...this.#hosts.slice(this.#firstHostIndex), ...this.#hosts.slice(0, this.#firstHostIndex)];
+    const pending = new Map<HostPort, Promise<HostAttempt<T>>>();
     const failures = new Map<HostPort, TransportError>();
-    let ended: Attempt<T> | undefined;
+    let ended: HostAttempt<T> | undefined;
     while (failures.size < this.#hosts.length) {
       const [next] = queue;
       // A new host is asked at once, a failed one only after a wait.
       if (next !== undefined && (ended === undefined || !failures.has(next))) {
         queue.shift();
-        pending.set(next, attempt(next, reach));
+        pending.set(next, tryHost(next, reach));
       }
       ended = await this.#raceWithHedge([...pending.values()], hedge && queue.length > 0);
       if (ended === undefined) continue;
       if ('value' in ended) {
-        this.#first = this.#hosts.indexOf(ended.host);
+        this.#firstHostIndex = this.#hosts.indexOf(ended.host);
         return ended.value;
       }
       const { host, error } = ended;
@@ -56,7 +56,7 @@ export class HostRotation {
       failures.set(host, error);
       if (error.retriable) queue.push(host);
     }
-    throw allHostsFailed([...failures].map(([host, error]) => ({ host: hostPortText(host), error })));
+    throw allHostsFailedError([...failures].map(([host, error]) => ({ host: formatHostPort(host), error })));
   }
 
   /** Undefined when it is time to ask another host. */
@@ -70,16 +70,16 @@ export class HostRotation {
   }
 }
 
-type Attempt<T> = { readonly host: HostPort } & ({ readonly value: T } | { readonly error: unknown });
+type HostAttempt<T> = { readonly host: HostPort } & ({ readonly value: T } | { readonly error: unknown });
 
-function attempt<T>(host: HostPort, reach: (host: HostPort) => Promise<T>): Promise<Attempt<T>> {
+function tryHost<T>(host: HostPort, reach: (host: HostPort) => Promise<T>): Promise<HostAttempt<T>> {
   return reach(host).then(
     (value) => ({ host, value }),
     (error: unknown) => ({ host, error }),
   );
 }
 
-function allHostsFailed(failures: readonly { readonly host: string; readonly error: TransportError }[]): Error {
+function allHostsFailedError(failures: readonly { readonly host: string; readonly error: TransportError }[]): Error {
   const errors = failures.map(({ error }) => error);
   const primary = errors.find(({ retriable }) => retriable) ?? errors[0];
   if (primary === undefined || errors.length === 1) return toError(primary);

@@ -5,33 +5,33 @@ import { HttpStatusError, getJson, topicPath } from './broker-http.js';
 import { socketError, tlsHandshakeError } from './connect-errors.js';
 import type { Connection } from './connection.js';
 import { alreadyClosed, connectionLost } from './server-errors.js';
-import { PLAIN_PORT, TLS_PORT, advertisedHost, hostPortText, type HostPort } from './service-url.js';
+import { PLAIN_PORT, TLS_PORT, advertisedHost, formatHostPort, type HostPort } from './service-url.js';
 import type { ResolvedWireOptions } from './wire-options.js';
 
-const MAX_NAMES = 32;
+const MAX_LOOKUP_TOPICS = 32;
 
-interface LookupAnswer {
+interface LookupResponse {
   readonly brokerUrl?: string;
   readonly brokerUrlTls?: string;
 }
 
 export class HttpDiscovery {
   readonly #options: ResolvedWireOptions;
-  readonly #closed: AbortSignal;
+  readonly #closeSignal: AbortSignal;
   /** Without admin rights, a broker reveals its address only in the lookup of a topic that the client may use. */
-  readonly #topics: Set<string> = new Set();
+  readonly #lookupTopics: Set<string> = new Set();
   /** The hosts that are known to be proxies in front of unreachable brokers. */
   readonly #proxies: Set<HostPort> = new Set();
 
-  constructor(options: ResolvedWireOptions, closed: AbortSignal) {
+  constructor(options: ResolvedWireOptions, closeSignal: AbortSignal) {
     this.#options = options;
-    this.#closed = closed;
+    this.#closeSignal = closeSignal;
   }
 
   /** Records the full name of a topic that the client uses. */
   note(topic: string): void {
-    this.#topics.add(topic);
-    evictOldest(this.#topics, MAX_NAMES);
+    this.#lookupTopics.add(topic);
+    evictOldest(this.#lookupTopics, MAX_LOOKUP_TOPICS);
   }
 
   /**
@@ -41,7 +41,7 @@ export class HttpDiscovery {
    */
   async connect(host: HostPort, open: (address: HostPort) => Promise<Connection>): Promise<Connection> {
     const { tls } = this.#options.serviceUrl;
-    const origin = `${tls ? 'https' : 'http'}://${hostPortText(host)}`;
+    const origin = `${tls ? 'https' : 'http'}://${formatHostPort(host)}`;
     const scheme = tls ? 'pulsar+ssl' : 'pulsar';
     if (!this.#proxies.has(host)) {
       const broker = await this.#findBroker(origin);
@@ -77,11 +77,11 @@ export class HttpDiscovery {
   /** Undefined if the broker has no address with the client's use of TLS. */
   async #findBroker(origin: string): Promise<HostPort | undefined> {
     let failure: PulseworkError = connectionLost(`no topic to look up at ${origin}`);
-    for (const topic of this.#topics) {
+    for (const topic of this.#lookupTopics) {
       try {
         return await this.#lookUp(origin, topic);
       } catch (error) {
-        failure = this.#classify(`lookup of ${topic} at ${origin}`, toError(error));
+        failure = this.#toPulseworkError(`lookup of ${topic} at ${origin}`, toError(error));
         if (!(error instanceof HttpStatusError)) break;
       }
     }
@@ -92,7 +92,7 @@ export class HttpDiscovery {
     const { listenerName, serviceUrl } = this.#options;
     const url = new URL(`/lookup/v2/topic/${topicPath(topic)}`, origin);
     if (listenerName !== undefined) url.searchParams.set('listenerName', listenerName);
-    const answer = (await this.#get(url)) as LookupAnswer | null;
+    const answer = (await this.#get(url)) as LookupResponse | null;
     return advertisedHost({ plain: answer?.brokerUrl, tls: answer?.brokerUrlTls }, serviceUrl.tls);
   }
 
@@ -100,12 +100,14 @@ export class HttpDiscovery {
     const { clock, requestTimeoutMs } = this.#options;
     const timeout = new AbortController();
     const timer = clock.setTimer(requestTimeoutMs, () => timeout.abort());
-    return getJson(url, this.#options, AbortSignal.any([timeout.signal, this.#closed])).finally(() => timer.cancel());
+    return getJson(url, this.#options, AbortSignal.any([timeout.signal, this.#closeSignal])).finally(() =>
+      timer.cancel(),
+    );
   }
 
-  #classify(what: string, error: Error): PulseworkError {
+  #toPulseworkError(what: string, error: Error): PulseworkError {
     const { serviceUrl, requestTimeoutMs, tls } = this.#options;
-    if (this.#closed.aborted) return alreadyClosed('the wire client');
+    if (this.#closeSignal.aborted) return alreadyClosed('the wire client');
     if (error instanceof PulseworkError) return error;
     if (error.name === 'AbortError') return connectionLost(`${what}: timed out after ${requestTimeoutMs} ms`);
     if (!(error instanceof HttpStatusError))

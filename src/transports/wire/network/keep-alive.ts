@@ -22,7 +22,7 @@ export class KeepAlive {
   }
 
   /** Any command counts, not only an answer to the ping. */
-  heard(): void {
+  onCommandReceived(): void {
     this.#receivedData = true;
   }
 
@@ -31,11 +31,14 @@ export class KeepAlive {
   }
 
   #tick(): void {
-    if (this.#receivedData) this.#next();
-    else this.#timer = this.#clock.setTimer(GRACE_MS, () => (this.#receivedData ? this.#next() : this.#onTimeout()));
+    if (this.#receivedData) this.#scheduleTick();
+    else
+      this.#timer = this.#clock.setTimer(GRACE_MS, () =>
+        this.#receivedData ? this.#scheduleTick() : this.#onTimeout(),
+      );
   }
 
-  #next(): void {
+  #scheduleTick(): void {
     this.#receivedData = false;
     this.#ping();
     this.#timer = this.#clock.setTimer(this.#intervalMs, () => this.#tick());

@@ -5,11 +5,11 @@ import type { Command } from '../protocol/commands.js';
 import type { RequestId } from '../protocol/request-id.js';
 
 interface PendingRequest {
-  readonly subject: string;
+  readonly description: string;
   readonly resolve: (answer: Command) => void;
   readonly reject: (error: Error) => void;
   readonly timer: Timer;
-  readonly queued: (() => void) | undefined;
+  readonly onQueued: (() => void) | undefined;
 }
 
 export class RequestTable {
@@ -31,41 +31,41 @@ export class RequestTable {
    * @param queued called if the broker queues the request.
    * @throws TransportError CALL_TIMED_OUT, or the error passed to `failAll`.
    */
-  wait(id: RequestId, subject: string, timeoutMs: number, queued?: () => void): Promise<Command> {
+  awaitResponse(id: RequestId, subject: string, timeoutMs: number, queued?: () => void): Promise<Command> {
     return new Promise((resolve, reject) => {
       const timer = this.#clock.setTimer(timeoutMs, () => {
         const text = `${subject}: timed out after ${timeoutMs} ms; the broker may still have processed it`;
         this.fail(id, new TransportError('CALL_TIMED_OUT', text, { retriable: true }));
       });
-      this.#pending.set(id, { subject, resolve, reject, timer, queued });
+      this.#pending.set(id, { description: subject, resolve, reject, timer, onQueued: queued });
     });
   }
 
   /** The request's description, or undefined if it is not pending. */
-  subjectOf(id: RequestId): string | undefined {
-    return this.#pending.get(id)?.subject;
+  descriptionOf(id: RequestId): string | undefined {
+    return this.#pending.get(id)?.description;
   }
 
   /** Cancels the timeout of a request that the broker has queued indefinitely. */
-  queued(id: RequestId): void {
+  markQueued(id: RequestId): void {
     const waiting = this.#pending.get(id);
     waiting?.timer.cancel();
-    waiting?.queued?.();
+    waiting?.onQueued?.();
   }
 
-  answer(id: RequestId, answer: Command): void {
-    this.#take(id)?.resolve(answer);
+  resolve(id: RequestId, answer: Command): void {
+    this.#removePending(id)?.resolve(answer);
   }
 
   fail(id: RequestId, error: Error): void {
-    this.#take(id)?.reject(error);
+    this.#removePending(id)?.reject(error);
   }
 
   failAll(error: Error): void {
     for (const id of [...this.#pending.keys()]) this.fail(id, error);
   }
 
-  #take(id: RequestId): PendingRequest | undefined {
+  #removePending(id: RequestId): PendingRequest | undefined {
     const waiting = this.#pending.get(id);
     this.#pending.delete(id);
     waiting?.timer.cancel();

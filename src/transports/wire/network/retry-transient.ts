@@ -12,7 +12,7 @@ export interface RetryOptions extends ResolvedWireOptions {
 }
 
 /** Returns a function that maps the number of failed attempts to a backoff delay. */
-export function reconnectWaits(options: ResolvedWireOptions): (failures: number) => number {
+export function reconnectBackoff(options: ResolvedWireOptions): (failures: number) => number {
   const { reconnectMinMs: minMs, reconnectMaxMs: maxMs, random } = options;
   const backoff = exponentialBackoff({ minMs, maxMs, jitter: 'equal' });
   return (failures) => backoff(failures - 1, random);
@@ -47,7 +47,7 @@ export async function retryTransient<T>(
       const remainingMs = lastAttemptMs - clock.now();
       if (shouldStop(error) || remainingMs <= 0) throw error;
       // Built only now, because every request of a transaction passes through here and nearly all succeed.
-      const waitMs = reconnectWaits(options)(failures);
+      const waitMs = reconnectBackoff(options)(failures);
       await sleep(clock, Math.min(waitMs, remainingMs), options.closed);
       if (options.closed?.aborted === true) throw alreadyClosed('the wire client');
     }

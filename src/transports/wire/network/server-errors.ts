@@ -8,8 +8,12 @@ interface ErrorMapping {
   readonly remedy?: string | undefined;
 }
 
-const retriable = (name: string, code: ErrorCode = 'BROKER_ERROR'): ErrorMapping => ({ name, code, retriable: true });
-const permanent = (name: string, code: ErrorCode, remedy?: string): ErrorMapping => ({
+const retriableMapping = (name: string, code: ErrorCode = 'BROKER_ERROR'): ErrorMapping => ({
+  name,
+  code,
+  retriable: true,
+});
+const permanentMapping = (name: string, code: ErrorCode, remedy?: string): ErrorMapping => ({
   name,
   code,
   retriable: false,
@@ -18,32 +22,32 @@ const permanent = (name: string, code: ErrorCode, remedy?: string): ErrorMapping
 
 /** Indexed by the protocol's ServerError value. */
 const ERROR_MAPPINGS: readonly ErrorMapping[] = [
-  retriable('UnknownError'),
-  retriable('MetadataError'),
-  retriable('PersistenceError'),
-  permanent('AuthenticationError', 'AUTHENTICATION_FAILED'),
-  permanent('AuthorizationError', 'NOT_ALLOWED', 'grant this role the "consume" or "produce" permission'),
-  retriable('ConsumerBusy', 'CONSUMER_BUSY'),
-  retriable('ServiceNotReady'),
-  retriable('ProducerBlockedQuotaExceededError'),
-  retriable('ProducerBlockedQuotaExceededException'),
-  retriable('ChecksumError'),
-  permanent('UnsupportedVersionError', 'NOT_SUPPORTED'),
-  permanent('TopicNotFound', 'TOPIC_NOT_FOUND', 'create the topic and its namespace, or correct the name'),
-  permanent('SubscriptionNotFound', 'TOPIC_NOT_FOUND'),
-  retriable('ConsumerNotFound'),
-  retriable('TooManyRequests'),
-  permanent('TopicTerminatedError', 'TOPIC_TERMINATED'),
-  retriable('ProducerBusy', 'PRODUCER_BUSY'),
-  permanent('InvalidTopicName', 'TOPIC_NAME_INVALID'),
-  permanent('IncompatibleSchema', 'SCHEMA_INCOMPATIBLE'),
-  permanent('ConsumerAssignError', 'NOT_ALLOWED'),
-  retriable('TransactionCoordinatorNotFound', 'TRANSACTIONS_UNAVAILABLE'),
-  permanent('InvalidTxnStatus', 'TRANSACTION_ENDED'),
-  permanent('NotAllowedError', 'NOT_ALLOWED'),
-  permanent('TransactionConflict', 'TRANSACTION_CONFLICT'),
-  permanent('TransactionNotFound', 'TRANSACTION_ENDED'),
-  permanent('ProducerFenced', 'PRODUCER_FENCED'),
+  retriableMapping('UnknownError'),
+  retriableMapping('MetadataError'),
+  retriableMapping('PersistenceError'),
+  permanentMapping('AuthenticationError', 'AUTHENTICATION_FAILED'),
+  permanentMapping('AuthorizationError', 'NOT_ALLOWED', 'grant this role the "consume" or "produce" permission'),
+  retriableMapping('ConsumerBusy', 'CONSUMER_BUSY'),
+  retriableMapping('ServiceNotReady'),
+  retriableMapping('ProducerBlockedQuotaExceededError'),
+  retriableMapping('ProducerBlockedQuotaExceededException'),
+  retriableMapping('ChecksumError'),
+  permanentMapping('UnsupportedVersionError', 'NOT_SUPPORTED'),
+  permanentMapping('TopicNotFound', 'TOPIC_NOT_FOUND', 'create the topic and its namespace, or correct the name'),
+  permanentMapping('SubscriptionNotFound', 'TOPIC_NOT_FOUND'),
+  retriableMapping('ConsumerNotFound'),
+  retriableMapping('TooManyRequests'),
+  permanentMapping('TopicTerminatedError', 'TOPIC_TERMINATED'),
+  retriableMapping('ProducerBusy', 'PRODUCER_BUSY'),
+  permanentMapping('InvalidTopicName', 'TOPIC_NAME_INVALID'),
+  permanentMapping('IncompatibleSchema', 'SCHEMA_INCOMPATIBLE'),
+  permanentMapping('ConsumerAssignError', 'NOT_ALLOWED'),
+  retriableMapping('TransactionCoordinatorNotFound', 'TRANSACTIONS_UNAVAILABLE'),
+  permanentMapping('InvalidTxnStatus', 'TRANSACTION_ENDED'),
+  permanentMapping('NotAllowedError', 'NOT_ALLOWED'),
+  permanentMapping('TransactionConflict', 'TRANSACTION_CONFLICT'),
+  permanentMapping('TransactionNotFound', 'TRANSACTION_ENDED'),
+  permanentMapping('ProducerFenced', 'PRODUCER_FENCED'),
 ];
 
 export const SERVER_ERROR = {
@@ -62,7 +66,8 @@ export function serverError(subject: string, number: number, message: string | u
   // A proxy wraps the broker's text in JSON.
   const forwarded = /^\{"errorMsg":"(.*)","reqId":/s.exec(message ?? '')?.[1];
   const reason = forwarded ?? message ?? '';
-  const mapping = ERROR_MAPPINGS[actualError(number, reason, forwarded !== undefined)] ?? retriable(`error ${number}`);
+  const mapping =
+    ERROR_MAPPINGS[correctErrorCode(number, reason, forwarded !== undefined)] ?? retriableMapping(`error ${number}`);
   const detail = reason === '' ? '' : `, "${reason}"`;
   const remedy = mapping.remedy === undefined ? '' : `; ${mapping.remedy}`;
   const text = `${subject}: the broker answered ${mapping.name}${detail}${remedy}`;
@@ -70,7 +75,7 @@ export function serverError(subject: string, number: number, message: string | u
 }
 
 /** Two permanent errors arrive with the number of a transient one. */
-function actualError(number: number, reason: string, isForwarded: boolean): number {
+function correctErrorCode(number: number, reason: string, isForwarded: boolean): number {
   // A proxy reports most failed lookups in this way.
   if (
     number === SERVER_ERROR.serviceNotReady &&

@@ -47,7 +47,7 @@ export function advertisedHost(
   return typeof parsed === 'string' || parsed.tls !== tls ? undefined : parsed.hosts[0];
 }
 
-export function hostPortText({ host, port }: HostPort): string {
+export function formatHostPort({ host, port }: HostPort): string {
   return host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`;
 }
 

@@ -12,7 +12,7 @@ export class SilenceWatch {
   readonly #address: string;
   readonly #ping: () => void;
   readonly #stalls = new Set<StallSlot>();
-  #quietTicks = 0;
+  #ticksWithoutData = 0;
   #timer: Timer | undefined;
 
   constructor(clock: Clock, address: string, ping: () => void) {
@@ -34,8 +34,8 @@ export class SilenceWatch {
   }
 
   heard(): void {
-    if (this.#quietTicks > PING_AT_TICK) for (const stall of this.#stalls) stall.clear();
-    this.#quietTicks = 0;
+    if (this.#ticksWithoutData > PING_AT_TICK) for (const stall of this.#stalls) stall.clear();
+    this.#ticksWithoutData = 0;
   }
 
   stop(): void {
@@ -45,9 +45,9 @@ export class SilenceWatch {
 
   #tick(): void {
     this.#timer = this.#clock.setTimer(TICK_MS, () => this.#tick());
-    this.#quietTicks += 1;
-    if (this.#quietTicks === PING_AT_TICK) this.#ping();
-    if (this.#quietTicks !== PING_AT_TICK + 1) return;
+    this.#ticksWithoutData += 1;
+    if (this.#ticksWithoutData === PING_AT_TICK) this.#ping();
+    if (this.#ticksWithoutData !== PING_AT_TICK + 1) return;
     const error = connectionLost(
       `the broker at ${this.#address} does not answer pings although the connection is open; check the broker and the network`,
     );

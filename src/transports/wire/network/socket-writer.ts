@@ -11,9 +11,9 @@ export class SocketWriter {
   readonly #socket: Socket;
   readonly #clock: Clock;
   #frames: Buffer[] = [];
-  #bytes = 0;
-  #scheduled = false;
-  #beforeFlush: (() => void)[] = [];
+  #bufferedBytes = 0;
+  #isFlushScheduled = false;
+  #beforeFlushCallbacks: (() => void)[] = [];
 
   constructor(socket: Socket, clock: Clock) {
     this.#socket = socket;
@@ -22,22 +22,22 @@ export class SocketWriter {
 
   write(frame: Buffer): void {
     this.#frames.push(frame);
-    this.#bytes += frame.length;
-    if (this.#bytes >= MAX_BUFFERED_BYTES) this.flush();
-    else this.#schedule();
+    this.#bufferedBytes += frame.length;
+    if (this.#bufferedBytes >= MAX_BUFFERED_BYTES) this.flush();
+    else this.#scheduleFlush();
   }
 
   /** Calls `write` at the end of this turn, in time for its frames to join the turn's socket write. */
-  atEndOfTurn(write: () => void): void {
-    this.#beforeFlush.push(write);
-    this.#schedule();
+  runBeforeFlush(write: () => void): void {
+    this.#beforeFlushCallbacks.push(write);
+    this.#scheduleFlush();
   }
 
   flush(): void {
     const frames = this.#frames;
     if (frames.length === 0 || this.#socket.destroyed) return;
     this.#frames = [];
-    this.#bytes = 0;
+    this.#bufferedBytes = 0;
     this.#socket.cork();
     let small: Buffer[] = [];
     for (const frame of frames) {
@@ -45,26 +45,26 @@ export class SocketWriter {
         small.push(frame);
         continue;
       }
-      this.#writeTogether(small);
+      this.#writeCoalesced(small);
       small = [];
       this.#socket.write(frame);
     }
-    this.#writeTogether(small);
+    this.#writeCoalesced(small);
     this.#socket.uncork();
   }
 
-  #schedule(): void {
-    if (this.#scheduled) return;
-    this.#scheduled = true;
+  #scheduleFlush(): void {
+    if (this.#isFlushScheduled) return;
+    this.#isFlushScheduled = true;
     this.#clock.nextTurn(() => {
-      for (const write of this.#beforeFlush) write();
-      this.#beforeFlush = [];
-      this.#scheduled = false;
+      for (const write of this.#beforeFlushCallbacks) write();
+      this.#beforeFlushCallbacks = [];
+      this.#isFlushScheduled = false;
       this.flush();
     });
   }
 
-  #writeTogether(frames: readonly Buffer[]): void {
+  #writeCoalesced(frames: readonly Buffer[]): void {
     const [first] = frames;
     if (first !== undefined) this.#socket.write(frames.length === 1 ? first : Buffer.concat(frames));
   }

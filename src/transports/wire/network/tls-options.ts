@@ -3,7 +3,7 @@ import { createSecureContext, type ConnectionOptions, type SecureContext, type S
 import { isIP } from 'node:net';
 import { toError } from '../../../core/base/errors.js';
 import type { OptionChecker } from '../../../core/base/options.js';
-import { pemText, readSecretFile } from '../authentication/secret-text.js';
+import { normalizePem, readSecretFile } from '../authentication/secret-text.js';
 import type { HostPort } from './service-url.js';
 
 export interface TlsOptions {
@@ -54,7 +54,7 @@ export function resolveTls(tls: unknown, check: OptionChecker): ResolvedTls | un
   }
   try {
     const verifyHostName = options.verifyHostName !== false;
-    return { context: rotatingContext(options), verifyHostName, hasInlineCa: options.ca !== undefined };
+    return { context: reloadingSecureContext(options), verifyHostName, hasInlineCa: options.ca !== undefined };
   } catch (error) {
     // OpenSSL's message contains no key material.
     check.problem(`"tls" is invalid: ${toError(error).message}`);
@@ -62,7 +62,7 @@ export function resolveTls(tls: unknown, check: OptionChecker): ResolvedTls | un
   }
 }
 
-function rotatingContext(options: TlsOptions): () => SecureContext {
+function reloadingSecureContext(options: TlsOptions): () => SecureContext {
   let context = loadContext(options);
   const hasFiles = PEM_OPTIONS.some((name) => options[`${name}File`] !== undefined);
   return () => {
@@ -81,7 +81,7 @@ function loadContext(options: TlsOptions): SecureContext {
   for (const name of PEM_OPTIONS) {
     const path = options[`${name}File`];
     const contents = path === undefined ? options[name] : readPemFile(path);
-    if (contents !== undefined && contents !== '') settings[name] = [contents].flat().map(pemText);
+    if (contents !== undefined && contents !== '') settings[name] = [contents].flat().map(normalizePem);
   }
   return createSecureContext(settings);
 }
@@ -93,7 +93,7 @@ function readPemFile(path: string): string {
   return text;
 }
 
-export function tlsConnection({ host, port }: HostPort, tls: ResolvedTls): ConnectionOptions {
+export function tlsConnectionOptions({ host, port }: HostPort, tls: ResolvedTls): ConnectionOptions {
   return {
     host,
     port,

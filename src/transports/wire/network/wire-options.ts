@@ -19,7 +19,7 @@ import { resolveKeyRing } from '../encryption/key-ring.js';
 import { MessageCrypto } from '../encryption/message-crypto.js';
 import { parseClientUrl, type ServiceUrl } from './service-url.js';
 import { resolveTls, type ResolvedTls, type TlsOptions } from './tls-options.js';
-import { limitedLog } from './wire-log.js';
+import { createRateLimitedLogger } from './wire-log.js';
 
 export interface WireOptions {
   /**
@@ -156,7 +156,7 @@ export function resolveWireOptions(options: WireOptions): ResolvedWireOptions {
     tls,
     encryption,
     reconnectMaxMs: Math.max(settings.reconnectMaxMs, settings.reconnectMinMs),
-    logger: logger && limitedLog(logger, clock),
+    logger: logger && createRateLimitedLogger(logger, clock),
     clock,
     random: settings.random ?? systemEnvironment.random,
   };

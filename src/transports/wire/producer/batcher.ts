@@ -19,20 +19,20 @@ export class Batcher {
   /** Open batches by key, in creation order. Without key-based batching the only key is ''. */
   #batches = new Map<string, OutgoingBatch>();
   readonly #spareWriters: BatchWriter[] = [];
-  #messages = 0;
-  #bytes = 0;
+  #bufferedMessages = 0;
+  #bufferedBytes = 0;
   /** The transaction of all buffered messages. An entry cannot mix transactions. */
   #transaction: OpenTransaction | undefined;
   /** When the oldest buffered message was added. */
-  #sinceMs = 0;
-  #scheduled = false;
+  #oldestAddedMs = 0;
+  #isFlushScheduled = false;
   #timer: Timer | undefined;
   /** Created once, to avoid allocating a closure per message. */
-  readonly #due = (): void => this.#flushIfDue();
+  readonly #onFlushTimer = (): void => this.#flushIfDue();
   /** The highest sequence id added so far. */
-  #highest = -1;
+  #highestSequenceId = -1;
   /** Counts flushes. Round-robin routing moves to the next partition when it changes. */
-  sent = 0;
+  flushCount = 0;
 
   constructor(options: ResolvedBatching | undefined, clock: Clock, send: (batch: OutgoingBatch) => void) {
     this.#options = options;
@@ -41,8 +41,8 @@ export class Batcher {
   }
 
   /** @param sequenceId the highest id that the broker has stored for this producer. */
-  startAfter(sequenceId: number): void {
-    this.#highest = Math.max(this.#highest, sequenceId);
+  setLastSequenceId(sequenceId: number): void {
+    this.#highestSequenceId = Math.max(this.#highestSequenceId, sequenceId);
   }
 
   /**
@@ -51,35 +51,36 @@ export class Batcher {
    */
   add(message: PendingMessage): Promise<MessageId> {
     const options = this.#options;
-    if (options === undefined || !this.#canBatch(message, options)) return this.#sendAlone(message);
-    if (this.#bytes + message.bytes > options.maxBytes || message.transaction !== this.#transaction) this.flush();
+    if (options === undefined || !this.#canBatch(message, options)) return this.#sendUnbatched(message);
+    if (this.#bufferedBytes + message.bytes > options.maxBytes || message.transaction !== this.#transaction)
+      this.flush();
     this.#transaction = message.transaction;
     const key = options.byKey ? batchKeyOf(message.message) : '';
-    const batch = this.#batches.get(key) ?? this.#begin();
+    const batch = this.#batches.get(key) ?? this.#createBatch();
     const receipt = batch.add(message);
     if (batch.size === 1) this.#batches.set(key, batch);
-    this.#highest = message.sequenceId;
-    this.#messages += 1;
-    this.#bytes += message.bytes;
-    if (this.#messages >= options.maxMessages || this.#bytes >= options.maxBytes) this.flush();
-    else if (!this.#scheduled) this.#schedule(options.maxDelayMs);
+    this.#highestSequenceId = message.sequenceId;
+    this.#bufferedMessages += 1;
+    this.#bufferedBytes += message.bytes;
+    if (this.#bufferedMessages >= options.maxMessages || this.#bufferedBytes >= options.maxBytes) this.flush();
+    else if (!this.#isFlushScheduled) this.#scheduleFlush(options.maxDelayMs);
     return receipt;
   }
 
-  #begin(): OutgoingBatch {
+  #createBatch(): OutgoingBatch {
     const nowMs = this.#clock.elapsedMs();
-    if (this.#messages === 0) this.#sinceMs = nowMs;
+    if (this.#bufferedMessages === 0) this.#oldestAddedMs = nowMs;
     return new OutgoingBatch(nowMs, this.#spareWriters.pop());
   }
 
   /** Sends the open batches. */
   flush(): void {
-    if (this.#messages === 0) return;
+    if (this.#bufferedMessages === 0) return;
     const batches = this.takeAll();
-    this.sent += 1;
+    this.flushCount += 1;
     for (const batch of batches) {
       this.#send(batch);
-      if (this.#spareWriters.length < MAX_SPARE_WRITERS) this.#spareWriters.push(batch.freeWriter());
+      if (this.#spareWriters.length < MAX_SPARE_WRITERS) this.#spareWriters.push(batch.releaseWriter());
     }
   }
 
@@ -87,11 +88,11 @@ export class Batcher {
   takeAll(): OutgoingBatch[] {
     const batches = [...this.#batches.values()];
     this.#batches.clear();
-    this.#messages = 0;
-    this.#bytes = 0;
+    this.#bufferedMessages = 0;
+    this.#bufferedBytes = 0;
     // A deduplicating broker drops ids at or below the highest it has seen, so batches with interleaved ids must be
     // sent in order of their highest id (G-02).
-    return batches.length < 2 ? batches : batches.sort((a, b) => a.highestId - b.highestId);
+    return batches.length < 2 ? batches : batches.sort((a, b) => a.highestSequenceId - b.highestSequenceId);
   }
 
   close(): void {
@@ -103,31 +104,31 @@ export class Batcher {
    * deduplicating broker would drop new messages in the same batch (G-01).
    */
   #canBatch({ message, sequenceId, bytes }: PendingMessage, { maxBytes }: ResolvedBatching): boolean {
-    return message.deliverAtMs === undefined && sequenceId > this.#highest && bytes <= maxBytes;
+    return message.deliverAtMs === undefined && sequenceId > this.#highestSequenceId && bytes <= maxBytes;
   }
 
-  #sendAlone(message: PendingMessage): Promise<MessageId> {
+  #sendUnbatched(message: PendingMessage): Promise<MessageId> {
     this.flush();
-    this.#highest = Math.max(this.#highest, message.sequenceId);
-    this.sent += 1;
+    this.#highestSequenceId = Math.max(this.#highestSequenceId, message.sequenceId);
+    this.flushCount += 1;
     const batch = new OutgoingBatch(this.#clock.elapsedMs());
-    const receipt = batch.addAlone(message);
+    const receipt = batch.addUnbatched(message);
     this.#send(batch);
     return receipt;
   }
 
-  #schedule(delayMs: number): void {
-    this.#scheduled = true;
-    if (delayMs === 0) this.#clock.nextTurn(this.#due);
-    else this.#timer = this.#clock.setTimer(delayMs, this.#due);
+  #scheduleFlush(delayMs: number): void {
+    this.#isFlushScheduled = true;
+    if (delayMs === 0) this.#clock.nextTurn(this.#onFlushTimer);
+    else this.#timer = this.#clock.setTimer(delayMs, this.#onFlushTimer);
   }
 
   /** The batch that started the timer may have filled up and been sent. A later batch gets its full delay. */
   #flushIfDue(): void {
-    this.#scheduled = false;
-    if (this.#messages === 0) return;
-    const leftMs = this.#sinceMs + (this.#options?.maxDelayMs ?? 0) - this.#clock.elapsedMs();
-    if (leftMs > 0) this.#schedule(leftMs);
+    this.#isFlushScheduled = false;
+    if (this.#bufferedMessages === 0) return;
+    const leftMs = this.#oldestAddedMs + (this.#options?.maxDelayMs ?? 0) - this.#clock.elapsedMs();
+    if (leftMs > 0) this.#scheduleFlush(leftMs);
     else this.flush();
   }
 }

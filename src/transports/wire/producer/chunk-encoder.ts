@@ -1,14 +1,20 @@
 // Splits a large message into chunks that fit the broker's limit. Every chunk carries the full metadata.
 import { MAX_CHUNKED_BYTES, MAX_CHUNKS, chunkUuid } from '../../../chunks/chunk.js';
 import type { EncodedMessage } from '../../../core/message/message.js';
-import { compressed, sendFrame, singleMetadata, transactionFields, type EntryOrigin } from './entry-encoder.js';
-import { sectionBytesOf } from '../protocol/frames.js';
+import {
+  compressIfSmaller,
+  encodeSendFrame,
+  singleMetadata,
+  transactionFields,
+  type ProducerContext,
+} from './entry-encoder.js';
+import { entryBytesOf } from '../protocol/frames.js';
 
 /**
  * Headroom for the header that BookKeeper adds. If BookKeeper has the same size limit as the broker, an entry just
  * below it gets neither a receipt nor an error, and disrupts every topic on that broker.
  */
-const RESERVED_BYTES = 10 * 1024;
+const BOOKKEEPER_HEADROOM_BYTES = 10 * 1024;
 
 const NO_BYTES = Buffer.alloc(0);
 
@@ -26,30 +32,30 @@ export interface ChunkSizes {
 export function chunkFramesOf(
   message: EncodedMessage,
   sequenceId: number,
-  origin: EntryOrigin,
+  origin: ProducerContext,
   { maxEntryBytes, maxChunkBytes }: ChunkSizes,
 ): readonly Buffer[] | undefined {
   const { producerId, producerName } = origin;
-  const body = compressed(message.payload ?? NO_BYTES, origin);
+  const body = compressIfSmaller(message.payload ?? NO_BYTES, origin);
   const { payload } = body;
   const whole = singleMetadata(message, sequenceId, origin, body);
   const chunk = { ...whole, uuid: chunkUuid(producerName, sequenceId), totalChunkMsgSize: payload.length };
   const inTransaction = transactionFields(origin);
   const send = { producerId, sequenceId, isChunk: true, ...inTransaction };
   const largest = { ...chunk, numChunksFromMsg: MAX_CHUNKED_BYTES, chunkId: MAX_CHUNKED_BYTES };
-  const headBytes = sectionBytesOf(
-    sendFrame(origin, send, { ...largest, totalChunkMsgSize: MAX_CHUNKED_BYTES }, NO_BYTES),
+  const headBytes = entryBytesOf(
+    encodeSendFrame(origin, send, { ...largest, totalChunkMsgSize: MAX_CHUNKED_BYTES }, NO_BYTES),
   );
-  const room = Math.min(maxChunkBytes, maxEntryBytes - headBytes - RESERVED_BYTES);
+  const room = Math.min(maxChunkBytes, maxEntryBytes - headBytes - BOOKKEEPER_HEADROOM_BYTES);
   // Consumers may reject an unchunked entry that exceeds the limit after decompression.
   const isSmall = payload.length <= room && (body.uncompressedSize ?? 0) <= maxEntryBytes;
-  if (isSmall) return [sendFrame(origin, { producerId, sequenceId, ...inTransaction }, whole, payload)];
+  if (isSmall) return [encodeSendFrame(origin, { producerId, sequenceId, ...inTransaction }, whole, payload)];
   if (room < Math.min(headBytes, maxChunkBytes) || payload.length > MAX_CHUNKED_BYTES) return undefined;
   const bytes = payload.length > room ? room : Math.ceil(payload.length / 2);
   const numChunksFromMsg = Math.ceil(payload.length / bytes);
   if (numChunksFromMsg > MAX_CHUNKS) return undefined;
   return Array.from({ length: numChunksFromMsg }, (_, chunkId) => {
     const piece = payload.subarray(chunkId * bytes, (chunkId + 1) * bytes);
-    return sendFrame(origin, send, { ...chunk, numChunksFromMsg, chunkId }, piece);
+    return encodeSendFrame(origin, send, { ...chunk, numChunksFromMsg, chunkId }, piece);
   });
 }

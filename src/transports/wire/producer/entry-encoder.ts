@@ -11,7 +11,7 @@ import type { OpenTransaction } from '../../../transactions/open-transaction.js'
 
 const NO_BYTES = Buffer.alloc(0);
 
-export interface EntryOrigin {
+export interface ProducerContext {
   readonly producerId: number;
   readonly producerName: string;
   readonly publishTimeMs: number;
@@ -24,18 +24,18 @@ export interface EntryOrigin {
 }
 
 /** Encodes `batch` as one entry. @param byKey see `encodeBatch`. */
-export function entryOf(batch: OutgoingBatch, byKey: boolean, origin: EntryOrigin): PendingEntry {
+export function toPendingEntry(batch: OutgoingBatch, byKey: boolean, origin: ProducerContext): PendingEntry {
   const { size, receipts } = batch;
   const sequenceId = batchSequenceId(batch, byKey);
-  origin.transaction?.checkMayChange();
-  const frame = size > 1 ? encodeBatch(batch, byKey, origin) : encodeSingle(batch.first, sequenceId, origin);
+  origin.transaction?.checkAcceptsOperations();
+  const frame = size > 1 ? encodeBatch(batch, byKey, origin) : encodeSingle(batch.firstMessage, sequenceId, origin);
   return { sequenceId, frame, receipts, sentBefore: false, transaction: origin.transaction };
 }
 
-export function encodeSingle(message: EncodedMessage, sequenceId: number, origin: EntryOrigin): Buffer {
-  const body = compressed(message.payload ?? NO_BYTES, origin);
+export function encodeSingle(message: EncodedMessage, sequenceId: number, origin: ProducerContext): Buffer {
+  const body = compressIfSmaller(message.payload ?? NO_BYTES, origin);
   const metadata = singleMetadata(message, sequenceId, origin, body);
-  return sendFrame(
+  return encodeSendFrame(
     origin,
     { producerId: origin.producerId, sequenceId, ...transactionFields(origin) },
     metadata,
@@ -44,8 +44,8 @@ export function encodeSingle(message: EncodedMessage, sequenceId: number, origin
 }
 
 /** Encodes a SEND frame, encrypted if the producer has keys. */
-export function sendFrame(
-  { encrypt }: EntryOrigin,
+export function encodeSendFrame(
+  { encrypt }: ProducerContext,
   send: Parameters<typeof encodeSend>[0],
   metadata: MessageMetadata,
   payload: Uint8Array,
@@ -59,7 +59,7 @@ export function sendFrame(
 export function singleMetadata(
   message: EncodedMessage,
   sequenceId: number,
-  origin: EntryOrigin,
+  origin: ProducerContext,
   { compression, uncompressedSize }: CompressedPayload,
 ): MessageMetadata {
   const { partitionKey, partitionKeyB64Encoded, orderingKey } = keyFields(message);
@@ -89,10 +89,10 @@ export function singleMetadata(
  * @param byKey whether this is a key-based batch. It then carries only its highest sequence id, because other batches
  * hold the ids in between (G-02). A regular batch carries its lowest and highest ids.
  */
-export function encodeBatch(batch: OutgoingBatch, byKey: boolean, origin: EntryOrigin): Buffer {
-  const { payload, compression, uncompressedSize } = compressed(batch.payload(), origin);
+export function encodeBatch(batch: OutgoingBatch, byKey: boolean, origin: ProducerContext): Buffer {
+  const { payload, compression, uncompressedSize } = compressIfSmaller(batch.payload(), origin);
   const sequenceId = batchSequenceId(batch, byKey);
-  const highestSequenceId = byKey ? undefined : batch.highestId;
+  const highestSequenceId = byKey ? undefined : batch.highestSequenceId;
   const { producerId, producerName, publishTimeMs, schemaVersion } = origin;
   const inTransaction = transactionFields(origin);
   const metadata: MessageMetadata = {
@@ -100,7 +100,7 @@ export function encodeBatch(batch: OutgoingBatch, byKey: boolean, origin: EntryO
     sequenceId,
     publishTime: publishTimeMs,
     replicateTo: origin.replicateTo,
-    ...keyFields(batch.first),
+    ...keyFields(batch.firstMessage),
     compression,
     uncompressedSize,
     schemaVersion,
@@ -109,20 +109,20 @@ export function encodeBatch(batch: OutgoingBatch, byKey: boolean, origin: EntryO
     ...inTransaction,
   };
   const send = { producerId, sequenceId, numMessages: batch.size, highestSequenceId, ...inTransaction };
-  return sendFrame(origin, send, metadata, payload);
+  return encodeSendFrame(origin, send, metadata, payload);
 }
 
 /** The transaction id for both the command and the metadata, or undefined outside a transaction. */
 export function transactionFields({
   transaction,
-}: EntryOrigin): { readonly txnidMostBits: bigint; readonly txnidLeastBits: bigint } | undefined {
+}: ProducerContext): { readonly txnidMostBits: bigint; readonly txnidLeastBits: bigint } | undefined {
   if (transaction === undefined) return undefined;
   return { txnidMostBits: transaction.id.mostBits, txnidLeastBits: transaction.id.leastBits };
 }
 
 /** The sequence id that identifies a batch in its frame and receipt. */
-export function batchSequenceId({ lowestId, highestId }: OutgoingBatch, byKey: boolean): number {
-  return byKey ? highestId : lowestId;
+export function batchSequenceId({ lowestSequenceId, highestSequenceId }: OutgoingBatch, byKey: boolean): number {
+  return byKey ? highestSequenceId : lowestSequenceId;
 }
 
 /** A payload and the fields needed to decompress it. */
@@ -133,7 +133,7 @@ export interface CompressedPayload {
 }
 
 /** Compresses a payload, unless that would not make it smaller. */
-export function compressed(payload: Uint8Array, { compression }: EntryOrigin): CompressedPayload {
+export function compressIfSmaller(payload: Uint8Array, { compression }: ProducerContext): CompressedPayload {
   if (compression === undefined || payload.length === 0) return { payload };
   const smaller = compression.codec.compress(payload);
   if (smaller.length >= payload.length) return { payload };

@@ -15,8 +15,8 @@ export class MessageRouting<P extends Partition> {
   readonly #options: Pick<ResolvedPublisherOptions, 'routing' | 'keyHash'>;
   readonly #random: () => number;
   /** The current partition for messages without a key, or -1 before the first one. */
-  #current = -1;
-  #batchesAtSwitch = -1;
+  #currentPartition = -1;
+  #batchCountAtLastSwitch = -1;
 
   /**
    * @param partitions may grow.
@@ -50,15 +50,16 @@ export class MessageRouting<P extends Partition> {
       const text = keyText(message.key);
       return KEY_HASHES[keyHash](text) % this.#partitions.length;
     }
-    if (this.#current < 0) this.#current = Math.floor(this.#random() * this.#partitions.length);
-    return routing === 'single' ? this.#current : this.#roundRobin();
+    if (this.#currentPartition < 0) this.#currentPartition = Math.floor(this.#random() * this.#partitions.length);
+    return routing === 'single' ? this.#currentPartition : this.#roundRobin();
   }
 
   #roundRobin(): number {
-    if (this.#partitions[this.#current]?.batchesSent !== this.#batchesAtSwitch) {
-      if (this.#batchesAtSwitch >= 0) this.#current = (this.#current + 1) % this.#partitions.length;
-      this.#batchesAtSwitch = this.#partitions[this.#current]?.batchesSent ?? 0;
+    if (this.#partitions[this.#currentPartition]?.batchesSent !== this.#batchCountAtLastSwitch) {
+      if (this.#batchCountAtLastSwitch >= 0)
+        this.#currentPartition = (this.#currentPartition + 1) % this.#partitions.length;
+      this.#batchCountAtLastSwitch = this.#partitions[this.#currentPartition]?.batchesSent ?? 0;
     }
-    return this.#current;
+    return this.#currentPartition;
   }
 }

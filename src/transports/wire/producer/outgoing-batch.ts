@@ -9,18 +9,18 @@ import { BatchWriter, decodeBatch } from '../protocol/batch.js';
 import type { OpenTransaction } from '../../../transactions/open-transaction.js';
 
 /** Placeholder for an empty batch. */
-const NONE: EncodedMessage = { payload: null, properties: {} };
+const PLACEHOLDER_MESSAGE: EncodedMessage = { payload: null, properties: {} };
 
 export class OutgoingBatch {
   readonly receipts: PendingReceipts;
   /** Sequence ids increase within a batch. */
-  lowestId = -1;
-  highestId = -1;
+  lowestSequenceId = -1;
+  highestSequenceId = -1;
   /** Shared by all messages in the batch. */
   transaction: OpenTransaction | undefined;
   /** Created on first use, because a message that is sent alone needs none. */
   #writer: BatchWriter | undefined;
-  #first: EncodedMessage = NONE;
+  #firstMessage: EncodedMessage = PLACEHOLDER_MESSAGE;
 
   /** @param writer must be empty. The batch owns it until it is sent. */
   constructor(nowMs: number, writer?: BatchWriter) {
@@ -33,8 +33,8 @@ export class OutgoingBatch {
   }
 
   /** The first message supplies the batch's key. If it stays alone, it is encoded as an unbatched message. */
-  get first(): EncodedMessage {
-    return this.#first;
+  get firstMessage(): EncodedMessage {
+    return this.#firstMessage;
   }
 
   /**
@@ -43,14 +43,14 @@ export class OutgoingBatch {
    */
   add(message: PendingMessage): Promise<MessageId> {
     this.#ownWriter.addMessage(message.message, message.sequenceId);
-    if (this.size === 0) this.#first = defensiveCopy(message.message);
-    return this.#count(message);
+    if (this.size === 0) this.#firstMessage = defensiveCopy(message.message);
+    return this.#trackMessage(message);
   }
 
   /** Adds the entry's only message without copying it. The batch must be sent synchronously. */
-  addAlone(message: PendingMessage): Promise<MessageId> {
-    this.#first = message.message;
-    return this.#count(message);
+  addUnbatched(message: PendingMessage): Promise<MessageId> {
+    this.#firstMessage = message.message;
+    return this.#trackMessage(message);
   }
 
   /** A view of the entry's payload, valid until the writer is used again. */
@@ -59,13 +59,13 @@ export class OutgoingBatch {
   }
 
   /** Releases the writer for reuse after the batch is sent. */
-  freeWriter(): BatchWriter {
+  releaseWriter(): BatchWriter {
     this.#ownWriter.reset();
     return this.#ownWriter;
   }
 
   /** Splits the batch in two. Pending receipts follow their messages. */
-  halves(): readonly [OutgoingBatch, OutgoingBatch] {
+  splitInHalf(): readonly [OutgoingBatch, OutgoingBatch] {
     const { sinceMs } = this.receipts;
     const halves = [new OutgoingBatch(sinceMs), new OutgoingBatch(sinceMs)] as const;
     const receipts: Promise<MessageId>[] = [];
@@ -75,9 +75,17 @@ export class OutgoingBatch {
       const message = { payload: own, ...messageFieldsOf(metadata) };
       const { sequenceId = -1 } = metadata;
       const half = halves[index < this.size >>> 1 ? 0 : 1];
-      receipts.push(half.add({ message, sequenceId, bytes: sizeOf(message), sinceMs, transaction: this.transaction }));
+      receipts.push(
+        half.add({
+          message,
+          sequenceId,
+          bytes: sizeOf(message),
+          publishedAtMs: sinceMs,
+          transaction: this.transaction,
+        }),
+      );
     }
-    this.receipts.movedTo(receipts);
+    this.receipts.forwardTo(receipts);
     return halves;
   }
 
@@ -85,12 +93,12 @@ export class OutgoingBatch {
     return (this.#writer ??= new BatchWriter());
   }
 
-  #count({ sequenceId, bytes, sinceMs, transaction }: PendingMessage): Promise<MessageId> {
+  #trackMessage({ sequenceId, bytes, publishedAtMs, transaction }: PendingMessage): Promise<MessageId> {
     if (this.size === 0) {
-      this.lowestId = sequenceId;
+      this.lowestSequenceId = sequenceId;
       this.transaction = transaction;
     }
-    this.highestId = sequenceId;
-    return this.receipts.add(bytes, sinceMs);
+    this.highestSequenceId = sequenceId;
+    return this.receipts.add(bytes, publishedAtMs);
   }
 }

@@ -47,7 +47,7 @@ export function isEndOfMessage({ chunk }: PendingEntry): boolean {
 
 export class PendingEntries {
   readonly #entries = new Fifo<PendingEntry>();
-  #whenEmpty: (() => void)[] = [];
+  #emptyWaiters: (() => void)[] = [];
 
   get size(): number {
     return this.#entries.size;
@@ -62,7 +62,7 @@ export class PendingEntries {
   }
 
   /** Removes the entry that a receipt confirms. */
-  receipt(sequenceId: number): PendingEntry | ReceiptVerdict {
+  removeOnReceipt(sequenceId: number): PendingEntry | ReceiptVerdict {
     if (this.#entries.peek()?.sequenceId !== sequenceId) {
       return this.#entries.some((entry) => entry.sequenceId === sequenceId) ? 'gap' : 'late';
     }
@@ -72,14 +72,14 @@ export class PendingEntries {
   }
 
   /** Removes an entry that the broker reported as a duplicate. Only a last chunk is reported that way. */
-  duplicate(sequenceId: number): PendingEntry | undefined {
+  removeDuplicate(sequenceId: number): PendingEntry | undefined {
     const removed = this.#entries.remove((entry) => entry.sequenceId === sequenceId && isEndOfMessage(entry));
     this.#notifyIfEmpty();
     return removed;
   }
 
   /** Removes a rejected entry, and any remaining chunks of its message. */
-  rejected(sequenceId: number): PendingEntry | undefined {
+  removeRejected(sequenceId: number): PendingEntry | undefined {
     const removed = this.#entries.remove((entry) => entry.sequenceId === sequenceId);
     if (removed?.chunk !== undefined) this.removeChunks(removed.receipts);
     this.#notifyIfEmpty();
@@ -93,7 +93,7 @@ export class PendingEntries {
   }
 
   /** Several entries match only if the message is chunked or was published twice. */
-  withId(sequenceId: number): PendingEntry[] {
+  findBySequenceId(sequenceId: number): PendingEntry[] {
     return this.toArray().filter((entry) => entry.sequenceId === sequenceId);
   }
 
@@ -103,7 +103,7 @@ export class PendingEntries {
    */
   takeUnsendable(): PendingEntry[] {
     const isUnsendable = ({ transaction, isUnsent }: PendingEntry): boolean =>
-      transaction !== undefined && (isUnsent !== true || !transaction.mayChange);
+      transaction !== undefined && (isUnsent !== true || !transaction.acceptsOperations);
     const taken = new Map(
       this.toArray()
         .filter(isUnsendable)
@@ -125,13 +125,13 @@ export class PendingEntries {
   }
 
   /** Resolves once nothing waits for a receipt. */
-  empty(): Promise<void> {
+  whenEmpty(): Promise<void> {
     if (this.size === 0) return Promise.resolve();
-    return new Promise((resolve) => this.#whenEmpty.push(resolve));
+    return new Promise((resolve) => this.#emptyWaiters.push(resolve));
   }
 
   #notifyIfEmpty(): void {
-    if (this.#whenEmpty.length === 0 || this.size > 0) return;
-    for (const resolve of this.#whenEmpty.splice(0)) resolve();
+    if (this.#emptyWaiters.length === 0 || this.size > 0) return;
+    for (const resolve of this.#emptyWaiters.splice(0)) resolve();
   }
 }

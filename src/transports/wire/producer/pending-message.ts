@@ -16,14 +16,14 @@ export interface PendingMessage {
   /** The size counted against `maxPendingBytes`. */
   readonly bytes: number;
   /** When it was published; undefined for now. */
-  readonly sinceMs: number | undefined;
+  readonly publishedAtMs: number | undefined;
   readonly transaction?: OpenTransaction | undefined;
 }
 
 /** A message that waits for capacity, and the resolver of its publish promise. */
 interface WaitingMessage {
   readonly message: PendingMessage;
-  readonly settle: (receipt: Promise<MessageId>) => void;
+  readonly resolvePublish: (receipt: Promise<MessageId>) => void;
 }
 
 /** Copies a message that will be encoded later, so that the caller can reuse its buffers. */
@@ -45,11 +45,11 @@ function copyIfPresent(properties: MessageProperties): MessageProperties {
 }
 
 /** The approximate size of the tags and lengths in a message's metadata. */
-const OVERHEAD_BYTES = 32;
+const METADATA_OVERHEAD_BYTES = 32;
 
 /** Estimates the encoded size. Non-ASCII strings are undercounted. */
 export function sizeOf({ payload, key, orderingKey, properties }: EncodedMessage): number {
-  let bytes = OVERHEAD_BYTES + (payload === null ? 0 : payload.length);
+  let bytes = METADATA_OVERHEAD_BYTES + (payload === null ? 0 : payload.length);
   if (key !== undefined) bytes += key.length;
   if (orderingKey !== undefined) bytes += orderingKey.length;
   for (const name in properties) bytes += name.length + (properties[name] ?? '').length;
@@ -57,66 +57,70 @@ export function sizeOf({ payload, key, orderingKey, properties }: EncodedMessage
 }
 
 /** Sends an admitted message and returns its receipt. */
-type Admit = (message: PendingMessage) => Promise<MessageId>;
+type SendAdmittedMessage = (message: PendingMessage) => Promise<MessageId>;
 
 export class PublishCapacity {
   readonly #maxMessages: number;
-  readonly #bytes: PendingBytes;
+  readonly #pendingBytes: PendingBytes;
   readonly #clock: Clock;
-  readonly #admit: Admit;
+  readonly #sendAdmitted: SendAdmittedMessage;
   readonly #queue = new Fifo<WaitingMessage>();
-  #messages = 0;
+  #pendingMessages = 0;
   /** Prevents recursion when an admitted message fails synchronously and frees its capacity. */
   #admitting = false;
 
-  constructor(maxMessages: number, bytes: PendingBytes, clock: Clock, admit: Admit) {
+  constructor(maxMessages: number, pendingBytes: PendingBytes, clock: Clock, sendAdmitted: SendAdmittedMessage) {
     this.#clock = clock;
     this.#maxMessages = maxMessages;
-    this.#bytes = bytes;
-    this.#admit = admit;
+    this.#pendingBytes = pendingBytes;
+    this.#sendAdmitted = sendAdmitted;
   }
 
   /** Sends the message as soon as there is capacity and all earlier messages have been sent. */
-  enter(message: PendingMessage): Promise<MessageId> {
-    if (this.#queue.size === 0 && this.#fits(message)) return this.#take(message);
+  sendWhenAvailable(message: PendingMessage): Promise<MessageId> {
+    if (this.#queue.size === 0 && this.#hasCapacityFor(message)) return this.#reserveAndSend(message);
     const own = { ...message, message: defensiveCopy(message.message), sinceMs: this.#clock.elapsedMs() };
-    this.#bytes.waiting.add(this);
-    return new Promise((settle) => this.#queue.push({ message: own, settle }));
+    this.#pendingBytes.waiting.add(this);
+    return new Promise((settle) => this.#queue.push({ message: own, resolvePublish: settle }));
   }
 
   /** Frees capacity. Call once for each admitted message when it is stored or fails. */
-  leave({ count, bytes }: Pick<PendingReceipts, 'count' | 'bytes'>): void {
-    this.#messages -= count;
-    this.#bytes.used -= bytes;
-    for (const room of this.#bytes.waiting) room.admitWaiting();
+  release({ count, bytes }: Pick<PendingReceipts, 'count' | 'bytes'>): void {
+    this.#pendingMessages -= count;
+    this.#pendingBytes.used -= bytes;
+    for (const room of this.#pendingBytes.waiting) room.admitWaiting();
   }
 
   /** Rejects waiting messages. Admitted messages are unaffected. */
   close(error: Error): void {
-    this.#bytes.waiting.delete(this);
-    for (const { settle } of this.#queue.takeAll()) settle(Promise.reject(error));
+    this.#pendingBytes.waiting.delete(this);
+    for (const { resolvePublish } of this.#queue.takeAll()) resolvePublish(Promise.reject(error));
   }
 
   admitWaiting(): void {
     if (this.#admitting) return;
     this.#admitting = true;
-    for (let next = this.#queue.peek(); next !== undefined && this.#fits(next.message); next = this.#queue.peek()) {
+    for (
+      let next = this.#queue.peek();
+      next !== undefined && this.#hasCapacityFor(next.message);
+      next = this.#queue.peek()
+    ) {
       this.#queue.shift();
-      next.settle(this.#take(next.message));
+      next.resolvePublish(this.#reserveAndSend(next.message));
     }
     this.#admitting = false;
-    if (this.#queue.size === 0) this.#bytes.waiting.delete(this);
+    if (this.#queue.size === 0) this.#pendingBytes.waiting.delete(this);
   }
 
-  #take(message: PendingMessage): Promise<MessageId> {
-    this.#messages += 1;
-    this.#bytes.used += message.bytes;
-    return this.#admit(message);
+  #reserveAndSend(message: PendingMessage): Promise<MessageId> {
+    this.#pendingMessages += 1;
+    this.#pendingBytes.used += message.bytes;
+    return this.#sendAdmitted(message);
   }
 
   /** A message larger than the byte limit is admitted when nothing else is pending. */
-  #fits({ bytes }: PendingMessage): boolean {
-    const { used, max } = this.#bytes;
-    return this.#messages < this.#maxMessages && (used === 0 || used + bytes <= max);
+  #hasCapacityFor({ bytes }: PendingMessage): boolean {
+    const { used, max } = this.#pendingBytes;
+    return this.#pendingMessages < this.#maxMessages && (used === 0 || used + bytes <= max);
   }
 }

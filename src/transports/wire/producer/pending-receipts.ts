@@ -12,7 +12,7 @@ export interface StoredPosition {
 }
 
 /** Returns the result for the message at a batch index. */
-type Outcome = (index: number) => MessageId | Promise<MessageId>;
+type ReceiptResolver = (index: number) => MessageId | Promise<MessageId>;
 
 export class PendingReceipts {
   count = 0;
@@ -20,16 +20,16 @@ export class PendingReceipts {
   bytes = 0;
   /** When the oldest message was published, which starts the send timeout. */
   sinceMs: number;
-  readonly #outcome: Promise<Outcome>;
-  #settle!: (outcome: Outcome | Promise<never>) => void;
+  readonly #receiptResolver: Promise<ReceiptResolver>;
+  #settle!: (outcome: ReceiptResolver | Promise<never>) => void;
   /** One callback serves all messages, because promise callbacks run in registration order. */
-  readonly #next: (outcome: Outcome) => MessageId | Promise<MessageId>;
+  readonly #resolveNextMessage: (outcome: ReceiptResolver) => MessageId | Promise<MessageId>;
 
   constructor(sinceMs: number) {
     this.sinceMs = sinceMs;
-    this.#outcome = new Promise((resolve) => (this.#settle = resolve));
+    this.#receiptResolver = new Promise((resolve) => (this.#settle = resolve));
     let index = 0;
-    this.#next = (outcome) => outcome(index++);
+    this.#resolveNextMessage = (outcome) => outcome(index++);
   }
 
   /** Adds a message in publish order and returns its receipt. @param sinceMs defaults to the entry's start time. */
@@ -37,10 +37,10 @@ export class PendingReceipts {
     if (sinceMs !== undefined && this.count === 0) this.sinceMs = sinceMs;
     this.count += 1;
     this.bytes += bytes;
-    return this.#outcome.then(this.#next);
+    return this.#receiptResolver.then(this.#resolveNextMessage);
   }
 
-  stored(place: StoredPosition): void {
+  resolveAll(place: StoredPosition): void {
     const { ledgerId, entryId, partition, topic } = place;
     const batchSize = this.count === 1 ? 0 : this.count;
     if (place.firstChunk !== undefined) return this.#settle(() => ({ ...place, batchIndex: -1, batchSize: 0 }));
@@ -50,11 +50,11 @@ export class PendingReceipts {
   }
 
   /** Forwards the receipts of messages that were moved to other entries. */
-  movedTo(receipts: readonly Promise<MessageId>[]): void {
+  forwardTo(receipts: readonly Promise<MessageId>[]): void {
     this.#settle((index) => receipts[index] as Promise<MessageId>);
   }
 
-  failed(error: Error): void {
+  rejectAll(error: Error): void {
     this.#settle(Promise.reject(error));
   }
 }

@@ -35,7 +35,7 @@ export function messageTooLarge(topic: string, bytes: number, limit: number): Tr
 }
 
 /** The broker answered "duplicate", but that may be because of a later message. */
-export function overtaken(topic: string): TransportError {
+export function ambiguousDuplicateError(topic: string): TransportError {
   const text = `a message for "${topic}" may not be stored: the broker dropped it as a duplicate, possibly because a later message overtook it; publish it with a new sequence id`;
   return new TransportError('BROKER_ERROR', text, { retriable: false });
 }

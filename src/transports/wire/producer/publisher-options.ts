@@ -11,10 +11,15 @@ import { ConfigurationError } from '../../../core/base/errors.js';
 import type { EncodedMessage } from '../../../core/message/message.js';
 import { OptionChecker, seconds } from '../../../core/base/options.js';
 import { checkChunking, resolvedChunkBytes } from '../../../chunks/chunk-options.js';
-import { checkShownProperties, checkUpdateMs, shownProperties, updateMs } from '../cluster/attachment-options.js';
+import {
+  checkMetadataProperties,
+  checkUpdateInterval,
+  toMetadataKeyValues,
+  resolveUpdateIntervalMs,
+} from '../cluster/attachment-options.js';
 import type { Compression, KeyValue } from '../protocol/message-metadata.js';
 import type { SchemaData } from '../protocol/schema-commands.js';
-import { checkSchema, schemaData, type WireSchema } from '../cluster/topic-schema.js';
+import { checkSchema, toSchemaData, type WireSchema } from '../cluster/topic-schema.js';
 import type { SchemaInfo } from '../../../core/message/schema-info.js';
 import { isScalableTopic } from '../../../core/message/topic-name.js';
 import { checkScalableProducer } from '../../../core/message/scalable-topic-options.js';
@@ -151,7 +156,7 @@ export interface ResolvedPublisherOptions {
   readonly partitionsUpdateMs: number;
 }
 
-const KNOWN: readonly (keyof WirePublisherOptions)[] = [
+const OPTION_NAMES: readonly (keyof WirePublisherOptions)[] = [
   'producerName',
   'initialSubscription',
   'batching',
@@ -175,16 +180,16 @@ export function resolvePublisherOptions(topic: string, options: WirePublisherOpt
   const check = new OptionChecker(`publisher of "${topic}"`);
   const unchecked: unknown = options;
   if (!check.object('options', unchecked)) throw new ConfigurationError(check.problems);
-  check.unknownOptions(options, KNOWN);
+  check.unknownOptions(options, OPTION_NAMES);
   // Unlike a topic, the client accepts an infinite timeout and has batching on by default.
   checkProducerFields({ ...options, batching: undefined, sendTimeoutMs: undefined }, check);
   check.nonEmptyString('initialSubscription', options.initialSubscription);
   check.positiveInteger('maxPendingMessages', options.maxPendingMessages);
   check.durationMs('sendTimeoutMs', options.sendTimeoutMs, { minMs: 1, infinite: true });
   if (typeof options.routing !== 'function') check.oneOf('routing', options.routing, ['round-robin', 'single']);
-  checkShownProperties(options.properties, check);
+  checkMetadataProperties(options.properties, check);
   checkSchema(options.schema, check);
-  checkUpdateMs('partitionsUpdateMs', options.partitionsUpdateMs, check);
+  checkUpdateInterval('partitionsUpdateMs', options.partitionsUpdateMs, check);
   if (options.batching !== false) checkBatching('batching', options.batching, check);
   checkChunking(topic, options, check);
   if (isScalableTopic(topic)) checkScalable(options, check);
@@ -204,9 +209,9 @@ export function resolvePublisherOptions(topic: string, options: WirePublisherOpt
     replicateTo: replicationTargets(options),
     encryptWith: options.encryptWith,
     accessMode: options.accessMode ?? DEFAULT_WIRE_PUBLISHER.accessMode,
-    properties: shownProperties(options.properties),
-    schema: schemaData(options.schema),
-    partitionsUpdateMs: updateMs(options.partitionsUpdateMs),
+    properties: toMetadataKeyValues(options.properties),
+    schema: toSchemaData(options.schema),
+    partitionsUpdateMs: resolveUpdateIntervalMs(options.partitionsUpdateMs),
   };
 }
 

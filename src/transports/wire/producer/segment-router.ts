@@ -13,21 +13,21 @@ import { retryTransient } from '../network/retry-transient.js';
 import { alreadyClosed, connectionLost } from '../network/server-errors.js';
 import { defensiveCopy, type PendingMessage } from './pending-message.js';
 import { receiptLostInTransaction, sendTimedOut } from './publish-errors.js';
-import { TopicProducer, type TopicProducerParts } from './topic-producer.js';
+import { TopicProducer, type TopicProducerDependencies } from './topic-producer.js';
 
 const CHECK_INTERVAL_MS = seconds(1);
 /** How long `close` lets messages move to new segments. */
 const CLOSE_WAIT_MS = seconds(5);
 
 interface RoutedMessage {
-  readonly pending: PendingMessage & { readonly sinceMs: number };
+  readonly pending: PendingMessage & { readonly publishedAtMs: number };
   readonly hash: number;
   readonly callOrder: number;
   readonly resolve: (id: MessageId) => void;
   readonly reject: (error: Error) => void;
 }
 
-interface Route {
+interface SegmentRoute {
   readonly segment: Segment;
   producer: TopicProducer;
   opening: Promise<void>;
@@ -43,91 +43,98 @@ export class SegmentRouter {
   readonly #context: WireContext;
   readonly #topic: string;
   readonly #layout: LayoutHandle;
-  readonly #parts: TopicProducerParts;
+  readonly #deps: TopicProducerDependencies;
   readonly #stall: StallSlot;
   /** The routes of the active segments, by hash. */
-  #active: readonly Route[] = [];
+  #activeRoutes: readonly SegmentRoute[] = [];
   /** The routes of sealed segments that await receipts. */
-  readonly #retired = new Set<Route>();
+  readonly #retiredRoutes = new Set<SegmentRoute>();
   /** Messages whose route is not ready. Rejected messages are appended, so these are not in call order. */
-  #waiting: RoutedMessage[] = [];
-  #calls = 0;
-  #unsettled = 0;
-  #keyless: { readonly hash: number; readonly batchesSent: number } | undefined;
-  #awaitsClassic = false;
+  #unroutedMessages: RoutedMessage[] = [];
+  #publishCount = 0;
+  #unsettledCount = 0;
+  #keylessCount: { readonly hash: number; readonly batchesSent: number } | undefined;
+  #waitsForClassicProducers = false;
   #timer: Timer | undefined;
   #onIdle: (() => void) | undefined;
   #closed = false;
 
-  constructor(context: WireContext, topic: string, layout: LayoutHandle, parts: TopicProducerParts) {
+  constructor(context: WireContext, topic: string, layout: LayoutHandle, deps: TopicProducerDependencies) {
     this.#context = context;
     this.#topic = topic;
     this.#layout = layout;
-    this.#parts = parts;
+    this.#deps = deps;
     this.#stall = new StallSlot(context.reports, { kind: 'publish', topic });
     this.layoutChanged();
   }
 
   get producers(): readonly TopicProducer[] {
-    return this.#active.map(({ producer }) => producer);
+    return this.#activeRoutes.map(({ producer }) => producer);
   }
 
   /** Resolves once every active segment has a producer. @throws TransportError */
   async opened(): Promise<void> {
-    const isPermanent = (): boolean => this.#active.some(({ state }) => state === 'failed');
+    const isPermanent = (): boolean => this.#activeRoutes.some(({ state }) => state === 'failed');
     const check = async (): Promise<void> => {
-      await Promise.all(this.#active.map(({ opening }) => opening));
+      await Promise.all(this.#activeRoutes.map(({ opening }) => opening));
       const route =
-        this.#active.find(({ state }) => state === 'failed') ?? this.#active.find(({ state }) => state !== 'open');
+        this.#activeRoutes.find(({ state }) => state === 'failed') ??
+        this.#activeRoutes.find(({ state }) => state !== 'open');
       if (route === undefined) return;
       this.#layout.renew();
-      throw route.error ?? this.#noSuccessor();
+      throw route.error ?? this.#noSuccessorError();
     };
     await retryTransient(check, this.#context.options, isPermanent);
   }
 
   /** Holds all messages until the producers from before a migration have their receipts. `drained` must not reject. */
   async startAfter(drained: Promise<unknown>): Promise<void> {
-    this.#awaitsClassic = true;
+    this.#waitsForClassicProducers = true;
     await drained;
-    this.#awaitsClassic = false;
+    this.#waitsForClassicProducers = false;
     this.#dispatch();
   }
 
   layoutChanged(): void {
     if (this.#closed) return;
-    const previous = new Map(this.#active.map((route) => [route.segment.identity, route]));
+    const previous = new Map(this.#activeRoutes.map((route) => [route.segment.identity, route]));
     const active = (this.#layout.segments() ?? []).filter(({ isSealed }) => !isSealed);
-    this.#active = active
+    this.#activeRoutes = active
       .sort((a, b) => a.hashStart - b.hashStart)
       .map((segment) => previous.get(segment.identity) ?? this.#createRoute(segment));
     for (const route of previous.values()) {
-      if (this.#active.includes(route)) continue;
+      if (this.#activeRoutes.includes(route)) continue;
       route.state = 'retired';
       route.producer.flush();
-      this.#retired.add(route);
+      this.#retiredRoutes.add(route);
     }
     this.#dispatch();
   }
 
   publish(pending: PendingMessage): Promise<MessageId> {
     const message = defensiveCopy(pending.message);
-    const sinceMs = pending.sinceMs ?? this.#context.options.clock.elapsedMs();
+    const sinceMs = pending.publishedAtMs ?? this.#context.options.clock.elapsedMs();
     const hash = message.key === undefined ? this.#keylessHash() : segmentHash(message.key);
-    this.#unsettled += 1;
+    this.#unsettledCount += 1;
     return new Promise((resolve, reject) => {
-      this.#route({ pending: { ...pending, message, sinceMs }, hash, callOrder: this.#calls++, resolve, reject });
+      this.#route({
+        pending: { ...pending, message, publishedAtMs: sinceMs },
+        hash,
+        callOrder: this.#publishCount++,
+        resolve,
+        reject,
+      });
     });
   }
 
   flush(): void {
-    for (const { producer } of this.#active) producer.flush();
+    for (const { producer } of this.#activeRoutes) producer.flush();
   }
 
   async close(): Promise<void> {
     const { clock, closed } = this.#context.options;
     this.flush();
-    if (this.#unsettled > 0) {
+    if (this.#unsettledCount > 0) {
       const idle = new AbortController();
       this.#onIdle = () => idle.abort();
       await sleep(clock, CLOSE_WAIT_MS, AbortSignal.any([idle.signal, ...(closed === undefined ? [] : [closed])]));
@@ -136,27 +143,27 @@ export class SegmentRouter {
     this.#timer?.cancel();
     this.#stall.clear();
     this.#failWaiting(() => true, alreadyClosed(`publisher of "${this.#topic}"`));
-    await Promise.all([...this.#active, ...this.#retired].map(({ producer }) => producer.close()));
+    await Promise.all([...this.#activeRoutes, ...this.#retiredRoutes].map(({ producer }) => producer.close()));
   }
 
-  #createRoute(segment: Segment): Route {
+  #createRoute(segment: Segment): SegmentRoute {
     const producer = this.#createProducer(segment);
     const idle = { error: undefined, isReady: false, unconfirmed: 0, opening: Promise.resolve() };
-    const route: Route = { segment, producer, state: 'opening', ...idle };
+    const route: SegmentRoute = { segment, producer, state: 'opening', ...idle };
     route.opening = this.#open(route);
     return route;
   }
 
   #createProducer({ name, brokerName }: Segment): TopicProducer {
-    const { options } = this.#parts;
+    const { options } = this.#deps;
     // Java's stream consumers receive a batch by its first key, so a batch of several keys would lose their order.
     const batching = options.batching && { ...options.batching, byKey: true };
     // A message keeps its capacity while it moves to another segment.
-    const parts = { ...this.#parts, options: { ...options, batching }, done: () => undefined };
+    const parts = { ...this.#deps, options: { ...options, batching }, done: () => undefined };
     return new TopicProducer(this.#context, name, parts, brokerName);
   }
 
-  async #open(route: Route): Promise<void> {
+  async #open(route: SegmentRoute): Promise<void> {
     const error = await route.producer.open().then(() => undefined, toError);
     if (route.state !== 'opening' || this.#closed) return;
     if (error === undefined) route.state = 'open';
@@ -170,53 +177,53 @@ export class SegmentRouter {
     this.#dispatch();
   }
 
-  #routeOf(hash: number): Route | undefined {
-    return this.#active.find(({ segment }) => hash <= segment.hashEnd);
+  #routeOf(hash: number): SegmentRoute | undefined {
+    return this.#activeRoutes.find(({ segment }) => hash <= segment.hashEnd);
   }
 
   /** Messages without a key stay on one segment until its batch is sent, or for good with `routing: 'single'`. */
   #keylessHash(): number {
-    const current = this.#keyless;
+    const current = this.#keylessCount;
     const route = current && this.#routeOf(current.hash);
-    const stays = this.#parts.options.routing === 'single' || route?.producer.batchesSent === current?.batchesSent;
+    const stays = this.#deps.options.routing === 'single' || route?.producer.batchesSent === current?.batchesSent;
     if (current !== undefined && stays) return current.hash;
-    const { length } = this.#active;
+    const { length } = this.#activeRoutes;
     const index =
-      route === undefined ? Math.floor(this.#context.options.random() * length) : this.#active.indexOf(route) + 1;
-    const next = this.#active[index % length];
-    this.#keyless = { hash: next?.segment.hashStart ?? 0, batchesSent: next?.producer.batchesSent ?? 0 };
-    return this.#keyless.hash;
+      route === undefined ? Math.floor(this.#context.options.random() * length) : this.#activeRoutes.indexOf(route) + 1;
+    const next = this.#activeRoutes[index % length];
+    this.#keylessCount = { hash: next?.segment.hashStart ?? 0, batchesSent: next?.producer.batchesSent ?? 0 };
+    return this.#keylessCount.hash;
   }
 
   #route(message: RoutedMessage): void {
     const route = this.#routeOf(message.hash);
     if (route?.isReady === true) return this.#send(route, message);
-    this.#wait(message);
+    this.#waitForRoute(message);
     if (route?.state !== 'failed') return;
     route.state = 'opening';
     route.producer = this.#createProducer(route.segment);
     route.opening = this.#open(route);
   }
 
-  #send(route: Route, message: RoutedMessage): void {
+  #send(route: SegmentRoute, message: RoutedMessage): void {
     route.unconfirmed += 1;
     route.producer.publish(message.pending).then(
       (id) => {
         message.resolve(id);
-        this.#answered(route);
-        this.#settled(message);
+        this.#onSendAnswered(route);
+        this.#onMessageSettled(message);
       },
       (error: unknown) => {
-        const failure = this.#rejected(route, message, toError(error));
+        const failure = this.#onSendRejected(route, message, toError(error));
         if (failure !== undefined) message.reject(failure);
-        this.#answered(route);
-        if (failure !== undefined) this.#settled(message);
+        this.#onSendAnswered(route);
+        if (failure !== undefined) this.#onMessageSettled(message);
       },
     );
   }
 
   /** Returns the error for the caller, or undefined if the message now waits for a new segment. */
-  #rejected(route: Route, message: RoutedMessage, error: Error): Error | undefined {
+  #onSendRejected(route: SegmentRoute, message: RoutedMessage, error: Error): Error | undefined {
     const isRetired = route.state === 'retired';
     if (!hasCode(error, 'TOPIC_TERMINATED') && !(isRetired && hasCode(error, 'TOPIC_NOT_FOUND'))) return error;
     route.isReady = false;
@@ -224,55 +231,55 @@ export class SegmentRouter {
     if (this.#closed) return alreadyClosed(`publisher of "${this.#topic}"`);
     // If only the receipt was lost, a transaction would commit both copies.
     if (message.pending.transaction !== undefined) return receiptLostInTransaction(this.#topic, error);
-    this.#wait(message);
+    this.#waitForRoute(message);
     return undefined;
   }
 
-  #answered(route: Route): void {
+  #onSendAnswered(route: SegmentRoute): void {
     route.unconfirmed -= 1;
     if (route.state === 'retired' && route.unconfirmed === 0) this.#dispatch();
   }
 
-  #settled({ pending }: RoutedMessage): void {
-    this.#unsettled -= 1;
-    this.#parts.done({ count: 1, bytes: pending.bytes });
-    if (this.#unsettled === 0) this.#onIdle?.();
+  #onMessageSettled({ pending }: RoutedMessage): void {
+    this.#unsettledCount -= 1;
+    this.#deps.onPublishSettled({ count: 1, bytes: pending.bytes });
+    if (this.#unsettledCount === 0) this.#onIdle?.();
   }
 
   /** Decides which routes are ready, and sends their waiting messages. */
   #dispatch(): void {
     if (this.#closed) return;
-    for (const route of this.#retired) {
+    for (const route of this.#retiredRoutes) {
       if (route.unconfirmed > 0) continue;
-      this.#retired.delete(route);
+      this.#retiredRoutes.delete(route);
       void route.producer.close();
     }
-    for (const route of this.#active) {
-      const isBehind = [...this.#retired].some(({ segment }) => precedes(segment, route.segment));
-      route.isReady = route.state === 'open' && !isBehind && !this.#awaitsClassic;
+    for (const route of this.#activeRoutes) {
+      const isBehind = [...this.#retiredRoutes].some(({ segment }) => precedes(segment, route.segment));
+      route.isReady = route.state === 'open' && !isBehind && !this.#waitsForClassicProducers;
     }
-    const waiting = this.#waiting.sort((a, b) => a.callOrder - b.callOrder);
-    this.#waiting = [];
+    const waiting = this.#unroutedMessages.sort((a, b) => a.callOrder - b.callOrder);
+    this.#unroutedMessages = [];
     for (const message of waiting) this.#route(message);
-    if (this.#waiting.length === 0) this.#stall.clear();
+    if (this.#unroutedMessages.length === 0) this.#stall.clear();
   }
 
-  #wait(message: RoutedMessage): void {
-    this.#waiting.push(message);
+  #waitForRoute(message: RoutedMessage): void {
+    this.#unroutedMessages.push(message);
     this.#scheduleCheck();
   }
 
   #scheduleCheck(): void {
-    const waitMs = Math.min(CHECK_INTERVAL_MS, this.#parts.options.sendTimeoutMs);
+    const waitMs = Math.min(CHECK_INTERVAL_MS, this.#deps.options.sendTimeoutMs);
     this.#timer ??= this.#context.options.clock.setTimer(waitMs, () => this.#checkWaiting());
   }
 
   #checkWaiting(): void {
     this.#timer = undefined;
-    if (this.#waiting.length === 0) return this.#stall.clear();
-    const { sendTimeoutMs } = this.#parts.options;
+    if (this.#unroutedMessages.length === 0) return this.#stall.clear();
+    const { sendTimeoutMs } = this.#deps.options;
     // In every other case, a producer reports the cause.
-    const cause = this.#active.some(({ state }) => state === 'terminated') ? this.#noSuccessor() : undefined;
+    const cause = this.#activeRoutes.some(({ state }) => state === 'terminated') ? this.#noSuccessorError() : undefined;
     if (cause !== undefined) {
       this.#stall.set(cause);
       this.#layout.renew();
@@ -280,7 +287,9 @@ export class SegmentRouter {
     this.#scheduleCheck();
     const overdueMs = this.#context.options.clock.elapsedMs() - sendTimeoutMs;
     const overdue = new Set(
-      this.#waiting.flatMap(({ pending, hash }) => (pending.sinceMs <= overdueMs ? [this.#routeOf(hash)] : [])),
+      this.#unroutedMessages.flatMap(({ pending, hash }) =>
+        pending.publishedAtMs <= overdueMs ? [this.#routeOf(hash)] : [],
+      ),
     );
     if (overdue.size > 0)
       this.#failWaiting(
@@ -290,13 +299,13 @@ export class SegmentRouter {
   }
 
   #failWaiting(isAffected: (message: RoutedMessage) => boolean, error: Error): void {
-    const failed = this.#waiting.filter(isAffected).sort((a, b) => a.callOrder - b.callOrder);
-    this.#waiting = this.#waiting.filter((message) => !isAffected(message));
+    const failed = this.#unroutedMessages.filter(isAffected).sort((a, b) => a.callOrder - b.callOrder);
+    this.#unroutedMessages = this.#unroutedMessages.filter((message) => !isAffected(message));
     for (const message of failed) message.reject(error);
-    for (const message of failed) this.#settled(message);
+    for (const message of failed) this.#onMessageSettled(message);
   }
 
-  #noSuccessor(): Error {
+  #noSuccessorError(): Error {
     return connectionLost(
       `a segment of ${this.#topic} is sealed, but its successors are not ready; check the broker that controls the topic`,
     );

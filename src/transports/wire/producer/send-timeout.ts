@@ -5,7 +5,7 @@ import type { PendingEntries, PendingEntry } from './pending-entries.js';
 export class SendTimeout {
   readonly #pending: PendingEntries;
   readonly #clock: Clock;
-  readonly #limitMs: number;
+  readonly #timeoutMs: number;
   readonly #onSendTimeout: () => void;
   #timer: Timer | undefined;
 
@@ -13,15 +13,15 @@ export class SendTimeout {
   constructor(pending: PendingEntries, clock: Clock, limitMs: number, overdue: () => void) {
     this.#pending = pending;
     this.#clock = clock;
-    this.#limitMs = limitMs;
+    this.#timeoutMs = limitMs;
     this.#onSendTimeout = overdue;
   }
 
   /** Starts the timer if necessary. Call after adding an entry. */
-  watch(): void {
+  ensureTimer(): void {
     const oldest = this.#pending.oldest();
-    if (this.#timer !== undefined || oldest === undefined || this.#limitMs === Infinity) return;
-    const delayMs = Math.max(0, this.#dueMs(oldest) - this.#clock.elapsedMs());
+    if (this.#timer !== undefined || oldest === undefined || this.#timeoutMs === Infinity) return;
+    const delayMs = Math.max(0, this.#deadlineMs(oldest) - this.#clock.elapsedMs());
     this.#timer = this.#clock.setTimer(delayMs, () => this.#check());
   }
 
@@ -35,11 +35,11 @@ export class SendTimeout {
     this.#timer = undefined;
     const oldest = this.#pending.oldest();
     if (oldest === undefined) return;
-    if (this.#dueMs(oldest) > this.#clock.elapsedMs()) this.watch();
+    if (this.#deadlineMs(oldest) > this.#clock.elapsedMs()) this.ensureTimer();
     else this.#onSendTimeout();
   }
 
-  #dueMs({ receipts }: PendingEntry): number {
-    return receipts.sinceMs + this.#limitMs;
+  #deadlineMs({ receipts }: PendingEntry): number {
+    return receipts.sinceMs + this.#timeoutMs;
   }
 }

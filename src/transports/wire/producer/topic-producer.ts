@@ -8,7 +8,7 @@ import { StallSlot } from '../../../ports/stall-slot.js';
 import { Attachment } from '../cluster/attachment.js';
 import { Batcher } from './batcher.js';
 import type { BrokerAddress, Connection, ProducerListener } from '../network/connection.js';
-import { entryOf, type EntryOrigin } from './entry-encoder.js';
+import { toPendingEntry, type ProducerContext } from './entry-encoder.js';
 import type { OutgoingBatch } from './outgoing-batch.js';
 import { chunkEntriesOf } from './outgoing-chunks.js';
 import { PendingEntries, type PendingEntry } from './pending-entries.js';
@@ -16,12 +16,12 @@ import type { PendingMessage } from './pending-message.js';
 import type { StoredPosition, PendingReceipts } from './pending-receipts.js';
 import type { CommandBody } from '../protocol/commands.js';
 import { freeFrameMemory } from '../protocol/frame-memory.js';
-import { isIntactSend, sectionBytesOf } from '../protocol/frames.js';
+import { hasValidChecksum, entryBytesOf } from '../protocol/frames.js';
 import {
   transactionEndedBeforeSend,
   messageTooLarge,
   sequenceIdsExhausted,
-  overtaken,
+  ambiguousDuplicateError,
   receiptLostInTransaction,
   sendTimedOut,
   messageIdOutOfRange,
@@ -47,16 +47,16 @@ const DUPLICATE_POSITION = { ledgerId: -1, entryId: -1 } as const;
 const PERMANENT_REJECTIONS: readonly ErrorCode[] = ['PRODUCER_FENCED', 'TOPIC_TERMINATED', 'ALREADY_CLOSED'];
 
 /** A deduplicating broker gives this answer while it is still writing an earlier copy of the entry. */
-const STILL_WRITING = 'Cannot determine whether the message is a duplicate';
+const DUPLICATE_UNKNOWN_TEXT = 'Cannot determine whether the message is a duplicate';
 
-export interface TopicProducerParts {
+export interface TopicProducerDependencies {
   readonly options: ResolvedPublisherOptions;
-  readonly compression: EntryOrigin['compression'];
-  readonly encrypt: EntryOrigin['encrypt'];
+  readonly compression: ProducerContext['compression'];
+  readonly encrypt: ProducerContext['encrypt'];
   /** The broker's size limit for one entry, including metadata. */
   readonly maxEntryBytes: () => number;
   /** Called once for each published message when it is stored or fails. */
-  readonly done: (receipts: Pick<PendingReceipts, 'count' | 'bytes'>) => void;
+  readonly onPublishSettled: (receipts: Pick<PendingReceipts, 'count' | 'bytes'>) => void;
 }
 
 export class TopicProducer implements ProducerListener {
@@ -64,15 +64,15 @@ export class TopicProducer implements ProducerListener {
   readonly topic: string;
   readonly #brokerName: string;
   readonly #context: WireContext;
-  readonly #parts: TopicProducerParts;
-  readonly #id: number;
+  readonly #deps: TopicProducerDependencies;
+  readonly #producerId: number;
   readonly #partition: number;
   readonly #location: TopicLocation;
-  readonly #byKey: boolean;
+  readonly #batchesByKey: boolean;
   readonly #attachment: Attachment;
   readonly #batcher: Batcher;
-  readonly #pending = new PendingEntries();
-  readonly #timeout: SendTimeout;
+  readonly #pendingEntries = new PendingEntries();
+  readonly #sendTimeout: SendTimeout;
   /** Undefined while the producer is not registered. */
   #connection: Connection | undefined;
   /** The configured or broker-assigned name, reused on reconnects. */
@@ -83,44 +83,46 @@ export class TopicProducer implements ProducerListener {
   /** The broker rejected the last registration. The next publish tries again. */
   #isRejected = false;
   /** The highest sequence id of any entry so far. */
-  #highestQueued = -1;
+  #highestQueuedSequenceId = -1;
   #registered = false;
   /** Whether the producer is waiting for exclusive access. */
-  #queued = false;
+  #awaitsExclusiveAccess = false;
   #epoch = 0;
   #topicEpoch: number | undefined;
   #schemaVersion: Uint8Array | undefined;
   #lastSequenceId = -1;
   /** Sequence ids up to this one may have failed without a receipt. */
-  #failedUpTo = -1;
+  #lastFailedSequenceId = -1;
   #closing = false;
   /** The error that stopped this producer permanently. */
   #fatalError: Error | undefined;
 
   /** @param brokerName the name in commands, which differs for a segment. */
-  constructor(context: WireContext, topic: string, parts: TopicProducerParts, brokerName = topic) {
+  constructor(context: WireContext, topic: string, deps: TopicProducerDependencies, brokerName = topic) {
     this.topic = topic;
     this.#brokerName = brokerName;
     this.#context = context;
-    this.#parts = parts;
-    this.#id = context.nextId();
+    this.#deps = deps;
+    this.#producerId = context.nextId();
     this.#partition = partitionOf(topic);
     this.#location = new TopicLocation(context, brokerName);
     this.#stall = new StallSlot(context.reports, { kind: 'publish', topic });
-    this.#name = parts.options.producerName;
-    this.#byKey = parts.options.batching?.byKey === true;
-    this.#batcher = new Batcher(parts.options.batching, context.options.clock, (batch) => this.#send(batch));
-    const { sendTimeoutMs } = parts.options;
-    this.#timeout = new SendTimeout(this.#pending, context.options.clock, sendTimeoutMs, () => this.#onSendTimeout());
+    this.#name = deps.options.producerName;
+    this.#batchesByKey = deps.options.batching?.byKey === true;
+    this.#batcher = new Batcher(deps.options.batching, context.options.clock, (batch) => this.#send(batch));
+    const { sendTimeoutMs } = deps.options;
+    this.#sendTimeout = new SendTimeout(this.#pendingEntries, context.options.clock, sendTimeoutMs, () =>
+      this.#onSendTimeout(),
+    );
     const attachmentParts = {
       subject: `producer of ${topic}`,
-      attach: () => this.#attach().catch((error: unknown) => this.#attachFailed(toError(error))),
+      attach: () => this.#attach().catch((error: unknown) => this.#onAttachFailed(toError(error))),
       stall: this.#stall,
       connection: () => this.#connection,
       givesUp: (error: unknown) => error instanceof TransportError && !error.retriable,
       isExpected: (error: unknown) =>
         brokerName !== topic && error instanceof TransportError && error.code === 'TOPIC_TERMINATED',
-      failed: (error: unknown) => this.#rejected(error as TransportError),
+      failed: (error: unknown) => this.#onRegistrationRejected(error as TransportError),
     };
     this.#attachment = new Attachment(attachmentParts, context.options);
   }
@@ -131,17 +133,17 @@ export class TopicProducer implements ProducerListener {
    */
   async open(): Promise<void> {
     for (let isQueued = true; isQueued;) {
-      this.#queued = false;
+      this.#awaitsExclusiveAccess = false;
       isQueued = await this.#attachment.open().then(
         () => false,
         (error: unknown) => {
           // A disconnect loses the place in the broker's queue. Queue again with a fresh timeout.
-          if (this.#queued && error instanceof TransportError && error.retriable) return true;
+          if (this.#awaitsExclusiveAccess && error instanceof TransportError && error.retriable) return true;
           throw error;
         },
       );
     }
-    this.#batcher.startAfter(this.#lastSequenceId);
+    this.#batcher.setLastSequenceId(this.#lastSequenceId);
   }
 
   /** The highest sequence id stored under this producer name, or -1 for a new name. */
@@ -155,7 +157,7 @@ export class TopicProducer implements ProducerListener {
   }
 
   get batchesSent(): number {
-    return this.#batcher.sent;
+    return this.#batcher.flushCount;
   }
 
   publish(message: PendingMessage): Promise<MessageId> {
@@ -163,12 +165,12 @@ export class TopicProducer implements ProducerListener {
       if (this.#fatalError !== undefined) throw this.#fatalError;
       if (this.#isRejected) {
         this.#isRejected = false;
-        this.#attachment.lost();
+        this.#attachment.onDisconnected();
       }
       return this.#batcher.add(message);
     } catch (error) {
       const failure = error as Error;
-      this.#parts.done({ count: 1, bytes: message.bytes });
+      this.#deps.onPublishSettled({ count: 1, bytes: message.bytes });
       return Promise.reject(failure);
     }
   }
@@ -181,45 +183,49 @@ export class TopicProducer implements ProducerListener {
   /** Sends the open batches, and resolves once every message is stored or has failed. */
   drain(): Promise<void> {
     this.flush();
-    return this.#pending.empty();
+    return this.#pendingEntries.whenEmpty();
   }
 
   receipt({ sequenceId, messageId }: CommandBody<'SEND_RECEIPT'>): void {
     const { ledgerId, entryId } = messageId ?? DUPLICATE_POSITION;
     if (this.#isStaleChunkReceipt(sequenceId)) return;
     // The broker reports a duplicate immediately, ahead of receipts for entries that it is still writing.
-    const entry = ledgerId < 0 ? this.#pending.duplicate(sequenceId) : this.#pending.receipt(sequenceId);
+    const entry =
+      ledgerId < 0
+        ? this.#pendingEntries.removeDuplicate(sequenceId)
+        : this.#pendingEntries.removeOnReceipt(sequenceId);
     if (entry === undefined || entry === 'late') return;
     if (entry === 'gap') return this.#handleReceiptGap(sequenceId);
-    this.#attachment.worked();
+    this.#attachment.resetBackoff();
     if (!entry.sentBefore) freeFrameMemory(entry.frame);
-    this.#stored(entry, { ledgerId, entryId, partition: this.#partition, topic: this.topic });
+    this.#onEntryStored(entry, { ledgerId, entryId, partition: this.#partition, topic: this.topic });
   }
 
   /** A receipt arrived ahead of the receipts of earlier entries. */
   #handleReceiptGap(sequenceId: number): void {
     // Already reconnecting after a SEND_ERROR, which named the affected entry.
     if (this.#connection === undefined) return;
-    for (const entry of this.#pending.toArray()) if (entry.sequenceId < sequenceId) entry.mayBeSkipped = true;
+    for (const entry of this.#pendingEntries.toArray()) if (entry.sequenceId < sequenceId) entry.mayBeSkipped = true;
     this.#reregister();
   }
 
   /** The answer "duplicate" only says that the broker has this sequence id or a higher one. */
   #duplicateProvesStored({ sequenceId, mayBeSkipped, transaction }: PendingEntry): boolean {
-    return transaction === undefined && (mayBeSkipped !== true || sequenceId === this.#highestQueued);
+    return transaction === undefined && (mayBeSkipped !== true || sequenceId === this.#highestQueuedSequenceId);
   }
 
-  #stored(entry: PendingEntry, place: StoredPosition): void {
+  #onEntryStored(entry: PendingEntry, place: StoredPosition): void {
     const { receipts, chunk } = entry;
     const { ledgerId, entryId } = place;
-    if (ledgerId < 0 && !this.#duplicateProvesStored(entry)) return this.#failMessage(entry, overtaken(this.topic));
+    if (ledgerId < 0 && !this.#duplicateProvesStored(entry))
+      return this.#failMessage(entry, ambiguousDuplicateError(this.topic));
     if (!Number.isSafeInteger(ledgerId) || !Number.isSafeInteger(entryId)) {
       return this.#failMessage(entry, messageIdOutOfRange(this.topic));
     }
     const whole = chunk === undefined ? place : chunk.of.stored(chunk.index, place);
     if (whole === undefined) return;
-    receipts.stored(whole);
-    this.#parts.done(receipts);
+    receipts.resolveAll(whole);
+    this.#deps.onPublishSettled(receipts);
   }
 
   /**
@@ -227,28 +233,28 @@ export class TopicProducer implements ProducerListener {
    * in that window is treated as stale. If it was not, the chunk is simply resent.
    */
   #isStaleChunkReceipt(sequenceId: number): boolean {
-    return this.#connection === undefined && this.#pending.withId(sequenceId)[0]?.chunk !== undefined;
+    return this.#connection === undefined && this.#pendingEntries.findBySequenceId(sequenceId)[0]?.chunk !== undefined;
   }
 
   #failMessage(entry: PendingEntry, error: Error): void {
-    if (entry.chunk !== undefined) this.#pending.removeChunks(entry.receipts);
+    if (entry.chunk !== undefined) this.#pendingEntries.removeChunks(entry.receipts);
     this.#failEntry(entry, error);
   }
 
   sendFailed({ sequenceId, error, message }: CommandBody<'SEND_ERROR'>): void {
     const failure = serverError(`SEND to ${this.topic}`, error, message);
     if (error === SERVER_ERROR.topicTerminated) return this.#failPermanently(failure);
-    const entries = this.#pending.withId(sequenceId);
+    const entries = this.#pendingEntries.findBySequenceId(sequenceId);
     const transaction = entries[0]?.transaction;
     const bufferError = transaction && transactionBufferError(failure, this.topic, transaction.id);
     if (bufferError !== undefined || error === SERVER_ERROR.notAllowed || this.#isCorrupt(sequenceId, error)) {
-      const rejected = this.#pending.rejected(sequenceId);
+      const rejected = this.#pendingEntries.removeRejected(sequenceId);
       return rejected === undefined ? undefined : this.#failEntry(rejected, bufferError ?? failure);
     }
     if (error === SERVER_ERROR.quotaExceeded) this.#failAll(failure);
     for (const entry of entries) {
       entry.sendError = failure;
-      entry.mayBeSkipped ||= !failure.message.includes(STILL_WRITING);
+      entry.mayBeSkipped ||= !failure.message.includes(DUPLICATE_UNKNOWN_TEXT);
     }
     // Recover from other errors by resending. Keep the connection open, because it is shared.
     this.#reregister();
@@ -256,18 +262,18 @@ export class TopicProducer implements ProducerListener {
 
   detached(reason: Error, assigned?: BrokerAddress): void {
     this.#connection = undefined;
-    this.#location.left(reason, assigned);
+    this.#location.onTopicUnloaded(reason, assigned);
     if (this.#closing)
       this.#failAll(
         connectionLost(
           `producer of ${this.topic}: the connection was lost while closing; pending messages may not be stored`,
         ),
       );
-    else this.#attachment.lost(reason);
+    else this.#attachment.onDisconnected(reason);
   }
 
   migrated(cluster: readonly HostPort[]): void {
-    this.#location.migratedTo(cluster);
+    this.#location.onTopicMigrated(cluster);
   }
 
   /**
@@ -277,10 +283,10 @@ export class TopicProducer implements ProducerListener {
     this.#closing = true;
     this.#stall.clear();
     this.#batcher.flush();
-    if (this.#connection !== undefined) await this.#pending.empty();
+    if (this.#connection !== undefined) await this.#pendingEntries.whenEmpty();
     this.#batcher.close();
     this.#attachment.close();
-    this.#timeout.stop();
+    this.#sendTimeout.stop();
     const connection = this.#connection;
     this.#connection = undefined;
     this.#fatalError ??= alreadyClosed(`publisher of ${this.topic}`);
@@ -294,30 +300,30 @@ export class TopicProducer implements ProducerListener {
     if (isReconnectToPartition && (await isNotFound(connection, this.topic)))
       await checkPartitionExists(this.#context, this.topic);
     if (this.#fatalError !== undefined) throw this.#fatalError;
-    connection.producers.set(this.#id, this);
+    connection.producers.set(this.#producerId, this);
     try {
       await this.#register(connection);
     } catch (error) {
-      connection.producers.delete(this.#id);
+      connection.producers.delete(this.#producerId);
       this.#deregisterAfterTimeout(connection, error);
       throw error;
     }
-    if (!connection.isOpen || connection.producers.get(this.#id) !== this) {
+    if (!connection.isOpen || connection.producers.get(this.#producerId) !== this) {
       throw connectionLost(`producer of ${this.topic}: disconnected while registering with the broker`);
     }
     // Failing these only now keeps the abort behind any frame that the old connection still delivers.
-    const unsendable = this.#pending.takeUnsendable();
+    const unsendable = this.#pendingEntries.takeUnsendable();
     this.#connection = connection;
     this.#attachError = undefined;
     this.#stall.clear();
-    for (const entry of this.#pending.toArray()) {
+    for (const entry of this.#pendingEntries.toArray()) {
       entry.sentBefore = true;
       entry.isUnsent = false;
       connection.sendFrame(entry.frame);
     }
     // A failure makes room for waiting messages, which must follow the resent ones.
     for (const entry of unsendable) {
-      const isOpen = entry.transaction?.mayChange === true;
+      const isOpen = entry.transaction?.acceptsOperations === true;
       this.#failEntry(
         entry,
         isOpen ? receiptLostInTransaction(this.topic, entry.sendError) : transactionEndedBeforeSend(this.topic),
@@ -325,7 +331,7 @@ export class TopicProducer implements ProducerListener {
     }
   }
 
-  #attachFailed(error: Error): never {
+  #onAttachFailed(error: Error): never {
     this.#attachError = error;
     if (!this.#closing && this.#fatalError === undefined) this.#stall.set(error);
     if (isQuotaException(error)) this.#failAll(error);
@@ -333,7 +339,7 @@ export class TopicProducer implements ProducerListener {
   }
 
   /** A missing topic, permission or token may be back later, so most rejections fail only the pending messages. */
-  #rejected(error: TransportError): void {
+  #onRegistrationRejected(error: TransportError): void {
     if (PERMANENT_REJECTIONS.includes(error.code)) return this.#failPermanently(error);
     this.#stall.clear();
     this.#isRejected = true;
@@ -341,13 +347,13 @@ export class TopicProducer implements ProducerListener {
   }
 
   async #register(connection: Connection): Promise<void> {
-    const { producerName: configuredName, initialSubscription, accessMode, properties, schema } = this.#parts.options;
+    const { producerName: configuredName, initialSubscription, accessMode, properties, schema } = this.#deps.options;
     const body = {
       topic: this.#brokerName,
-      producerId: this.#id,
+      producerId: this.#producerId,
       producerName: this.#name,
       userProvidedProducerName: configuredName !== undefined,
-      encrypted: this.#parts.encrypt && true,
+      encrypted: this.#deps.encrypt && true,
       metadata: properties,
       schema,
       epoch: this.#epoch,
@@ -358,7 +364,7 @@ export class TopicProducer implements ProducerListener {
       initialSubscriptionName: initialSubscription,
     };
     this.#epoch += 1;
-    const request = connection.request('PRODUCER', body, this.topic, () => (this.#queued = true));
+    const request = connection.request('PRODUCER', body, this.topic, () => (this.#awaitsExclusiveAccess = true));
     const answer = await this.#location.rejectIfMoved(request);
     if (answer.name !== 'PRODUCER_SUCCESS')
       throw connectionLost(`PRODUCER of ${this.topic}: unexpected response ${answer.name}`);
@@ -385,8 +391,8 @@ export class TopicProducer implements ProducerListener {
   }
 
   async #deregister(connection: Connection): Promise<void> {
-    await connection.request('CLOSE_PRODUCER', { producerId: this.#id }, this.topic).catch(() => undefined);
-    if (connection.producers.get(this.#id) === this) connection.producers.delete(this.#id);
+    await connection.request('CLOSE_PRODUCER', { producerId: this.#producerId }, this.topic).catch(() => undefined);
+    if (connection.producers.get(this.#producerId) === this) connection.producers.delete(this.#producerId);
   }
 
   /** Closes the producer on the broker, which first sends outstanding receipts, and then registers it again. */
@@ -395,13 +401,13 @@ export class TopicProducer implements ProducerListener {
     if (connection === undefined) return;
     this.#connection = undefined;
     void connection
-      .request('CLOSE_PRODUCER', { producerId: this.#id }, this.topic)
+      .request('CLOSE_PRODUCER', { producerId: this.#producerId }, this.topic)
       .catch((error: unknown) =>
         connection.close(connectionLost(`producer of ${this.topic} could not be closed`, error)),
       )
       .then(() => {
-        if (connection.producers.get(this.#id) !== this) return; // Already detached.
-        connection.producers.delete(this.#id);
+        if (connection.producers.get(this.#producerId) !== this) return; // Already detached.
+        connection.producers.delete(this.#producerId);
         this.detached(connectionLost(`producer of ${this.topic} is reconnecting`));
       });
   }
@@ -410,70 +416,73 @@ export class TopicProducer implements ProducerListener {
   #send(batch: OutgoingBatch, isSplit = false): void {
     let entries: readonly PendingEntry[];
     try {
-      entries = this.#chunksOf(batch) ?? [entryOf(batch, this.#byKey, this.#origin(batch))];
+      entries = this.#chunksOf(batch) ?? [toPendingEntry(batch, this.#batchesByKey, this.#producerContext(batch))];
     } catch (error) {
       return this.#fail(batch.receipts, error as Error);
     }
-    const limit = this.#parts.maxEntryBytes();
+    const limit = this.#deps.maxEntryBytes();
     for (const entry of entries) {
-      const bytes = sectionBytesOf(entry.frame);
-      if (bytes > limit) return this.#tooLarge(batch, bytes, limit);
-      entry.sentBefore = entry.sequenceId <= this.#failedUpTo;
+      const bytes = entryBytesOf(entry.frame);
+      if (bytes > limit) return this.#handleOversizedBatch(batch, bytes, limit);
+      entry.sentBefore = entry.sequenceId <= this.#lastFailedSequenceId;
       // Splitting a batch of one key can put its first half behind higher ids of other keys.
-      if (entry.sentBefore || (isSplit && entry.sequenceId < this.#highestQueued)) entry.mayBeSkipped = true;
+      if (entry.sentBefore || (isSplit && entry.sequenceId < this.#highestQueuedSequenceId)) entry.mayBeSkipped = true;
       if (this.#connection === undefined) entry.isUnsent = true;
-      this.#highestQueued = Math.max(this.#highestQueued, batch.highestId);
-      this.#pending.push(entry);
-      this.#timeout.watch();
+      this.#highestQueuedSequenceId = Math.max(this.#highestQueuedSequenceId, batch.highestSequenceId);
+      this.#pendingEntries.push(entry);
+      this.#sendTimeout.ensureTimer();
       this.#connection?.sendFrame(entry.frame);
     }
   }
 
   #chunksOf(batch: OutgoingBatch): readonly PendingEntry[] | undefined {
-    const { maxChunkBytes } = this.#parts.options;
+    const { maxChunkBytes } = this.#deps.options;
     if (maxChunkBytes === undefined) return undefined;
-    return chunkEntriesOf(batch, this.#origin(batch), { maxChunkBytes, maxEntryBytes: this.#parts.maxEntryBytes() });
+    return chunkEntriesOf(batch, this.#producerContext(batch), {
+      maxChunkBytes,
+      maxEntryBytes: this.#deps.maxEntryBytes(),
+    });
   }
 
-  #origin({ transaction }: OutgoingBatch): EntryOrigin {
+  #producerContext({ transaction }: OutgoingBatch): ProducerContext {
     return {
-      producerId: this.#id,
+      producerId: this.#producerId,
       producerName: this.#name ?? '',
       publishTimeMs: this.#context.options.clock.now(),
-      compression: this.#parts.compression,
-      encrypt: this.#parts.encrypt,
-      replicateTo: this.#parts.options.replicateTo,
+      compression: this.#deps.compression,
+      encrypt: this.#deps.encrypt,
+      replicateTo: this.#deps.options.replicateTo,
       schemaVersion: this.#schemaVersion,
       transaction,
     };
   }
 
   /** An oversized frame would make the broker close the shared connection without an error. */
-  #tooLarge(batch: OutgoingBatch, bytes: number, limit: number): void {
-    if (batch.size > 1) return batch.halves().forEach((half) => this.#send(half, true));
+  #handleOversizedBatch(batch: OutgoingBatch, bytes: number, limit: number): void {
+    if (batch.size > 1) return batch.splitInHalf().forEach((half) => this.#send(half, true));
     this.#fail(batch.receipts, messageTooLarge(this.topic, bytes, limit));
   }
 
   #isCorrupt(sequenceId: number, error: number): boolean {
     if (error !== SERVER_ERROR.checksum) return false;
-    return this.#pending.withId(sequenceId).some(({ frame }) => !isIntactSend(frame));
+    return this.#pendingEntries.findBySequenceId(sequenceId).some(({ frame }) => !hasValidChecksum(frame));
   }
 
   #onSendTimeout(): void {
-    const { sendTimeoutMs } = this.#parts.options;
-    const hasChunks = this.#pending.toArray().some(({ chunk }) => chunk !== undefined);
+    const { sendTimeoutMs } = this.#deps.options;
+    const hasChunks = this.#pendingEntries.toArray().some(({ chunk }) => chunk !== undefined);
     this.#failAll(sendTimedOut(this.topic, sendTimeoutMs, this.#attachError));
     // Late chunk receipts must not be attributed to a later attempt.
     if (hasChunks) this.#reregister();
   }
 
   #fail(receipts: PendingReceipts, error: Error): void {
-    receipts.failed(error);
-    this.#parts.done(receipts);
+    receipts.rejectAll(error);
+    this.#deps.onPublishSettled(receipts);
   }
 
   #failEntry({ receipts }: PendingEntry, error: Error): void {
-    this.#failedUpTo = Math.max(this.#failedUpTo, this.#highestQueued);
+    this.#lastFailedSequenceId = Math.max(this.#lastFailedSequenceId, this.#highestQueuedSequenceId);
     this.#fail(receipts, error);
   }
 
@@ -481,13 +490,13 @@ export class TopicProducer implements ProducerListener {
   #failAll(error: Error): void {
     const unsentBatches = this.#batcher.takeAll();
     let chunks: PendingReceipts | undefined;
-    for (const entry of this.#pending.takeAll()) {
+    for (const entry of this.#pendingEntries.takeAll()) {
       if (entry.receipts === chunks) continue; // Failed with its first chunk.
       if (entry.chunk !== undefined) chunks = entry.receipts;
       this.#failEntry(entry, error);
     }
-    for (const { receipts, highestId } of unsentBatches) {
-      this.#failedUpTo = Math.max(this.#failedUpTo, highestId);
+    for (const { receipts, highestSequenceId } of unsentBatches) {
+      this.#lastFailedSequenceId = Math.max(this.#lastFailedSequenceId, highestSequenceId);
       this.#fail(receipts, error);
     }
   }
@@ -496,7 +505,7 @@ export class TopicProducer implements ProducerListener {
     this.#fatalError ??= error;
     this.#stall.clear();
     this.#attachment.close();
-    this.#timeout.stop();
+    this.#sendTimeout.stop();
     this.#failAll(error);
   }
 }

@@ -14,7 +14,7 @@ import { COMPRESSION_NUMBERS, type Compression } from '../protocol/message-metad
 import { messageTooLarge } from './publish-errors.js';
 import type { ResolvedPublisherOptions } from './publisher-options.js';
 import { alreadyClosed } from '../network/server-errors.js';
-import { TopicProducer, type TopicProducerParts } from './topic-producer.js';
+import { TopicProducer, type TopicProducerDependencies } from './topic-producer.js';
 import { partitionNames } from '../cluster/topic-source.js';
 import { transactionOf, type OpenTransaction } from '../../../transactions/open-transaction.js';
 import type { InTransaction } from '../../../ports/transaction.js';
@@ -24,7 +24,7 @@ import { mayHaveSegments, type LayoutHandle } from '../cluster/layouts.js';
 import { SubscriptionRegistration } from '../cluster/subscription-registration.js';
 import { SegmentRouter } from './segment-router.js';
 
-export interface WirePublisherParts {
+export interface WirePublisherDependencies {
   readonly options: ResolvedPublisherOptions;
   /** The broker's size limit for one entry, including metadata. */
   readonly maxMessageBytes: () => number;
@@ -33,15 +33,15 @@ export interface WirePublisherParts {
 
 export class WirePublisher implements Publisher {
   readonly topic: string;
-  readonly #parts: WirePublisherParts;
+  readonly #deps: WirePublisherDependencies;
   readonly #context: WireContext;
-  readonly #producerParts: TopicProducerParts;
+  readonly #producerDeps: TopicProducerDependencies;
   /** Indexed by partition. Grows when partitions are added. */
   readonly #producers: TopicProducer[] = [];
   readonly #routing: MessageRouting<TopicProducer>;
   readonly #capacity: PublishCapacity;
-  readonly #gates = new Map<TopicProducer, TransactionGate>();
-  #growth: PartitionGrowth | undefined;
+  readonly #transactionGates = new Map<TopicProducer, TransactionGate>();
+  #partitionPoller: PartitionGrowth | undefined;
   #layout: LayoutHandle | undefined;
   /** Replaces `#producers` if the topic is scalable, or once it is migrated. */
   #segments: SegmentRouter | undefined;
@@ -50,23 +50,29 @@ export class WirePublisher implements Publisher {
   #lastSequenceId = -1;
   #closed = false;
 
-  private constructor(context: WireContext, topic: string, codec: Codec, parts: WirePublisherParts) {
+  private constructor(context: WireContext, topic: string, codec: Codec, parts: WirePublisherDependencies) {
     this.#context = context;
     this.topic = topic;
-    this.#parts = parts;
+    this.#deps = parts;
     const { clock, random } = context.options;
     const { options, maxMessageBytes } = parts;
     this.#capacity = new PublishCapacity(options.maxPendingMessages, context.pendingBytes, clock, (message) =>
-      this.#admitted(message),
+      this.#routeAndSend(message),
     );
-    const done: TopicProducerParts['done'] = (receipts) => this.#capacity.leave(receipts);
+    const done: TopicProducerDependencies['onPublishSettled'] = (receipts) => this.#capacity.release(receipts);
     const encrypt = options.encryptWith && context.options.encryption.encryptor(options.encryptWith);
-    this.#producerParts = { options, encrypt, compression: codec, maxEntryBytes: maxMessageBytes, done };
+    this.#producerDeps = {
+      options,
+      encrypt,
+      compression: codec,
+      maxEntryBytes: maxMessageBytes,
+      onPublishSettled: done,
+    };
     this.#routing = new MessageRouting(this.#producers, options, random);
   }
 
   /** @param topic full name. @throws TransportError */
-  static async open(context: WireContext, topic: string, parts: WirePublisherParts): Promise<WirePublisher> {
+  static async open(context: WireContext, topic: string, parts: WirePublisherDependencies): Promise<WirePublisher> {
     const publisher = new WirePublisher(context, topic, await codecOf(parts.options.compression), parts);
     try {
       await publisher.#open();
@@ -84,14 +90,14 @@ export class WirePublisher implements Publisher {
     const isScalable = this.#layout?.segments() !== undefined;
     if (!isScalable) {
       const count = partitionOf(topic) >= 0 ? 0 : await this.#context.lookup.partitions(topic);
-      await this.#take(partitionNames(topic, count));
-      this.#follow(count);
+      await this.#openProducers(partitionNames(topic, count));
+      this.#watchPartitionCount(count);
     }
     this.#isOpen = true;
     this.#layoutChanged();
     if (this.#segments === undefined) return;
     await this.#segments.opened();
-    const { initialSubscription } = this.#parts.options;
+    const { initialSubscription } = this.#deps.options;
     if (initialSubscription !== undefined)
       this.#registration = new SubscriptionRegistration(this.#context, topic, initialSubscription);
     await this.#registration?.open();
@@ -104,13 +110,13 @@ export class WirePublisher implements Publisher {
   #layoutChanged(): void {
     if (this.#segments !== undefined) return this.#segments.layoutChanged();
     if (!this.#isOpen || this.#closed || this.#layout?.segments() === undefined) return;
-    this.#growth?.close();
-    this.#segments = new SegmentRouter(this.#context, this.topic, this.#layout, this.#producerParts);
+    this.#partitionPoller?.close();
+    this.#segments = new SegmentRouter(this.#context, this.topic, this.#layout, this.#producerDeps);
     if (this.#producers.length > 0) void this.#segments.startAfter(this.#retireClassicProducers());
   }
 
   async #retireClassicProducers(): Promise<void> {
-    await Promise.all([...this.#gates.values()].map((gate) => gate.empty()));
+    await Promise.all([...this.#transactionGates.values()].map((gate) => gate.whenEmpty()));
     await Promise.all(this.#producers.map((producer) => producer.drain()));
     for (const producer of this.#producers) void producer.close();
   }
@@ -120,10 +126,10 @@ export class WirePublisher implements Publisher {
   }
 
   /** Opens producers for new partitions. If one fails, all of them are closed. */
-  async #take(names: readonly string[]): Promise<void> {
-    const fresh = names.map((name) => new TopicProducer(this.#context, name, this.#producerParts));
+  async #openProducers(names: readonly string[]): Promise<void> {
+    const fresh = names.map((name) => new TopicProducer(this.#context, name, this.#producerDeps));
     try {
-      if (this.#parts.options.accessMode === 'shared') await allOf(fresh.map((producer) => producer.open()));
+      if (this.#deps.options.accessMode === 'shared') await settleAllOrThrow(fresh.map((producer) => producer.open()));
       // Acquire partitions in order, or two exclusive publishers could deadlock.
       else for (const producer of fresh) await producer.open();
     } catch (error) {
@@ -135,12 +141,18 @@ export class WirePublisher implements Publisher {
     this.#lastSequenceId = Math.max(this.#lastSequenceId, ...fresh.map((producer) => producer.lastSequenceId));
   }
 
-  #follow(count: number): void {
+  #watchPartitionCount(count: number): void {
     if (count === 0) return;
     const { topic } = this;
-    const grew = (from: number, to: number): Promise<void> => this.#take(partitionNames(topic, to).slice(from));
-    const everyMs = this.#parts.options.partitionsUpdateMs;
-    this.#growth = new PartitionGrowth(this.#context, { topic, count, everyMs, grew });
+    const grew = (from: number, to: number): Promise<void> =>
+      this.#openProducers(partitionNames(topic, to).slice(from));
+    const everyMs = this.#deps.options.partitionsUpdateMs;
+    this.#partitionPoller = new PartitionGrowth(this.#context, {
+      topic,
+      partitionCount: count,
+      pollIntervalMs: everyMs,
+      onPartitionsAdded: grew,
+    });
   }
 
   nextSequenceId(): number {
@@ -157,20 +169,20 @@ export class WirePublisher implements Publisher {
    * @throws ConfigurationError for an invalid message; TransportError, including CALL_TIMED_OUT after `sendTimeoutMs`.
    */
   publish(message: EncodedMessage, sequenceId = this.nextSequenceId(), options?: InTransaction): Promise<MessageId> {
-    if (options !== undefined) return this.#publishIn(options, message, sequenceId);
+    if (options !== undefined) return this.#publishInTransaction(options, message, sequenceId);
     const wrong = this.#validate(message, sequenceId);
     if (wrong !== undefined) return Promise.reject(wrong);
     // Not async: the extra promise would double the cost of this path.
-    return this.#capacity.enter({
+    return this.#capacity.sendWhenAvailable({
       message,
       sequenceId,
       bytes: sizeOf(message),
-      sinceMs: undefined,
+      publishedAtMs: undefined,
       transaction: undefined,
     });
   }
 
-  #publishIn(options: InTransaction, message: EncodedMessage, sequenceId: number): Promise<MessageId> {
+  #publishInTransaction(options: InTransaction, message: EncodedMessage, sequenceId: number): Promise<MessageId> {
     let transaction: OpenTransaction | undefined;
     try {
       transaction = transactionOf(options, this.#context);
@@ -178,11 +190,17 @@ export class WirePublisher implements Publisher {
       return Promise.reject(toError(error));
     }
     if (transaction === undefined) return this.publish(message, sequenceId);
-    transaction.publishesBy(this);
+    transaction.registerPublisher(this);
     return transaction.run(() => {
       const wrong = this.#validate(message, sequenceId);
       if (wrong !== undefined) return Promise.reject(wrong);
-      return this.#capacity.enter({ message, sequenceId, bytes: sizeOf(message), sinceMs: undefined, transaction });
+      return this.#capacity.sendWhenAvailable({
+        message,
+        sequenceId,
+        bytes: sizeOf(message),
+        publishedAtMs: undefined,
+        transaction,
+      });
     });
   }
 
@@ -191,8 +209,8 @@ export class WirePublisher implements Publisher {
     const problem = publishProblem(message, sequenceId);
     if (problem !== undefined) return problem;
     const { payload } = message;
-    const isChunked = this.#parts.options.maxChunkBytes !== undefined;
-    const limit = isChunked ? MAX_CHUNKED_BYTES : this.#parts.maxMessageBytes();
+    const isChunked = this.#deps.options.maxChunkBytes !== undefined;
+    const limit = isChunked ? MAX_CHUNKED_BYTES : this.#deps.maxMessageBytes();
     // The limit applies before compression, because consumers may reject a larger decompressed payload.
     if (payload === null || payload.length <= limit) return undefined;
     return messageTooLarge(this.topic, payload.length, limit);
@@ -223,16 +241,16 @@ export class WirePublisher implements Publisher {
   async close(): Promise<void> {
     if (this.#closed) return;
     this.#closed = true;
-    this.#growth?.close();
+    this.#partitionPoller?.close();
     this.#capacity.close(alreadyClosed(`publisher of "${this.topic}"`));
-    await Promise.all([...this.#gates.values()].map((gate) => gate.empty()));
+    await Promise.all([...this.#transactionGates.values()].map((gate) => gate.whenEmpty()));
     await Promise.all([this.#segments?.close(), ...this.#producers.map((producer) => producer.close())]);
     this.#layout?.close();
     this.#registration?.close();
-    this.#parts.forget(this);
+    this.#deps.forget(this);
   }
 
-  #admitted(message: PendingMessage): Promise<MessageId> {
+  #routeAndSend(message: PendingMessage): Promise<MessageId> {
     let producer: TopicProducer;
     try {
       message.transaction?.checkTopic(this.#currentProducers[0]?.topic ?? this.topic);
@@ -241,34 +259,34 @@ export class WirePublisher implements Publisher {
       producer = this.#routing.partitionFor(message.message);
     } catch (error) {
       const failure = error as Error;
-      this.#capacity.leave({ count: 1, bytes: message.bytes });
+      this.#capacity.release({ count: 1, bytes: message.bytes });
       return Promise.reject(failure);
     }
-    if (message.transaction === undefined && this.#gates.size === 0) return producer.publish(message);
-    return this.#gateFor(producer).enter(message);
+    if (message.transaction === undefined && this.#transactionGates.size === 0) return producer.publish(message);
+    return this.#gateFor(producer).publishWhenReady(message);
   }
 
   /** After the first transaction, every message passes through a gate so that it cannot overtake a held one. */
   #gateFor(producer: TopicProducer): TransactionGate {
-    const known = this.#gates.get(producer);
+    const known = this.#transactionGates.get(producer);
     if (known !== undefined) return known;
     const gate = new TransactionGate({
       topic: producer.topic,
       publish: (message) => producer.publish(message),
-      onRejected: ({ bytes }) => this.#capacity.leave({ count: 1, bytes }),
+      onRejected: ({ bytes }) => this.#capacity.release({ count: 1, bytes }),
     });
-    this.#gates.set(producer, gate);
+    this.#transactionGates.set(producer, gate);
     return gate;
   }
 }
 
 /** Waits for all promises, then throws the first error. */
-async function allOf(opening: readonly Promise<void>[]): Promise<void> {
+async function settleAllOrThrow(opening: readonly Promise<void>[]): Promise<void> {
   const failed = (await Promise.allSettled(opening)).find((result) => result.status === 'rejected');
   if (failed !== undefined) throw failed.reason as Error;
 }
 
-type Codec = TopicProducerParts['compression'];
+type Codec = TopicProducerDependencies['compression'];
 
 async function codecOf(compression: Compression): Promise<Codec> {
   if (compression === 'none') return undefined;

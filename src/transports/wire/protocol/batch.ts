@@ -5,7 +5,7 @@ import { ProtoWriter } from './proto-writer.js';
 import { readSingleMessage, writeSingleMessage } from './single-message.js';
 import { WireFormatError } from './wire-format-error.js';
 
-const SIZE_BYTES = 4;
+const SIZE_PREFIX_BYTES = 4;
 const NO_BYTES = Buffer.alloc(0);
 
 /** Encodes the messages of one batch. */
@@ -26,7 +26,7 @@ export class BatchWriter {
     const start = writer.length;
     writer.uint32BE(0);
     SINGLE_MESSAGE_METADATA.writeFields(writer, metadata);
-    writer.uint32BEAt(start, writer.length - start - SIZE_BYTES);
+    writer.uint32BEAt(start, writer.length - start - SIZE_PREFIX_BYTES);
     writer.raw(payload);
     this.#count += 1;
   }
@@ -39,7 +39,7 @@ export class BatchWriter {
     try {
       writer.uint32BE(0);
       writeSingleMessage(writer, message, payload.length, sequenceId);
-      writer.uint32BEAt(start, writer.length - start - SIZE_BYTES);
+      writer.uint32BEAt(start, writer.length - start - SIZE_PREFIX_BYTES);
       writer.raw(payload);
     } catch (error) {
       writer.cutTo(start);
@@ -77,16 +77,17 @@ export interface BatchedMessage {
 export function decodeBatch(payload: Buffer, count: number, indexes?: readonly number[]): BatchedMessage[] {
   // Reject an impossible count before allocating. Each message needs at least five bytes.
   const expected = indexes?.length ?? count;
-  if (expected < 0 || expected * SIZE_BYTES > payload.length) {
+  if (expected < 0 || expected * SIZE_PREFIX_BYTES > payload.length) {
     throw new WireFormatError(`a batch of ${expected} messages cannot fit in ${payload.length} bytes`);
   }
   const messages: BatchedMessage[] = [];
   let at = 0;
   for (let i = 0; i < expected; i++) {
-    if (at + SIZE_BYTES > payload.length) throw new WireFormatError(`the batch is truncated before message ${i}`);
-    const payloadAt = at + SIZE_BYTES + payload.readUInt32BE(at);
+    if (at + SIZE_PREFIX_BYTES > payload.length)
+      throw new WireFormatError(`the batch is truncated before message ${i}`);
+    const payloadAt = at + SIZE_PREFIX_BYTES + payload.readUInt32BE(at);
     if (payloadAt > payload.length) throw new WireFormatError(`message ${i} of a batch: its metadata is truncated`);
-    const metadata = readSingleMessage(payload, at + SIZE_BYTES, payloadAt);
+    const metadata = readSingleMessage(payload, at + SIZE_PREFIX_BYTES, payloadAt);
     const end = payloadAt + metadata.payloadSize;
     if (metadata.payloadSize < 0 || end > payload.length) {
       throw new WireFormatError(`message ${i} of a batch: invalid payload size ${metadata.payloadSize}`);

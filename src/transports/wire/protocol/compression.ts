@@ -15,10 +15,10 @@ export interface CompressionCodec {
 const ZSTD_MAGIC = 0xfd2fb528;
 
 /** Codecs by compression type. */
-const loaded = new Map<number, CompressionCodec>();
-const loading = new Map<number, Promise<CompressionCodec>>();
+const loadedCodecs = new Map<number, CompressionCodec>();
+const loadingCodecs = new Map<number, Promise<CompressionCodec>>();
 
-const LOADERS: Readonly<Record<Exclude<Compression, 'none'>, () => Promise<CompressionCodec>>> = {
+const CODEC_LOADERS: Readonly<Record<Exclude<Compression, 'none'>, () => Promise<CompressionCodec>>> = {
   zlib: async () => ({
     compress: (payload) => deflateSync(payload),
     // The Java client flushes its stream without finishing it. The size check still catches truncation.
@@ -32,19 +32,19 @@ const LOADERS: Readonly<Record<Exclude<Compression, 'none'>, () => Promise<Compr
 
 /** Returns the codec if it is loaded. @param number a non-zero `MessageMetadata.compression` value. */
 export function loadedCodec(number: number): CompressionCodec | undefined {
-  return loaded.get(number);
+  return loadedCodecs.get(number);
 }
 
 /** @throws WireFormatError for an unknown compression type. Also fails if the codec's package is missing. */
 export async function loadCodec(number: number): Promise<CompressionCodec> {
   const name = compressionName(number);
   if (name === undefined || name === 'none') throw new WireFormatError(`unknown compression type ${number}`);
-  const codec = loading.get(number) ?? LOADERS[name]();
-  loading.set(number, codec);
+  const codec = loadingCodecs.get(number) ?? CODEC_LOADERS[name]();
+  loadingCodecs.set(number, codec);
   try {
-    loaded.set(number, await codec);
+    loadedCodecs.set(number, await codec);
   } catch (error) {
-    loading.delete(number);
+    loadingCodecs.delete(number);
     throw error;
   }
   return codec;

@@ -20,7 +20,7 @@ const FEATURE_FLAGS = messageType('FeatureFlags', {
 
 const AUTH_DATA = messageType('AuthData', { authMethodName: optional(1, string), authData: optional(2, bytes) });
 
-export const COMMANDS_ON_CONNECTION = {
+export const CONNECTION_COMMANDS = {
   CONNECT: {
     number: 2,
     body: messageType('CONNECT', {

@@ -3,8 +3,8 @@
 
 /** The Castagnoli polynomial with its bits in reverse. */
 const POLYNOMIAL = 0x82f63b78;
-const SLICES = 16;
-const TABLES = buildTables();
+const TABLE_SLICES = 16;
+const CRC_TABLES = buildTables();
 /** The input size at which a word view pays off. */
 const MIN_WORDWISE_BYTES = 256;
 const IS_LITTLE_ENDIAN = new Uint8Array(new Uint32Array([1]).buffer)[0] === 1;
@@ -19,12 +19,12 @@ export function crc32c(bytes: Uint8Array, start = 0, end = bytes.length): number
 }
 
 function updateByBytes(before: number, bytes: Uint8Array, start: number, end: number): number {
-  const tables = TABLES;
+  const tables = CRC_TABLES;
   let crc = before;
   let at = start;
   for (; at + 8 <= end; at += 8) {
     crc ^= wordAt(bytes, at);
-    crc = fourBytes(tables, 0x400, crc) ^ fourBytes(tables, 0, wordAt(bytes, at + 4));
+    crc = crcOfWord(tables, 0x400, crc) ^ crcOfWord(tables, 0, wordAt(bytes, at + 4));
   }
   for (; at < end; at++) crc = (tables[(crc ^ (bytes[at] as number)) & 0xff] as number) ^ (crc >>> 8);
   return crc;
@@ -32,20 +32,20 @@ function updateByBytes(before: number, bytes: Uint8Array, start: number, end: nu
 
 /** @param words little-endian words. The count must be a multiple of four. */
 function updateByWords(before: number, words: Int32Array): number {
-  const tables = TABLES;
+  const tables = CRC_TABLES;
   let crc = before;
   for (let at = 0; at < words.length; at += 4) {
     crc =
-      fourBytes(tables, 0xc00, crc ^ (words[at] as number)) ^
-      fourBytes(tables, 0x800, words[at + 1] as number) ^
-      fourBytes(tables, 0x400, words[at + 2] as number) ^
-      fourBytes(tables, 0, words[at + 3] as number);
+      crcOfWord(tables, 0xc00, crc ^ (words[at] as number)) ^
+      crcOfWord(tables, 0x800, words[at + 1] as number) ^
+      crcOfWord(tables, 0x400, words[at + 2] as number) ^
+      crcOfWord(tables, 0, words[at + 3] as number);
   }
   return crc;
 }
 
 /** The CRC contribution of four bytes. `base` is the table offset for the last byte. */
-function fourBytes(tables: Int32Array, base: number, word: number): number {
+function crcOfWord(tables: Int32Array, base: number, word: number): number {
   return (
     (tables[base + 0x300 + (word & 0xff)] as number) ^
     (tables[base + 0x200 + ((word >>> 8) & 0xff)] as number) ^
@@ -66,7 +66,7 @@ function wordAt(bytes: Uint8Array, at: number): number {
 
 /** Table n at n * 256: the effect of a byte that is followed by n more. */
 function buildTables(): Int32Array {
-  const tables = new Int32Array(SLICES * 256);
+  const tables = new Int32Array(TABLE_SLICES * 256);
   for (let byte = 0; byte < 256; byte++) {
     let crc = byte;
     for (let bit = 0; bit < 8; bit++) crc = (crc >>> 1) ^ (crc & 1 ? POLYNOMIAL : 0);

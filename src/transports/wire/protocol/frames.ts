@@ -1,21 +1,21 @@
 // Encodes and decodes frames. SEND and MESSAGE use the payload layout.
 //   simple:  u32 size, u32 command size, command
 //   payload: the same, then [u16 0x0e02, u32 size, broker's metadata] [u16 0x0e01, u32 CRC-32C] u32 size, metadata, payload
-import { COMMANDS, commandNamed, type Command, type CommandBody, type CommandName } from './commands.js';
+import { COMMANDS, commandNameOf, type Command, type CommandBody, type CommandName } from './commands.js';
 import { crc32c } from './crc32c.js';
-import { frameMemory } from './frame-memory.js';
+import { allocateFrame } from './frame-memory.js';
 import { BROKER_ENTRY_METADATA, MESSAGE_METADATA, type MessageMetadata } from './message-metadata.js';
 import type { MessageType } from './message-type.js';
 import { ProtoReader } from './proto-reader.js';
 import { ProtoWriter } from './proto-writer.js';
 import { WireFormatError } from './wire-format-error.js';
 
-const CHECKSUM_MARK = 0x0e01;
-const BROKER_METADATA_MARK = 0x0e02;
+const CHECKSUM_MAGIC = 0x0e01;
+const BROKER_METADATA_MAGIC = 0x0e02;
 /** Field 1 of the command: its number. */
-const TYPE_KEY = 1 << 3;
+const COMMAND_TYPE_TAG = 1 << 3;
 /** The width of a size prefix. */
-export const SIZE_BYTES = 4;
+export const SIZE_PREFIX_BYTES = 4;
 
 /** Shared by all frames, which is safe because encoding is synchronous. */
 const writer = new ProtoWriter();
@@ -23,33 +23,33 @@ const writer = new ProtoWriter();
 /** A frame without a payload. */
 export function encodeCommand<N extends CommandName>(name: N, body: CommandBody<N>): Buffer {
   beginFrame(name, body);
-  writer.uint32BEAt(0, writer.length - SIZE_BYTES);
+  writer.uint32BEAt(0, writer.length - SIZE_PREFIX_BYTES);
   return writer.copy();
 }
 
 /** Encodes a SEND frame with its checksum. It can be resent unchanged on another connection. */
 export function encodeSend(send: CommandBody<'SEND'>, metadata: MessageMetadata, payload: Uint8Array): Buffer {
   beginFrame('SEND', send);
-  return endWithEntry(metadata, payload);
+  return finishFrameWithEntry(metadata, payload);
 }
 
 /** Encodes a MESSAGE frame with its checksum. */
 export function encodeMessage(message: CommandBody<'MESSAGE'>, metadata: MessageMetadata, payload: Uint8Array): Buffer {
   beginFrame('MESSAGE', message);
-  return endWithEntry(metadata, payload);
+  return finishFrameWithEntry(metadata, payload);
 }
 
-function endWithEntry(metadata: MessageMetadata, payload: Uint8Array): Buffer {
-  writer.uint16BE(CHECKSUM_MARK);
+function finishFrameWithEntry(metadata: MessageMetadata, payload: Uint8Array): Buffer {
+  writer.uint16BE(CHECKSUM_MAGIC);
   const checksumAt = writer.length;
   writer.uint32BE(0);
   const metadataAt = writer.length;
   writer.uint32BE(0);
   MESSAGE_METADATA.writeFields(writer, metadata);
-  writer.uint32BEAt(metadataAt, writer.length - metadataAt - SIZE_BYTES);
+  writer.uint32BEAt(metadataAt, writer.length - metadataAt - SIZE_PREFIX_BYTES);
   const headLength = writer.length;
-  writer.uint32BEAt(0, headLength + payload.length - SIZE_BYTES);
-  const frame = frameMemory(headLength + payload.length);
+  writer.uint32BEAt(0, headLength + payload.length - SIZE_PREFIX_BYTES);
+  const frame = allocateFrame(headLength + payload.length);
   frame.set(writer.view());
   frame.set(payload, headLength);
   frame.writeUInt32BE(crc32c(frame, metadataAt), checksumAt);
@@ -57,14 +57,14 @@ function endWithEntry(metadata: MessageMetadata, payload: Uint8Array): Buffer {
 }
 
 /** The size that brokers limit: metadata, payload and their headers. */
-export function sectionBytesOf(sendFrame: Buffer): number {
-  return sendFrame.length - 2 * SIZE_BYTES - sendFrame.readUInt32BE(SIZE_BYTES);
+export function entryBytesOf(sendFrame: Buffer): number {
+  return sendFrame.length - 2 * SIZE_PREFIX_BYTES - sendFrame.readUInt32BE(SIZE_PREFIX_BYTES);
 }
 
 /** Whether a SEND frame still matches its checksum. */
-export function isIntactSend(frame: Buffer): boolean {
-  const checksumAt = 2 * SIZE_BYTES + frame.readUInt32BE(SIZE_BYTES) + 2;
-  return crc32c(frame, checksumAt + SIZE_BYTES) === frame.readUInt32BE(checksumAt);
+export function hasValidChecksum(frame: Buffer): boolean {
+  const checksumAt = 2 * SIZE_PREFIX_BYTES + frame.readUInt32BE(SIZE_PREFIX_BYTES) + 2;
+  return crc32c(frame, checksumAt + SIZE_PREFIX_BYTES) === frame.readUInt32BE(checksumAt);
 }
 
 function beginFrame<N extends CommandName>(name: N, body: CommandBody<N>): void {
@@ -72,12 +72,12 @@ function beginFrame<N extends CommandName>(name: N, body: CommandBody<N>): void 
   writer.reset();
   writer.uint32BE(0);
   writer.uint32BE(0);
-  writer.long(TYPE_KEY);
+  writer.long(COMMAND_TYPE_TAG);
   writer.long(number);
   writer.long(((number << 3) | 2) >>> 0);
   // TypeScript cannot correlate the name with its body type through the table.
   (type as unknown as MessageType<CommandBody<N>>).write(writer, body);
-  writer.uint32BEAt(SIZE_BYTES, writer.length - 2 * SIZE_BYTES);
+  writer.uint32BEAt(SIZE_PREFIX_BYTES, writer.length - 2 * SIZE_PREFIX_BYTES);
 }
 
 /** An incoming frame. `payload` holds the bytes after the command. */
@@ -89,23 +89,23 @@ export interface Frame {
 
 /** @param frame without its total size. @throws WireFormatError naming the command and the field. */
 export function decodeFrame(frame: Buffer): Frame {
-  if (frame.length < SIZE_BYTES) throw new WireFormatError(`a frame of ${frame.length} bytes is too short`);
-  const commandEnd = SIZE_BYTES + frame.readUInt32BE(0);
+  if (frame.length < SIZE_PREFIX_BYTES) throw new WireFormatError(`a frame of ${frame.length} bytes is too short`);
+  const commandEnd = SIZE_PREFIX_BYTES + frame.readUInt32BE(0);
   if (commandEnd > frame.length) {
     throw new WireFormatError(
-      `a command of ${commandEnd - SIZE_BYTES} bytes does not fit in a frame of ${frame.length}`,
+      `a command of ${commandEnd - SIZE_PREFIX_BYTES} bytes does not fit in a frame of ${frame.length}`,
     );
   }
   return { command: decodeCommand(frame, commandEnd), payload: frame.subarray(commandEnd) };
 }
 
 function decodeCommand(frame: Buffer, end: number): Command | undefined {
-  const reader = new ProtoReader(frame, SIZE_BYTES, end);
+  const reader = new ProtoReader(frame, SIZE_PREFIX_BYTES, end);
   let name: CommandName | undefined;
   try {
-    if (reader.key() !== TYPE_KEY) throw new WireFormatError('the command type must be the first field');
+    if (reader.key() !== COMMAND_TYPE_TAG) throw new WireFormatError('the command type must be the first field');
     const number = reader.uint32();
-    name = commandNamed(number);
+    name = commandNameOf(number);
     if (name === undefined) return undefined;
     while (!reader.atEnd) {
       const key = reader.key();
@@ -156,14 +156,14 @@ export function decodeEntry(section: Buffer, verifies = true): Entry | CorruptEn
 
 function readEntry(section: Buffer, verifies: boolean): Entry | CorruptEntry {
   let at = 0;
-  if (markAt(section, at) === BROKER_METADATA_MARK) {
+  if (magicNumberAt(section, at) === BROKER_METADATA_MAGIC) {
     const size = uint32At(section, at + 2);
     const end = at + 6 + size;
     if (end > section.length) throw new WireFormatError(`broker metadata of ${size} bytes does not fit in the entry`);
     BROKER_ENTRY_METADATA.decode(section, at + 6, end);
     at = end;
   }
-  const isChecked = markAt(section, at) === CHECKSUM_MARK;
+  const isChecked = magicNumberAt(section, at) === CHECKSUM_MAGIC;
   if (isChecked) {
     const expected = uint32At(section, at + 2);
     at += 6;
@@ -174,10 +174,10 @@ function readEntry(section: Buffer, verifies: boolean): Entry | CorruptEntry {
     }
   }
   const size = uint32At(section, at);
-  const metadataEnd = at + SIZE_BYTES + size;
+  const metadataEnd = at + SIZE_PREFIX_BYTES + size;
   if (metadataEnd > section.length) throw new WireFormatError(`metadata of ${size} bytes does not fit in the entry`);
   try {
-    const metadata = MESSAGE_METADATA.decode(section, at + SIZE_BYTES, metadataEnd);
+    const metadata = MESSAGE_METADATA.decode(section, at + SIZE_PREFIX_BYTES, metadataEnd);
     return { metadata, payload: section.subarray(metadataEnd) };
   } catch (error) {
     if (!isChecked || !(error instanceof WireFormatError)) throw error;
@@ -186,11 +186,11 @@ function readEntry(section: Buffer, verifies: boolean): Entry | CorruptEntry {
   }
 }
 
-function markAt(section: Buffer, at: number): number {
+function magicNumberAt(section: Buffer, at: number): number {
   return at + 2 <= section.length ? section.readUInt16BE(at) : -1;
 }
 
 function uint32At(section: Buffer, at: number): number {
-  if (at + SIZE_BYTES > section.length) throw new WireFormatError('the entry header is truncated');
+  if (at + SIZE_PREFIX_BYTES > section.length) throw new WireFormatError('the entry header is truncated');
   return section.readUInt32BE(at);
 }

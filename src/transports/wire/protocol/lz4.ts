@@ -6,42 +6,42 @@ import { WireFormatError } from './wire-format-error.js';
 const MIN_MATCH = 4;
 const MAX_OFFSET = 0xffff;
 /** A length of 15 in the token continues in the following bytes. */
-const LONG_LENGTH = 15;
+const EXTENDED_LENGTH_MARKER = 15;
 /** Other decoders require that a block ends in 5 literals, and that no match starts in its last 12 bytes. */
-const END_LITERALS = 5;
-const END_WITHOUT_MATCH = 12;
+const LAST_LITERALS = 5;
+const LAST_MATCH_MARGIN = 12;
 /** Shorter runs are copied faster by a loop than by a native call. */
 const MIN_NATIVE_COPY = 48;
 const HASH_BITS = 12;
 
 /** The latest position of each hashed group of four bytes. Reused, because compression is synchronous. */
-const positions = new Int32Array(2 ** HASH_BITS);
+const hashTable = new Int32Array(2 ** HASH_BITS);
 
 export function compressLz4(input: Uint8Array): Uint8Array {
   const view = new DataView(input.buffer, input.byteOffset, input.length);
   const block = new BlockWriter(input);
-  positions.fill(-1);
+  hashTable.fill(-1);
   let written = 0;
   let at = 0;
-  while (at < input.length - END_WITHOUT_MATCH) {
+  while (at < input.length - LAST_MATCH_MARGIN) {
     const word = view.getInt32(at, true);
     const slot = Math.imul(word, 0x9e3779b1) >>> (32 - HASH_BITS);
-    const earlier = positions[slot] ?? -1;
-    positions[slot] = at;
+    const earlier = hashTable[slot] ?? -1;
+    hashTable[slot] = at;
     if (earlier < 0 || at - earlier > MAX_OFFSET || view.getInt32(earlier, true) !== word) {
       // Longer steps keep incompressible data cheap.
       at += 1 + Math.min((at - written) >>> 6, 30);
       continue;
     }
-    const maxLength = input.length - END_LITERALS - at;
+    const maxLength = input.length - LAST_LITERALS - at;
     let length = MIN_MATCH;
     while (length < maxLength && input[earlier + length] === input[at + length]) length++;
-    block.literals(written, at, length - MIN_MATCH);
-    block.match(at - earlier, length - MIN_MATCH);
+    block.writeLiterals(written, at, length - MIN_MATCH);
+    block.writeMatch(at - earlier, length - MIN_MATCH);
     at += length;
     written = at;
   }
-  block.literals(written, input.length, 0);
+  block.writeLiterals(written, input.length, 0);
   return block.bytes();
 }
 
@@ -58,7 +58,7 @@ export function decompressLz4(block: Uint8Array, size: number): Uint8Array {
     end += literals;
     if (reader.atEnd) return output.subarray(0, end);
     const offset = reader.byte() | (reader.byte() << 8);
-    const length = reader.length(token & LONG_LENGTH) + MIN_MATCH;
+    const length = reader.length(token & EXTENDED_LENGTH_MARKER) + MIN_MATCH;
     if (offset === 0 || offset > end) throw new WireFormatError(`an LZ4 match has the invalid offset ${offset}`);
     if (length > size - end) throw new WireFormatError('an LZ4 match exceeds the declared size');
     // A match may overlap its own output, so it is copied front to back.
@@ -68,24 +68,24 @@ export function decompressLz4(block: Uint8Array, size: number): Uint8Array {
 
 class BlockReader {
   readonly #block: Uint8Array;
-  #at = 0;
+  #offset = 0;
 
   constructor(block: Uint8Array) {
     this.#block = block;
   }
 
   get atEnd(): boolean {
-    return this.#at === this.#block.length;
+    return this.#offset === this.#block.length;
   }
 
   byte(): number {
-    const byte = this.#block[this.#at++];
+    const byte = this.#block[this.#offset++];
     if (byte === undefined) throw new WireFormatError('the LZ4 block is truncated');
     return byte;
   }
 
   length(inToken: number): number {
-    if (inToken < LONG_LENGTH) return inToken;
+    if (inToken < EXTENDED_LENGTH_MARKER) return inToken;
     let length = inToken;
     for (;;) {
       const byte = this.byte();
@@ -96,10 +96,10 @@ class BlockReader {
 
   copyTo(output: Uint8Array, at: number, count: number): void {
     const block = this.#block;
-    const start = this.#at;
-    this.#at += count;
-    if (this.#at > block.length) throw new WireFormatError('the LZ4 block is truncated');
-    if (count >= MIN_NATIVE_COPY) output.set(block.subarray(start, this.#at), at);
+    const start = this.#offset;
+    this.#offset += count;
+    if (this.#offset > block.length) throw new WireFormatError('the LZ4 block is truncated');
+    if (count >= MIN_NATIVE_COPY) output.set(block.subarray(start, this.#offset), at);
     else for (let i = 0; i < count; i++) output[at + i] = block[start + i] ?? 0;
   }
 }
@@ -107,7 +107,7 @@ class BlockReader {
 class BlockWriter {
   readonly #input: Uint8Array;
   readonly #block: Uint8Array;
-  #at = 0;
+  #offset = 0;
 
   constructor(input: Uint8Array) {
     this.#input = input;
@@ -115,26 +115,28 @@ class BlockWriter {
   }
 
   /** Starts a sequence. @param matchExcess how much longer than the minimum its match is. */
-  literals(start: number, end: number, matchExcess: number): void {
+  writeLiterals(start: number, end: number, matchExcess: number): void {
     const count = end - start;
-    this.#block[this.#at++] = (Math.min(count, LONG_LENGTH) << 4) | Math.min(matchExcess, LONG_LENGTH);
-    this.#restOfLength(count);
-    if (count >= MIN_NATIVE_COPY) this.#block.set(this.#input.subarray(start, end), this.#at);
-    else for (let i = 0; i < count; i++) this.#block[this.#at + i] = this.#input[start + i] ?? 0;
-    this.#at += count;
+    this.#block[this.#offset++] =
+      (Math.min(count, EXTENDED_LENGTH_MARKER) << 4) | Math.min(matchExcess, EXTENDED_LENGTH_MARKER);
+    this.#writeExtendedLength(count);
+    if (count >= MIN_NATIVE_COPY) this.#block.set(this.#input.subarray(start, end), this.#offset);
+    else for (let i = 0; i < count; i++) this.#block[this.#offset + i] = this.#input[start + i] ?? 0;
+    this.#offset += count;
   }
 
-  match(offset: number, matchExcess: number): void {
-    this.#block[this.#at++] = offset & 255;
-    this.#block[this.#at++] = offset >>> 8;
-    this.#restOfLength(matchExcess);
+  writeMatch(offset: number, matchExcess: number): void {
+    this.#block[this.#offset++] = offset & 255;
+    this.#block[this.#offset++] = offset >>> 8;
+    this.#writeExtendedLength(matchExcess);
   }
 
   bytes(): Uint8Array {
-    return this.#block.subarray(0, this.#at);
+    return this.#block.subarray(0, this.#offset);
   }
 
-  #restOfLength(length: number): void {
-    for (let rest = length - LONG_LENGTH; rest >= 0; rest -= 255) this.#block[this.#at++] = Math.min(rest, 255);
+  #writeExtendedLength(length: number): void {
+    for (let rest = length - EXTENDED_LENGTH_MARKER; rest >= 0; rest -= 255)
+      this.#block[this.#offset++] = Math.min(rest, 255);
   }
 }

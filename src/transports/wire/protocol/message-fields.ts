@@ -8,9 +8,9 @@ type MessageFields = Pick<EncodedMessage, 'key' | 'orderingKey' | 'properties' |
 export function messageFieldsOf(metadata: Partial<SingleMessageMetadata>): MessageFields {
   return {
     key: keyOf(metadata),
-    orderingKey: copyOf(metadata.orderingKey),
+    orderingKey: copyBytes(metadata.orderingKey),
     properties: propertiesOf(metadata.properties),
-    eventTimeMs: timeOf(metadata.eventTime),
+    eventTimeMs: optionalTimestamp(metadata.eventTime),
   };
 }
 
@@ -26,12 +26,12 @@ export function keyOf(metadata: {
 }
 
 /** 0 means not set. */
-export function timeOf(time: number | undefined): number | undefined {
+export function optionalTimestamp(time: number | undefined): number | undefined {
   return time === undefined || time === 0 ? undefined : time;
 }
 
 /** The view would keep the whole read buffer in memory. */
-export function copyOf(bytes: Uint8Array | undefined): Uint8Array | undefined {
+export function copyBytes(bytes: Uint8Array | undefined): Uint8Array | undefined {
   return bytes === undefined ? undefined : Buffer.from(bytes);
 }
 

@@ -5,7 +5,7 @@ import type { ProtoWriter } from './proto-writer.js';
 import { WireFormatError } from './wire-format-error.js';
 
 /** How one kind of value is written and read. */
-export interface Kind<T> {
+export interface FieldCodec<T> {
   readonly wireType: WireType;
   write(writer: ProtoWriter, value: T): void;
   read(reader: ProtoReader): T;
@@ -16,7 +16,7 @@ type Presence = 'required' | 'optional' | 'repeated';
 export interface Field<T, P extends Presence> {
   readonly tag: number;
   readonly presence: P;
-  readonly kind: Kind<T>;
+  readonly kind: FieldCodec<T>;
 }
 
 type Fields = Readonly<Record<string, Field<never, Presence> | Field<unknown, Presence>>>;
@@ -28,63 +28,75 @@ export type MessageOf<F> = { readonly [K in KeysWith<F, 'required'>]: ValueOf<F[
   readonly [K in KeysWith<F, 'optional'>]?: ValueOf<F[K]> | undefined;
 } & { readonly [K in KeysWith<F, 'repeated'>]?: readonly ValueOf<F[K]>[] | undefined };
 
-export const bool: Kind<boolean> = {
+export const bool: FieldCodec<boolean> = {
   wireType: 0,
   write: (writer, value) => writer.long(value ? 1 : 0),
   read: (reader) => reader.bool(),
 };
-export const int32: Kind<number> = {
+export const int32: FieldCodec<number> = {
   wireType: 0,
   write: (writer, value) => writer.long(value),
   read: (reader) => reader.int32(),
 };
-export const uint32: Kind<number> = { ...int32, read: (reader) => reader.uint32() };
+export const uint32: FieldCodec<number> = { ...int32, read: (reader) => reader.uint32() };
 /** 64-bit numbers within 2^53-1, and -1 as 2^64-1; Infinity is written as 2^63-1. */
-export const long: Kind<number> = { ...int32, read: (reader) => reader.long() };
+export const long: FieldCodec<number> = { ...int32, read: (reader) => reader.long() };
 /** 64-bit values that may be rounded. They must be informational or validated by the caller. */
-export const nearestLong: Kind<number> = { ...int32, read: (reader) => reader.nearestLong() };
+export const nearestLong: FieldCodec<number> = { ...int32, read: (reader) => reader.nearestLong() };
 /** Exact signed 64-bit values, for ack sets and transaction ids. */
-export const bits64: Kind<bigint> = {
+export const bits64: FieldCodec<bigint> = {
   wireType: 0,
   write: (writer, value) => writer.bigint(value),
   read: (reader) => reader.bigint(),
 };
-export const double: Kind<number> = {
+export const double: FieldCodec<number> = {
   wireType: 1,
   write: (writer, value) => writer.double(value),
   read: (reader) => reader.double(),
 };
-export const string: Kind<string> = {
+export const string: FieldCodec<string> = {
   wireType: 2,
   write: (writer, value) => writer.string(value),
   read: (reader) => reader.string(),
 };
 /** Decodes to a view of the input buffer. Copy any data that you keep. */
-export const bytes: Kind<Uint8Array> = {
+export const bytes: FieldCodec<Uint8Array> = {
   wireType: 2,
   write: (writer, value) => writer.bytes(value),
   read: (reader) => reader.view(),
 };
 
-export const required = <T>(tag: number, kind: Kind<T>): Field<T, 'required'> => ({ tag, presence: 'required', kind });
-export const optional = <T>(tag: number, kind: Kind<T>): Field<T, 'optional'> => ({ tag, presence: 'optional', kind });
-export const repeated = <T>(tag: number, kind: Kind<T>): Field<T, 'repeated'> => ({ tag, presence: 'repeated', kind });
+export const required = <T>(tag: number, kind: FieldCodec<T>): Field<T, 'required'> => ({
+  tag,
+  presence: 'required',
+  kind,
+});
+export const optional = <T>(tag: number, kind: FieldCodec<T>): Field<T, 'optional'> => ({
+  tag,
+  presence: 'optional',
+  kind,
+});
+export const repeated = <T>(tag: number, kind: FieldCodec<T>): Field<T, 'repeated'> => ({
+  tag,
+  presence: 'repeated',
+  kind,
+});
 
-interface Column {
+interface FieldDescriptor {
   readonly name: string;
   readonly key: number;
   readonly presence: Presence;
-  readonly kind: Kind<unknown>;
+  readonly kind: FieldCodec<unknown>;
 }
 
-/** A protobuf message type. It is also a `Kind`, so it can be nested. */
-export class MessageType<T extends object> implements Kind<T> {
+/** A protobuf message type. It is also a `FieldCodec`, so it can be nested. */
+export class MessageType<T extends object> implements FieldCodec<T> {
   readonly wireType = 2;
   readonly name: string;
-  readonly #byName: ReadonlyMap<string, Column>;
+  readonly #byName: ReadonlyMap<string, FieldDescriptor>;
   /** By field number. */
-  readonly #byTag: readonly (Column | undefined)[];
-  readonly #required: readonly string[];
+  readonly #byTag: readonly (FieldDescriptor | undefined)[];
+  readonly #requiredFieldNames: readonly string[];
 
   /** Use `messageType`, which infers `T`. */
   constructor(name: string, fields: Fields) {
@@ -96,10 +108,12 @@ export class MessageType<T extends object> implements Kind<T> {
       kind: kind,
     }));
     this.#byName = new Map(columns.map((column) => [column.name, column]));
-    const byTag: (Column | undefined)[] = [];
+    const byTag: (FieldDescriptor | undefined)[] = [];
     for (const column of columns) byTag[column.key >>> 3] = column;
     this.#byTag = Array.from(byTag);
-    this.#required = columns.filter(({ presence }) => presence === 'required').map(({ name: field }) => field);
+    this.#requiredFieldNames = columns
+      .filter(({ presence }) => presence === 'required')
+      .map(({ name: field }) => field);
   }
 
   write(writer: ProtoWriter, value: T): void {
@@ -141,7 +155,7 @@ export class MessageType<T extends object> implements Kind<T> {
     const reader = new ProtoReader(source, start, end);
     const message: Record<string, unknown> = {};
     while (!reader.atEnd) this.#readField(reader, message);
-    for (const name of this.#required) {
+    for (const name of this.#requiredFieldNames) {
       if (message[name] === undefined) throw new WireFormatError(`${this.name} has no ${name}`);
     }
     return message as T;
@@ -166,7 +180,7 @@ export class MessageType<T extends object> implements Kind<T> {
 }
 
 /** Reads one element or a packed list. A proto2 decoder must accept both. */
-function readRepeated(reader: ProtoReader, column: Column, key: number, list: unknown[]): void {
+function readRepeated(reader: ProtoReader, column: FieldDescriptor, key: number, list: unknown[]): void {
   if (column.key === key) {
     list.push(column.kind.read(reader));
     return;

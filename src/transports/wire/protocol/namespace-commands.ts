@@ -2,7 +2,7 @@
 import { bool, int32, long, messageType, optional, repeated, required, string } from './message-type.js';
 import { requestId } from './request-id.js';
 
-export const COMMANDS_ON_NAMESPACE = {
+export const NAMESPACE_COMMANDS = {
   GET_TOPICS_OF_NAMESPACE: {
     number: 32,
     body: messageType('GET_TOPICS_OF_NAMESPACE', {

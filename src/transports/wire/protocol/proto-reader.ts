@@ -5,15 +5,15 @@ import { WireFormatError } from './wire-format-error.js';
 /** Protobuf wire types: how many bytes a value has. 3 and 4 (groups) are not used by Pulsar. */
 export type WireType = 0 | 1 | 2 | 5;
 
-const TWO_32 = 2 ** 32;
+const TWO_POW_32 = 2 ** 32;
 
 export class ProtoReader {
   readonly bytes: Buffer;
   position: number;
   readonly end: number;
   /** The low and high 32 bits of the last varint, if it was longer than four bytes. */
-  #low = 0;
-  #high = 0;
+  #lowBits = 0;
+  #highBits = 0;
 
   constructor(bytes: Buffer, start = 0, end = bytes.length) {
     this.bytes = bytes;
@@ -35,7 +35,7 @@ export class ProtoReader {
   uint32(): number {
     const short = this.#shortVarint();
     if (short >= 0) return short;
-    return this.#low >>> 0;
+    return this.#lowBits >>> 0;
   }
 
   int32(): number {
@@ -44,14 +44,14 @@ export class ProtoReader {
 
   bool(): boolean {
     const short = this.#shortVarint();
-    return short >= 0 ? short !== 0 : this.#low !== 0 || this.#high !== 0;
+    return short >= 0 ? short !== 0 : this.#lowBits !== 0 || this.#highBits !== 0;
   }
 
   /** Reads a signed 64-bit value, so 2^64-1 is -1 as in Pulsar. @throws above 2^53-1. */
   long(): number {
     const short = this.#shortVarint();
     if (short >= 0) return short;
-    const value = this.#signed();
+    const value = this.#toSignedNumber();
     if (Number.isSafeInteger(value)) return value;
     throw new WireFormatError('the number exceeds 2^53-1');
   }
@@ -59,13 +59,13 @@ export class ProtoReader {
   /** Rounds large values. Use it for informational fields, or for positions that the caller validates. */
   nearestLong(): number {
     const short = this.#shortVarint();
-    return short >= 0 ? short : this.#signed();
+    return short >= 0 ? short : this.#toSignedNumber();
   }
 
   bigint(): bigint {
     const short = this.#shortVarint();
     if (short >= 0) return BigInt(short);
-    return (BigInt(this.#high | 0) << 32n) | BigInt(this.#low >>> 0);
+    return (BigInt(this.#highBits | 0) << 32n) | BigInt(this.#lowBits >>> 0);
   }
 
   double(): number {
@@ -124,7 +124,7 @@ export class ProtoReader {
     return at;
   }
 
-  /** A varint of at most four bytes; -1 when it is longer, and then its halves are in `#low` and `#high`. */
+  /** A varint of at most four bytes; -1 when it is longer, and then its halves are in `#lowBits` and `#highBits`. */
   #shortVarint(): number {
     const { bytes, end } = this;
     let value = 0;
@@ -134,8 +134,8 @@ export class ProtoReader {
       value |= (byte & 0x7f) << shift;
       if (byte < 0x80) return value;
     }
-    this.#low = value;
-    this.#high = 0;
+    this.#lowBits = value;
+    this.#highBits = 0;
     this.#longVarint();
     return -1;
   }
@@ -146,17 +146,17 @@ export class ProtoReader {
       const byte = this.bytes[this.position++] ?? 0;
       const bits = byte & 0x7f;
       if (shift === 28) {
-        this.#low |= bits << 28;
-        this.#high = bits >>> 4;
+        this.#lowBits |= bits << 28;
+        this.#highBits = bits >>> 4;
       } else {
-        this.#high |= bits << (shift - 32);
+        this.#highBits |= bits << (shift - 32);
       }
       if (byte < 0x80) return;
     }
     throw new WireFormatError('varint longer than 10 bytes');
   }
 
-  #signed(): number {
-    return (this.#high | 0) * TWO_32 + (this.#low >>> 0);
+  #toSignedNumber(): number {
+    return (this.#highBits | 0) * TWO_POW_32 + (this.#lowBits >>> 0);
   }
 }

@@ -1,12 +1,12 @@
 // Writes protobuf primitives, and the big-endian lengths of frames, into a buffer that grows. One writer is reused for
 // many frames: `reset`, write, `copy`.
 
-const TWO_32 = 2 ** 32;
+const TWO_POW_32 = 2 ** 32;
 const INITIAL_BYTES = 1024;
 /** Below 128, so that its length takes one byte. */
-const SHORT_TEXT = 40;
+const MAX_SHORT_STRING_LENGTH = 40;
 /** The longest varint. */
-const VARINT_BYTES = 10;
+const MAX_VARINT_BYTES = 10;
 
 export class ProtoWriter {
   #bytes: Buffer = Buffer.allocUnsafe(INITIAL_BYTES);
@@ -59,9 +59,9 @@ export class ProtoWriter {
       this.#bytes[this.#length++] = value;
       return;
     }
-    if (value >= 0 && value < TWO_32) this.#varint(value >>> 0, 0);
+    if (value >= 0 && value < TWO_POW_32) this.#varint(value >>> 0, 0);
     else if (value === Infinity) this.#varint(0xffffffff, 0x7fffffff);
-    else this.#varint(value >>> 0, Math.floor(value / TWO_32) >>> 0);
+    else this.#varint(value >>> 0, Math.floor(value / TWO_POW_32) >>> 0);
   }
 
   bigint(value: bigint): void {
@@ -85,7 +85,7 @@ export class ProtoWriter {
   }
 
   string(value: string): void {
-    if (value.length <= SHORT_TEXT && this.#shortAscii(value)) return;
+    if (value.length <= MAX_SHORT_STRING_LENGTH && this.#tryWriteShortAscii(value)) return;
     const start = this.beginLength();
     this.#reserve(value.length * 3);
     this.#length += this.#bytes.write(value, this.#length, 'utf8');
@@ -93,7 +93,7 @@ export class ProtoWriter {
   }
 
   /** For short strings a loop beats a native call. Returns false and writes nothing if `value` is not ASCII. */
-  #shortAscii(value: string): boolean {
+  #tryWriteShortAscii(value: string): boolean {
     this.#reserve(value.length + 1);
     const bytes = this.#bytes;
     const start = this.#length + 1;
@@ -130,7 +130,7 @@ export class ProtoWriter {
   }
 
   #varint(low: number, high: number): void {
-    this.#reserve(VARINT_BYTES);
+    this.#reserve(MAX_VARINT_BYTES);
     const bytes = this.#bytes;
     let at = this.#length;
     while (high !== 0) {

@@ -11,7 +11,7 @@ export const SCHEMA = messageType('Schema', {
 });
 export type SchemaData = Decoded<typeof SCHEMA>;
 
-export const COMMANDS_ON_SCHEMA = {
+export const SCHEMA_COMMANDS = {
   GET_SCHEMA: {
     number: 34,
     body: messageType('GET_SCHEMA', {

@@ -8,17 +8,17 @@ import type { ProtoWriter } from './proto-writer.js';
 import { WireFormatError } from './wire-format-error.js';
 
 /** `number << 3 | wire type` of the fields of SINGLE_MESSAGE_METADATA. */
-const PROPERTIES = (1 << 3) | 2;
-const PARTITION_KEY = (2 << 3) | 2;
-const PAYLOAD_SIZE = 3 << 3;
-const EVENT_TIME = 5 << 3;
-const PARTITION_KEY_B64 = 6 << 3;
-const ORDERING_KEY = (7 << 3) | 2;
-const SEQUENCE_ID = 8 << 3;
-const NULL_VALUE = 9 << 3;
+const PROPERTIES_TAG = (1 << 3) | 2;
+const PARTITION_KEY_TAG = (2 << 3) | 2;
+const PAYLOAD_SIZE_TAG = 3 << 3;
+const EVENT_TIME_TAG = 5 << 3;
+const PARTITION_KEY_B64_TAG = 6 << 3;
+const ORDERING_KEY_TAG = (7 << 3) | 2;
+const SEQUENCE_ID_TAG = 8 << 3;
+const NULL_VALUE_TAG = 9 << 3;
 /** The fields of KEY_VALUE. */
-const KEY = (1 << 3) | 2;
-const VALUE = (2 << 3) | 2;
+const PROPERTY_KEY_TAG = (1 << 3) | 2;
+const PROPERTY_VALUE_TAG = (2 << 3) | 2;
 
 export function writeSingleMessage(
   writer: ProtoWriter,
@@ -29,31 +29,31 @@ export function writeSingleMessage(
   const { key, orderingKey, properties, eventTimeMs } = message;
   for (const name in properties) writeProperty(writer, name, properties[name] ?? '');
   if (key !== undefined) {
-    writer.long(PARTITION_KEY);
+    writer.long(PARTITION_KEY_TAG);
     writer.string(keyText(key));
   }
-  writer.long(PAYLOAD_SIZE);
+  writer.long(PAYLOAD_SIZE_TAG);
   writer.long(payloadSize);
   if (eventTimeMs !== undefined) {
-    writer.long(EVENT_TIME);
+    writer.long(EVENT_TIME_TAG);
     writer.long(eventTimeMs);
   }
-  if (key !== undefined && typeof key !== 'string') writeTrue(writer, PARTITION_KEY_B64);
+  if (key !== undefined && typeof key !== 'string') writeTrue(writer, PARTITION_KEY_B64_TAG);
   if (orderingKey !== undefined) {
-    writer.long(ORDERING_KEY);
+    writer.long(ORDERING_KEY_TAG);
     writer.bytes(orderingKey);
   }
-  writer.long(SEQUENCE_ID);
+  writer.long(SEQUENCE_ID_TAG);
   writer.long(sequenceId);
-  if (message.payload === null) writeTrue(writer, NULL_VALUE);
+  if (message.payload === null) writeTrue(writer, NULL_VALUE_TAG);
 }
 
 function writeProperty(writer: ProtoWriter, name: string, value: string): void {
-  writer.long(PROPERTIES);
+  writer.long(PROPERTIES_TAG);
   const start = writer.beginLength();
-  writer.long(KEY);
+  writer.long(PROPERTY_KEY_TAG);
   writer.string(name);
-  writer.long(VALUE);
+  writer.long(PROPERTY_VALUE_TAG);
   writer.string(value);
   writer.endLength(start);
 }
@@ -93,29 +93,29 @@ class SingleMessage {
     let hasSize = false;
     while (!reader.atEnd) {
       switch (reader.key()) {
-        case PAYLOAD_SIZE:
+        case PAYLOAD_SIZE_TAG:
           this.payloadSize = reader.int32();
           hasSize = true;
           break;
-        case SEQUENCE_ID:
+        case SEQUENCE_ID_TAG:
           this.sequenceId = reader.nearestLong();
           break;
-        case PROPERTIES:
+        case PROPERTIES_TAG:
           (this.properties ??= []).push(KEY_VALUE.read(reader));
           break;
-        case PARTITION_KEY:
+        case PARTITION_KEY_TAG:
           this.partitionKey = reader.string();
           break;
-        case PARTITION_KEY_B64:
+        case PARTITION_KEY_B64_TAG:
           this.partitionKeyB64Encoded = reader.bool();
           break;
-        case ORDERING_KEY:
+        case ORDERING_KEY_TAG:
           this.orderingKey = reader.view();
           break;
-        case EVENT_TIME:
+        case EVENT_TIME_TAG:
           this.eventTime = reader.nearestLong();
           break;
-        case NULL_VALUE:
+        case NULL_VALUE_TAG:
           this.nullValue = reader.bool();
           break;
         default:

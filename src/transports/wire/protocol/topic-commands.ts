@@ -249,4 +249,4 @@ const CONSUMER_COMMANDS = {
   },
 } as const;
 
-export const COMMANDS_ON_TOPIC = { ...PRODUCER_COMMANDS, ...CONSUMER_COMMANDS } as const;
+export const TOPIC_COMMANDS = { ...PRODUCER_COMMANDS, ...CONSUMER_COMMANDS } as const;

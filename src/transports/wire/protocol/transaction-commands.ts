@@ -10,7 +10,7 @@ const transactionFields = {
   txnidMostBits: optional(3, bits64),
 } as const;
 
-const ANSWER_FIELDS = { ...transactionFields, error: optional(4, int32), message: optional(5, string) } as const;
+const RESPONSE_FIELDS = { ...transactionFields, error: optional(4, int32), message: optional(5, string) } as const;
 
 const SUBSCRIPTION = messageType('TransactionSubscription', {
   topic: required(1, string),
@@ -26,7 +26,7 @@ export function transactionBits(id: TransactionId): Record<'txnidMostBits' | 'tx
   return { txnidMostBits: id.mostBits, txnidLeastBits: id.leastBits };
 }
 
-export const COMMANDS_ON_TRANSACTIONS = {
+export const TRANSACTION_COMMANDS = {
   TC_CLIENT_CONNECT_REQUEST: {
     number: 62,
     body: messageType('TC_CLIENT_CONNECT_REQUEST', {
@@ -53,12 +53,12 @@ export const COMMANDS_ON_TRANSACTIONS = {
       scalable: optional(4, bool),
     }),
   },
-  NEW_TXN_RESPONSE: { number: 51, body: messageType('NEW_TXN_RESPONSE', ANSWER_FIELDS) },
+  NEW_TXN_RESPONSE: { number: 51, body: messageType('NEW_TXN_RESPONSE', RESPONSE_FIELDS) },
   ADD_PARTITION_TO_TXN: {
     number: 52,
     body: messageType('ADD_PARTITION_TO_TXN', { ...transactionFields, partitions: repeated(4, string) }),
   },
-  ADD_PARTITION_TO_TXN_RESPONSE: { number: 53, body: messageType('ADD_PARTITION_TO_TXN_RESPONSE', ANSWER_FIELDS) },
+  ADD_PARTITION_TO_TXN_RESPONSE: { number: 53, body: messageType('ADD_PARTITION_TO_TXN_RESPONSE', RESPONSE_FIELDS) },
   ADD_SUBSCRIPTION_TO_TXN: {
     number: 54,
     body: messageType('ADD_SUBSCRIPTION_TO_TXN', {
@@ -68,18 +68,18 @@ export const COMMANDS_ON_TRANSACTIONS = {
   },
   ADD_SUBSCRIPTION_TO_TXN_RESPONSE: {
     number: 55,
-    body: messageType('ADD_SUBSCRIPTION_TO_TXN_RESPONSE', ANSWER_FIELDS),
+    body: messageType('ADD_SUBSCRIPTION_TO_TXN_RESPONSE', RESPONSE_FIELDS),
   },
   END_TXN: {
     number: 56,
     body: messageType('END_TXN', { ...transactionFields, txnAction: optional(4, int32), scalable: optional(5, bool) }),
   },
-  END_TXN_RESPONSE: { number: 57, body: messageType('END_TXN_RESPONSE', ANSWER_FIELDS) },
+  END_TXN_RESPONSE: { number: 57, body: messageType('END_TXN_RESPONSE', RESPONSE_FIELDS) },
   END_TXN_ON_PARTITION: {
     number: 58,
     body: messageType('END_TXN_ON_PARTITION', { ...transactionFields, topic: optional(4, string), ...OUTCOME_FIELDS }),
   },
-  END_TXN_ON_PARTITION_RESPONSE: { number: 59, body: messageType('END_TXN_ON_PARTITION_RESPONSE', ANSWER_FIELDS) },
+  END_TXN_ON_PARTITION_RESPONSE: { number: 59, body: messageType('END_TXN_ON_PARTITION_RESPONSE', RESPONSE_FIELDS) },
   END_TXN_ON_SUBSCRIPTION: {
     number: 60,
     body: messageType('END_TXN_ON_SUBSCRIPTION', {
@@ -90,6 +90,6 @@ export const COMMANDS_ON_TRANSACTIONS = {
   },
   END_TXN_ON_SUBSCRIPTION_RESPONSE: {
     number: 61,
-    body: messageType('END_TXN_ON_SUBSCRIPTION_RESPONSE', ANSWER_FIELDS),
+    body: messageType('END_TXN_ON_SUBSCRIPTION_RESPONSE', RESPONSE_FIELDS),
   },
 } as const;

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { AckSet } from '../../../../src/core/client/ack-set.js';
 import { Cursor } from '../../../../src/broker/log/cursor.js';
 import { DelayedPositions } from '../../../../src/broker/dispatch/delayed-positions.js';
-import { KeyReplay } from '../../../../src/broker/dispatch/key-replay.js';
+import { KeySharedReplayQueue } from '../../../../src/broker/dispatch/key-replay.js';
 import { MinHeap } from '../../../../src/broker/base/min-heap.js';
 import { PositionSet } from '../../../../src/broker/base/position-set.js';
 import { FakeClock } from '../../../../src/testing/faults/fake-clock.js';
@@ -97,7 +97,7 @@ describe('the Key_Shared replay queue', () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 200 }), (steps) => {
         const lasts: (number | undefined)[] = [];
-        const replay = new KeyReplay<string>((slot) => lasts[slot]);
+        const replay = new KeySharedReplayQueue<string>((slot) => lasts[slot]);
         const waiting = new Set<number>();
         const takers: (string | undefined)[] = ['a', 'b', 'a', undefined, 'b'];
         const takerOf = (slot: number): string | undefined => takers[slot];
@@ -123,7 +123,7 @@ describe('the Key_Shared replay queue', () => {
           }
           if (kind === 'allow') {
             lasts[slot] = [undefined, at, at + 20][pick];
-            replay.allowedChanged(slot);
+            replay.onLastAllowedChanged(slot);
           }
           if (kind === 'next' || kind === 'nextRetrying') {
             const taker = pick === 0 ? 'a' : 'b';

@@ -41,7 +41,12 @@ describe('K-23: the set of nacked positions per key hash', () => {
           const slot = slotOf(length);
           const own = [...model.keys()].filter((position) => slotOf(position) === slot);
           const earliest = own.length === 0 ? undefined : Math.min(...own);
-          const found = [retrying.earliest(slot), retrying.withholds(slot, at), retrying.positions, retrying.hashes];
+          const found = [
+            retrying.earliestFailedPosition(slot),
+            retrying.withholds(slot, at),
+            retrying.positionCount,
+            retrying.blockedHashCount,
+          ];
           const withheld = earliest !== undefined && at > earliest;
           expect(found).toEqual([earliest, withheld, model.size, new Set(model.values()).size]);
         }

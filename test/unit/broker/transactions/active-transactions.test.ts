@@ -36,9 +36,9 @@ it('T-06: the active transaction count drops those ended elsewhere, but not thos
 
   await active.begin(begin('0_3'));
   await expect(active.begin(begin('0_4'))).rejects.toMatchObject({ code: 'BROKER_ERROR' });
-  active.ended('0_2');
+  active.markEnded('0_2');
   expect(active.isEmpty).toBe(false);
-  active.ended('0_3');
+  active.markEnded('0_3');
   expect(active.isEmpty).toBe(true);
 });
 

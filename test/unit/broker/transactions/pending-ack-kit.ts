@@ -98,15 +98,15 @@ export class TestSubscription implements PendingAckSubscription {
 
   #acknowledge(place: MessagePosition): Stored {
     const stored = this.#store({ ...place, cumulative: false });
-    this.acks.acknowledged(place.position, place.batchIndex);
+    this.acks.onNonTransactionalAck(place.position, place.batchIndex);
     return stored;
   }
 
   #acknowledgeUpTo(place: MessagePosition): Stored {
     const from = this.cursor.markDelete + 1;
     const stored = this.#store({ ...place, cumulative: true });
-    this.acks.acknowledgedRange(from, this.cursor.markDelete);
-    for (let index = 0; index <= place.batchIndex; index++) this.acks.acknowledged(place.position, index);
+    this.acks.onNonTransactionalAckRange(from, this.cursor.markDelete);
+    for (let index = 0; index <= place.batchIndex; index++) this.acks.onNonTransactionalAck(place.position, index);
     return stored;
   }
 

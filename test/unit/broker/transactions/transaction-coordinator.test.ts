@@ -3,7 +3,7 @@ import type { MetadataStore } from 'pulsework/sqlite';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { TransactionCoordinator } from '../../../../src/broker/transactions/transaction-coordinator.js';
 import { transactionKey } from '../../../../src/core/message/transaction-id.js';
-import { TransactionNumbers } from '../../../../src/broker/transactions/transaction-numbers.js';
+import { TransactionIdAllocator } from '../../../../src/broker/transactions/transaction-numbers.js';
 import { metadataPlaces, type MetadataPlace } from '../../../support/fixtures/metadata-places.js';
 import { SEGMENT, WRITE, ackOn, faultyStore, worldOf, type World } from './transaction-kit.js';
 
@@ -82,7 +82,7 @@ describe.each(Object.entries(metadataPlaces))('a transaction coordinator (%s)', 
       isLost = true;
       return { kind: 'lose-answer' };
     });
-    const counters = [store, store, losing].map((each) => new TransactionNumbers(worldOf(each).records, 0));
+    const counters = [store, store, losing].map((each) => new TransactionIdAllocator(worldOf(each).records, 0));
     await expect(counters[2]?.next()).rejects.toMatchObject({ code: 'STORE_FAILED' });
     const given = await Promise.all(counters.flatMap((each) => Array.from({ length: 150 }, () => each.next())));
 
@@ -345,7 +345,11 @@ describe.each(Object.entries(metadataPlaces))('a transaction coordinator (%s)', 
     await coordinator.close();
     await coordinator.close();
 
-    for (const call of [coordinator.newTransaction(TIMEOUT), coordinator.end(id, 'abort'), coordinator.collect()]) {
+    for (const call of [
+      coordinator.newTransaction(TIMEOUT),
+      coordinator.end(id, 'abort'),
+      coordinator.collectGarbage(),
+    ]) {
       await expect(call).rejects.toMatchObject({ code: 'ALREADY_CLOSED' });
     }
     expect(await headerOf(id)).toMatchObject({ state: 'OPEN' });

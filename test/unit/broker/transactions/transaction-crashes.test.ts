@@ -61,7 +61,7 @@ class Run {
     await this.#try(() => this.#coordinator.abortOverdue());
     await this.#end(second, 'ABORTED');
     await this.#world.clock.advanceBy(minutes(20));
-    await this.#try(() => this.#coordinator.collect());
+    await this.#try(() => this.#coordinator.collectGarbage());
   }
 
   async #begin(timeoutMs: number): Promise<TransactionId | undefined> {
@@ -98,7 +98,7 @@ async function converge(world: World, run: Run): Promise<void> {
   await coordinator.start();
   for (const participant of run.participants) await participant.start();
   await world.clock.advanceBy(minutes(30));
-  await coordinator.collect();
+  await coordinator.collectGarbage();
   await coordinator.close();
   for (const participant of run.participants) participant.stop();
 }

@@ -3,7 +3,7 @@
 import type { MetadataStore, SequenceWatch } from 'pulsework/sqlite';
 import {
   TransactionCoordinator,
-  type CoordinatorParts,
+  type CoordinatorDependencies,
 } from '../../../../src/broker/transactions/transaction-coordinator.js';
 import { TxnMetadataStore } from '../../../../src/broker/transactions/txn-metadata-store.js';
 import type { FinalState } from '../../../../src/broker/transactions/txn-paths.js';
@@ -22,7 +22,7 @@ export function ackOn(subscription: string, entryId = 0): AckOp {
 export interface World {
   readonly clock: FakeClock;
   readonly records: TxnMetadataStore;
-  coordinator(parts?: Partial<CoordinatorParts>): TransactionCoordinator;
+  coordinator(parts?: Partial<CoordinatorDependencies>): TransactionCoordinator;
 }
 
 /** Coordinators and records over one open store. */

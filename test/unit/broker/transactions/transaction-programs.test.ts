@@ -130,7 +130,7 @@ class Program {
   async #call(each: Call): Promise<void> {
     const coordinator = this.#coordinators[each.by]!;
     if (each.kind === 'sweep') return coordinator.abortOverdue();
-    if (each.kind === 'collect') return coordinator.collect();
+    if (each.kind === 'collect') return coordinator.collectGarbage();
     const transaction = this.#picked(each.pick);
     await (transaction && coordinator.end(transaction.id, each.action));
   }
@@ -215,10 +215,10 @@ async function finish(world: World, coordinators: readonly TransactionCoordinato
   await coordinators[0]?.abortOverdue();
   for (const transaction of program.transactions) transaction.ended ??= { state: 'ABORTED', atMs: world.clock.now() };
   await program.check();
-  await coordinators[1]?.collect();
+  await coordinators[1]?.collectGarbage();
   await settlePromises();
   await world.clock.advanceBy(RETENTION_MS);
-  await coordinators[1]?.collect();
+  await coordinators[1]?.collectGarbage();
   await Promise.all(coordinators.map((coordinator) => coordinator.close()));
   for (const { id, ended, pending } of program.transactions) {
     for (const participant of pending) expect(participant.applied.get(transactionKey(id))).toBe(ended?.state);

@@ -114,11 +114,11 @@ describe('transaction garbage collection', () => {
     await world.clock.advanceBy(minutes(3));
     await coordinator.end(id, 'commit');
     await world.clock.advanceBy(minutes(15) - 1);
-    await coordinator.collect();
+    await coordinator.collectGarbage();
     expect(await stateOf(id)).toBe('COMMITTED');
 
     await world.clock.advanceBy(1);
-    await coordinator.collect();
+    await coordinator.collectGarbage();
     expect(await stateOf(id)).toBeUndefined();
   });
 
@@ -132,12 +132,12 @@ describe('transaction garbage collection', () => {
       await world.clock.advanceBy(minutes(60));
       // Of the collections after 50, 55 and 60 minutes; earlier events are older than the retention.
       expect(await eventCount()).toBe(6);
-      await coordinator.collect();
+      await coordinator.collectGarbage();
       expect(await eventCount()).toBe(8);
       expect(await stateOf(id)).toBe('COMMITTED');
     }
     for (const { path } of await world.records.opsOf(key)) await world.records.deleteOp(path);
-    await coordinator.collect();
+    await coordinator.collectGarbage();
 
     expect(await stateOf(id)).toBeUndefined();
   });
@@ -158,7 +158,7 @@ describe('transaction garbage collection', () => {
   it('T-38: reports ABORTED for an operation whose header is missing', async () => {
     const participant = await new Participant(world.records, 'billing').start();
     await participant.acknowledge('0_99');
-    await coordinator.collect();
+    await coordinator.collectGarbage();
     await settlePromises();
 
     expect([...participant.applied]).toEqual([['0_99', 'ABORTED']]);
@@ -185,7 +185,7 @@ describe('transaction garbage collection', () => {
     await participant.reconcile();
     expect((await recordPaths()).length).toBe(2_100);
     await world.clock.advanceBy(minutes(15));
-    await Promise.all([coordinator.collect(), world.coordinator().collect()]);
+    await Promise.all([coordinator.collectGarbage(), world.coordinator().collectGarbage()]);
 
     expect(await recordPaths()).toEqual([]);
   });
@@ -270,9 +270,9 @@ describe("the coordinator's sweep timer", () => {
       isNeeded: () => new Promise((resolve) => answers.push(resolve)),
       onFailed: () => undefined,
     });
-    timer.arm();
+    timer.scheduleSweeps();
     await world.clock.advanceBy(100);
-    timer.arm();
+    timer.scheduleSweeps();
     answers[0]?.(false);
     await settlePromises();
     expect(world.clock.pendingTimers).toEqual([100]);

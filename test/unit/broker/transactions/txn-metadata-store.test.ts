@@ -56,7 +56,7 @@ describe('transaction metadata paths and keys', () => {
   });
 
   it('T-32: numbers in keys have 20 digits', () => {
-    expect(paths.numberKey(61_000)).toBe('00000000000000061000');
+    expect(paths.sortableNumberKey(61_000)).toBe('00000000000000061000');
     expect(paths.finalStateKey('COMMITTED', 5)).toBe('COMMITTED:00000000000000000005');
     expect(paths.abortedKey(SEGMENT, 4, 12)).toBe(`${ENCODED}:00000000000000000004:00000000000000000012`);
   });

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { cutToBytes, utf8Length } from '../../../../src/core/base/text.js';
+import { truncateToBytes, utf8Length } from '../../../../src/core/base/text.js';
 
 it.each([
   ['', 0],
@@ -13,21 +13,21 @@ it.each([
 });
 
 it('cutToBytes leaves a string that fits unchanged', () => {
-  expect(cutToBytes('größe', 7)).toBe('größe');
+  expect(truncateToBytes('größe', 7)).toBe('größe');
 });
 
 it('cutToBytes marks a truncated string', () => {
-  expect(cutToBytes('abcdefghijkl', 10)).toBe('abcd [cut]');
+  expect(truncateToBytes('abcdefghijkl', 10)).toBe('abcd [cut]');
 });
 
 it('cutToBytes never splits a character', () => {
-  expect(cutToBytes('😀😀😀😀', 12)).toBe('😀 [cut]');
+  expect(truncateToBytes('😀😀😀😀', 12)).toBe('😀 [cut]');
 });
 
 it('cutToBytes returns a prefix within the byte limit', () => {
   fc.assert(
     fc.property(fc.string({ unit: 'grapheme', maxLength: 60 }), fc.integer({ min: 6, max: 80 }), (text, maxBytes) => {
-      const cut = cutToBytes(text, maxBytes);
+      const cut = truncateToBytes(text, maxBytes);
       expect(utf8Length(cut)).toBeLessThanOrEqual(maxBytes);
       expect(text.startsWith(cut.replace(/ \[cut\]$/, ''))).toBe(true);
     }),

@@ -78,7 +78,7 @@ describe('K-53: the circuit breaker', () => {
     add(failure, '----');
     add(failure, '++++++');
     failure.halfOpen();
-    expect([failure.state, failure.missing]).toEqual(['half-open', 4]);
+    expect([failure.state, failure.missingResultCount]).toEqual(['half-open', 4]);
   });
 
   it('reopens after a failed trial window, with a delay that grows to the maximum', () => {
@@ -94,7 +94,7 @@ describe('K-53: the circuit breaker', () => {
       expect(failure.state).toBe('open');
     }
     expect(delays).toEqual([10, 30, 60, 60]);
-    expect(failure.opened).toBe(5);
+    expect(failure.openCount).toBe(5);
   });
 
   it('closes after a trial window below the ratio, and resets its delay and window', () => {
@@ -104,9 +104,9 @@ describe('K-53: the circuit breaker', () => {
     add(failure, '----');
     failure.halfOpen();
     add(failure, '---+');
-    expect([failure.state, failure.delayMs, failure.missing]).toEqual(['closed', 0, 4]);
+    expect([failure.state, failure.delayMs, failure.missingResultCount]).toEqual(['closed', 0, 4]);
     add(failure, '----');
-    expect([failure.state, failure.delayMs, failure.opened]).toEqual(['open', 10, 3]);
+    expect([failure.state, failure.delayMs, failure.openCount]).toEqual(['open', 10, 3]);
   });
 
   it('decides early only while half-open and with at least one result', () => {
@@ -145,8 +145,8 @@ describe('K-53: the circuit breaker', () => {
           else if (step === 'judge') failure.evaluateTrial();
           else failure.add(step === 'failed');
           model.step(step);
-          const { state, delayMs, opened, missing } = failure;
-          expect({ state, delayMs, opened, missing }).toEqual(model.facts());
+          const { state, delayMs, openCount, missingResultCount } = failure;
+          expect({ state, delayMs, opened: openCount, missing: missingResultCount }).toEqual(model.facts());
         }
       }),
       { numRuns: 500, seed: 53 },
@@ -222,7 +222,7 @@ describe("K-53: the circuit breaker's view of a settlement", () => {
   it('counts a skipped, blocked or dead-lettered message as a failure', () => {
     for (const deadLetter of ['skip', 'block', 'publish'] as const)
       expect(countsAsFailure(settlementFor(poison('bad'), settlementFacts({ deadLetter })))).toBe(true);
-    expect(countsAsFailure(settlementFor(poison('bad'), settlementFacts({ keyBlocks: true })))).toBe(true);
+    expect(countsAsFailure(settlementFor(poison('bad'), settlementFacts({ blocksKeyOnFailure: true })))).toBe(true);
   });
 });
 

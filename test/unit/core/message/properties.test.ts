@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import {
   NO_PROPERTIES,
-  areProperties,
+  isValidProperties,
   copyProperties,
   propertyProblems,
 } from '../../../../src/core/message/properties.js';
@@ -62,7 +62,7 @@ describe('propertyProblems', () => {
       expect(propertyProblems(properties)).toEqual([
         expect.stringMatching(/^"properties" must be an object with string values, got /),
       ]);
-      expect(areProperties(properties)).toBe(false);
+      expect(isValidProperties(properties)).toBe(false);
     },
   );
 

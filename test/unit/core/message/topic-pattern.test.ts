@@ -60,7 +60,12 @@ describe('a topic pattern excludes', () => {
   });
 
   it("other subscriptions' dead letter topics unless it names them", () => {
-    const patterns = [patternOf('.*'), patternOf('.*-DLQ'), patternOf('.*-[A-Z]+'), patternOf('.*').withLetterTopics()];
+    const patterns = [
+      patternOf('.*'),
+      patternOf('.*-DLQ'),
+      patternOf('.*-[A-Z]+'),
+      patternOf('.*').includingDlqAndRetryTopics(),
+    ];
     expect(patterns.map((each) => each.matches(full('orders-shipping-DLQ')))).toEqual([false, true, true, true]);
   });
 });
@@ -80,7 +85,7 @@ describe('the pattern sent to the broker', () => {
     ['x\\x41', [all]],
     [/orders/i, [all]],
   ])('for %s uses only portable regular expression syntax', (pattern, forBroker) => {
-    expect(patternOf(pattern).forBroker).toEqual(forBroker);
+    expect(patternOf(pattern).brokerPatterns).toEqual(forBroker);
   });
 });
 

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import {
   DEAD_LETTER_VERSION,
   deadLetterMessage,
-  type DeadLetterFacts,
+  type DeadLetterDetails,
 } from '../../../../src/core/outcome/dead-letter.js';
 import type { ReceivedMessage } from '../../../../src/core/message/message.js';
 import type { MessageProperties } from '../../../../src/core/message/properties.js';
@@ -37,7 +37,7 @@ function received(more: Partial<ReceivedMessage> = {}): ReceivedMessage {
   };
 }
 
-function facts(more: Partial<DeadLetterFacts> = {}): DeadLetterFacts {
+function facts(more: Partial<DeadLetterDetails> = {}): DeadLetterDetails {
   return {
     originTopic: 'persistent://a/b/orders',
     originId: '7:3:2:1',
@@ -56,7 +56,10 @@ function facts(more: Partial<DeadLetterFacts> = {}): DeadLetterFacts {
   };
 }
 
-function propertiesOf(message: Partial<ReceivedMessage> = {}, more: Partial<DeadLetterFacts> = {}): MessageProperties {
+function propertiesOf(
+  message: Partial<ReceivedMessage> = {},
+  more: Partial<DeadLetterDetails> = {},
+): MessageProperties {
   return deadLetterMessage(received(message), facts(more)).properties;
 }
 

@@ -19,7 +19,7 @@ import {
   redeliveryStrategy,
   settlementFor,
   type Settlement,
-  type SettlementFacts,
+  type SettlementContext,
 } from '../../../../src/core/outcome/settlement.js';
 import { SUBSCRIPTION_TYPES, type Ordering } from '../../../../src/core/message/subscription-spec.js';
 import { topic } from '../../../../src/core/message/topic.js';
@@ -29,7 +29,7 @@ const NOW = Date.UTC(2026, 0, 1);
 const ORDERINGS: readonly Ordering[] = ['none', 'key', 'partition'];
 const MAX_DELIVERIES = 3;
 
-function facts(more: Partial<SettlementFacts> = {}): SettlementFacts {
+function facts(more: Partial<SettlementContext> = {}): SettlementContext {
   const policy = { maxDeliveries: MAX_DELIVERIES, backoff: (redeliveries: number) => 100 * (redeliveries + 1) };
   return settlementFacts({ policy, now: NOW, ...more });
 }

@@ -1,9 +1,9 @@
 // What several users share: one opening for the first, one letting go after the last, never both at once.
 import { expect, it } from 'vitest';
-import { SharedOpening } from '../../../../src/core/records/shared-opening.js';
+import { RefCountedResource } from '../../../../src/core/records/shared-opening.js';
 
 function shared() {
-  const opening = new SharedOpening('store "s"');
+  const opening = new RefCountedResource('store "s"');
   const log: string[] = [];
   const step = (name: string) => async () => {
     log.push(`${name} begins`);
@@ -21,7 +21,7 @@ function shared() {
 it('a shared store opens for its first user and closes after its last, even with concurrent calls', async () => {
   const { opening, log, open, close } = shared();
 
-  expect(opening.problem()).toMatchObject({
+  expect(opening.notOpenError()).toMatchObject({
     code: 'ILLEGAL_STATE',
     message: 'store "s" is not open yet; call open() first',
   });
@@ -29,7 +29,7 @@ it('a shared store opens for its first user and closes after its last, even with
     ...['opened', 'opened', undefined, undefined, undefined, 'opened'],
   ]);
   expect(log).toEqual([...['first begins', 'first ends', 'last begins', 'last ends', 'first begins', 'first ends']]);
-  expect(opening.problem()).toBeUndefined();
+  expect(opening.notOpenError()).toBeUndefined();
 });
 
 it('a shared store can be opened after a failed open, and counts as closed as soon as closing begins', async () => {
@@ -40,8 +40,11 @@ it('a shared store can be opened after a failed open, and counts as closed as so
   );
 
   await expect(failed).rejects.toThrow('no disk');
-  expect(opening.problem()).toMatchObject({ code: 'ILLEGAL_STATE' });
+  expect(opening.notOpenError()).toMatchObject({ code: 'ILLEGAL_STATE' });
   expect(await open()).toBe('opened');
-  await opening.close(async () => expect(opening.problem()).toMatchObject({ code: 'ALREADY_CLOSED' }));
-  expect(opening.problem()).toMatchObject({ code: 'ALREADY_CLOSED', message: 'store "s" was closed before the call' });
+  await opening.close(async () => expect(opening.notOpenError()).toMatchObject({ code: 'ALREADY_CLOSED' }));
+  expect(opening.notOpenError()).toMatchObject({
+    code: 'ALREADY_CLOSED',
+    message: 'store "s" was closed before the call',
+  });
 });

@@ -2,7 +2,7 @@
 import { idempotent, memoryIdempotencyStore, retry, skip, success, type Outcome } from 'pulsework';
 import { settlePromises } from 'pulsework/testing';
 import { beforeEach, describe, expect, it } from 'vitest';
-import { PortCalls } from '../../../../src/runtime/base/port-calls.js';
+import { TimedCalls } from '../../../../src/runtime/base/port-calls.js';
 import { IdempotencyWorld, LEASE_MS, TTL_MS, brokenStore, slowRun } from './idempotent-kit.js';
 
 let world: IdempotencyWorld;
@@ -91,7 +91,7 @@ describe('an idempotency store that fails', () => {
     const idempotency = idempotent({ key: () => 'order-1', store: world.store, ttlMs: TTL_MS });
     const limited = {
       ...world.context(),
-      calls: new PortCalls(world.clock, 30_000, { stalled: () => () => undefined }),
+      calls: new TimedCalls(world.clock, 30_000, { stalled: () => () => undefined }),
     };
     const result = idempotency.around(world.deliveryOf('x'), () => success(), limited).catch((error: unknown) => error);
     await world.clock.advanceBy(30_000);

@@ -1,11 +1,11 @@
 import { expect, test, vi } from 'vitest';
 import { LimitedLogger } from '../../../../src/system/limited-logger.js';
-import { withoutDetails } from '../../../../src/system/outage-logger.js';
+import { maskVariableText } from '../../../../src/system/outage-logger.js';
 import { FakeClock } from '../../../../src/testing/faults/fake-clock.js';
 
 test('the summary of similar lines quotes the first line without placeholders', () => {
   const logger = { debug: vi.fn(), info: vi.fn(), warn: vi.fn(), error: vi.fn() };
-  const limited = new LimitedLogger({ logger, clock: new FakeClock(), maxRepeats: 1, kindOf: withoutDetails });
+  const limited = new LimitedLogger({ logger, clock: new FakeClock(), maxRepeats: 1, kindOf: maskVariableText });
 
   for (const name of ['a', 'b', 'c']) limited.warn(`topic "${name}" is unloaded`);
   limited.close();

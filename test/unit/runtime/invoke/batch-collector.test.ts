@@ -30,7 +30,7 @@ class Bench {
       concurrency,
       clock: this.clock,
       mayStart: () => true,
-      around: (_, run) => run(),
+      wrapBatchCall: (_, run) => run(),
       logger: {
         debug: silent,
         info: silent,

@@ -46,12 +46,12 @@ describe('scheduling of crash suspects (deliveries that were running during a cr
     runs.come('suspect', { suspect: true });
     runs.come('a');
     runs.come('b');
-    expect(runs.gate.alone).toBe('suspect');
-    expect(runs.gate.waiting).toBe(2);
+    expect(runs.gate.isolatedKey).toBe('suspect');
+    expect(runs.gate.waitingCount).toBe(2);
     await runs.clock.advanceBy(1_000);
 
     expect(runs.log).toEqual(['suspect starts at 0', 'a starts at 100', 'b starts at 100']);
-    expect(runs.gate.alone).toBeUndefined();
+    expect(runs.gate.isolatedKey).toBeUndefined();
   });
 
   it('makes a suspect wait until all other runs have ended', async () => {
@@ -121,7 +121,7 @@ describe('scheduling of crash suspects (deliveries that were running during a cr
     const gate = new SuspectGate();
     gate.admit('suspect', true, (pass) => pass.release());
 
-    expect(gate.alone).toBeUndefined();
+    expect(gate.isolatedKey).toBeUndefined();
   });
 
   it('handles 20,000 waiting runs that end synchronously', () => {
@@ -137,7 +137,7 @@ describe('scheduling of crash suspects (deliveries that were running during a cr
     suspect.release();
 
     expect(ended).toBe(20_000);
-    expect(gate.waiting).toBe(0);
+    expect(gate.waitingCount).toBe(0);
   });
 
   it('runs suspects alone and every delivery exactly once, under random arrivals', async () => {
@@ -158,7 +158,7 @@ describe('scheduling of crash suspects (deliveries that were running during a cr
         expect(mix.besideSuspects).toBe(0);
         expect(new Set(started).size).toBe(started.length);
         expect(expected.filter(({ key, withdrawn }) => !withdrawn && !started.includes(key))).toEqual([]);
-        expect(mix.gate.waiting).toBe(0);
+        expect(mix.gate.waitingCount).toBe(0);
         // Without suspects nobody ever waits.
         if (arrivals.every(({ suspect }) => !suspect)) expect(started).toHaveLength(arrivals.length);
       }),

@@ -32,7 +32,7 @@ it('receiving from the source topic leaks no memory on an idle retry subscriptio
   const clock = new FakeClock();
   const joined = new JoinedSubscription({
     source: own,
-    retries: letters,
+    retrySubscription: letters,
     retryTopics: [],
     handler: 'h',
     clock,

@@ -44,25 +44,25 @@ describe('fairness with maxConcurrent', () => {
   it("queues a key's excess runs in order, while other keys continue", () => {
     const shares = fairness({ maxConcurrent: 2 });
     const [a1, a2, a3, a4, b1] = ['a1', 'a2', 'a3', 'a4', 'b1'].map((name) => record(name, name[0]));
-    for (const one of [a1, a2, a3, a4, b1, record('free', undefined)]) shares.enter(one as DeliveryRecord);
+    for (const one of [a1, a2, a3, a4, b1, record('free', undefined)]) shares.enqueue(one as DeliveryRecord);
     expect(turns).toEqual(['a1', 'a2', 'b1', 'free']);
-    expect([shares.waiting, shares.waitingBytes]).toEqual([2, 4]);
-    shares.started(a1 as DeliveryRecord);
+    expect([shares.waitingCount, shares.waitingBytes]).toEqual([2, 4]);
+    shares.onRunStarted(a1 as DeliveryRecord);
     expect(turns).toHaveLength(4);
-    shares.ended(a1 as DeliveryRecord);
-    shares.withdrawn(a2 as DeliveryRecord);
+    shares.onRunEnded(a1 as DeliveryRecord);
+    shares.onWithdrawn(a2 as DeliveryRecord);
     expect(turns.slice(4)).toEqual(['a3', 'a4']);
-    expect([shares.waiting, shares.waitingBytes, clock.pendingTimers]).toEqual([0, 0, []]);
+    expect([shares.waitingCount, shares.waitingBytes, clock.pendingTimers]).toEqual([0, 0, []]);
   });
 
   it('forgets a key with no messages', () => {
     const shares = fairness({ maxConcurrent: 1 });
     for (let i = 0; i < 100; i++) {
       const one = record('x', `key-${i}`);
-      shares.enter(one);
-      shares.started(one);
+      shares.enqueue(one);
+      shares.onRunStarted(one);
       expect(shares.size).toBe(1);
-      shares.ended(one);
+      shares.onRunEnded(one);
     }
     expect(shares.size).toBe(0);
   });
@@ -74,32 +74,32 @@ describe('fairness with maxConcurrent', () => {
       DeliveryRecord,
       DeliveryRecord,
     ];
-    for (const one of [a1, a2, a3]) shares.enter(one);
+    for (const one of [a1, a2, a3]) shares.enqueue(one);
     expect(shares.takeWaiting((one) => one === a3)).toBe(a3);
     expect(shares.takeWaiting((one) => one === a3)).toBe(undefined);
-    shares.started(a3);
-    shares.ended(a3);
+    shares.onRunStarted(a3);
+    shares.onRunEnded(a3);
     expect(turns).toEqual(['a1']);
-    shares.started(a1);
-    shares.ended(a1);
+    shares.onRunStarted(a1);
+    shares.onRunEnded(a1);
     expect(turns).toEqual(['a1', 'a2']);
   });
 
   it('reports a key as full from its queue limit until the queue falls to 90 %', () => {
     const shares = fairness({ maxConcurrent: 1 }, 10);
     const all = Array.from({ length: 11 }, () => record('x', 'noisy'));
-    for (const one of all.slice(0, 10)) shares.enter(one);
-    expect(shares.fullKey).toBe(undefined);
-    shares.enter(all[10] as DeliveryRecord);
+    for (const one of all.slice(0, 10)) shares.enqueue(one);
+    expect(shares.keyWithFullQueue).toBe(undefined);
+    shares.enqueue(all[10] as DeliveryRecord);
     const full: unknown[] = [];
     for (const one of all.slice(0, 3)) {
-      full.push(shares.fullKey);
-      shares.started(one);
-      shares.ended(one);
+      full.push(shares.keyWithFullQueue);
+      shares.onRunStarted(one);
+      shares.onRunEnded(one);
     }
     expect(full).toEqual(['noisy', 'noisy', undefined]);
     expect(shares.removeWaiting(() => true)).toHaveLength(7);
-    expect([shares.waiting, shares.waitingBytes]).toEqual([0, 0]);
+    expect([shares.waitingCount, shares.waitingBytes]).toEqual([0, 0]);
   });
 });
 
@@ -107,16 +107,16 @@ describe('fairness with ratePerSecond', () => {
   it('allows a one-second burst, then paces runs with one timer that exists only while needed', async () => {
     const shares = fairness({ ratePerSecond: 4 });
     const all = Array.from({ length: 7 }, (_, i) => record(`a${i}`, 'a'));
-    for (const one of all) shares.enter(one);
+    for (const one of all) shares.enqueue(one);
     expect(turns).toHaveLength(4);
     expect(clock.pendingTimers).toEqual([]); // what had its turn and has no slot yet takes tokens first
-    for (const one of all.slice(0, 4)) shares.started(one);
+    for (const one of all.slice(0, 4)) shares.onRunStarted(one);
     expect(clock.pendingTimers).toEqual([250]);
     await clock.advanceBy(249);
     expect([turns.length, byTime]).toEqual([4, 0]);
     await clock.advanceBy(1);
     expect([turns.length, byTime, clock.pendingTimers]).toEqual([5, 1, []]);
-    shares.started(all[4] as DeliveryRecord);
+    shares.onRunStarted(all[4] as DeliveryRecord);
     expect(shares.removeWaiting(() => true)).toHaveLength(2);
     expect(clock.pendingTimers).toEqual([]);
   });
@@ -124,17 +124,17 @@ describe('fairness with ratePerSecond', () => {
   it('sets no timer while a key also waits for a run to end', () => {
     const shares = fairness({ ratePerSecond: 1, maxConcurrent: 1 });
     const [a1, a2] = [record('a1', 'a'), record('a2', 'a')];
-    shares.enter(a1);
-    shares.started(a1);
-    shares.enter(a2);
+    shares.enqueue(a1);
+    shares.onRunStarted(a1);
+    shares.enqueue(a2);
     expect(clock.pendingTimers).toEqual([]);
-    shares.ended(a1);
+    shares.onRunEnded(a1);
     expect(clock.pendingTimers).toEqual([1_000]);
   });
 
   it('admits the first run immediately at rates below one per second', async () => {
     const shares = fairness({ ratePerSecond: 0.5 });
-    for (let i = 0; i < 3; i++) shares.enter(record(`a${i}`, 'a'));
+    for (let i = 0; i < 3; i++) shares.enqueue(record(`a${i}`, 'a'));
     expect(turns).toEqual(['a0']);
     await clock.advanceBy(10_000);
     expect(turns).toEqual(['a0']); // it has not started: its token is still there for it
@@ -154,12 +154,12 @@ describe('fairness with ratePerSecond', () => {
           for (let i = 0; i < come; i++) {
             const name = `m${known.size}`;
             known.set(name, record(name, 'a'));
-            shares.enter(known.get(name) as DeliveryRecord);
+            shares.enqueue(known.get(name) as DeliveryRecord);
           }
-          for (const one of running.splice(0, slots)) shares.ended(one);
+          for (const one of running.splice(0, slots)) shares.onRunEnded(one);
           for (let i = 0; i < slots && turns.length > 0; i++) {
             const one = known.get(turns.shift() as string) as DeliveryRecord;
-            shares.started(one);
+            shares.onRunStarted(one);
             starts.push(clock.now());
             running = [...running, one];
           }
@@ -180,9 +180,9 @@ describe('fairness with ratePerSecond', () => {
     const shares = fairness({ ratePerSecond: 10 });
     for (let i = 0; i < 20_000; i++) {
       const one = record('x', `key-${i}`);
-      shares.enter(one);
-      shares.started(one);
-      shares.ended(one);
+      shares.enqueue(one);
+      shares.onRunStarted(one);
+      shares.onRunEnded(one);
       if (i % 10 === 9) await clock.advanceBy(1);
     }
     expect(shares.size).toBeLessThanOrEqual(3_000);
@@ -194,11 +194,11 @@ describe('the fairness.by function', () => {
   it('gets the topic, key and properties, and returning undefined means no limit', () => {
     const seen: unknown[] = [];
     const shares = fairness({ maxConcurrent: 1, by: (message) => (seen.push(message), message.properties['tenant']) });
-    shares.enter(record('a', 'k'));
-    shares.enter(record('b', 'k'));
+    shares.enqueue(record('a', 'k'));
+    shares.enqueue(record('b', 'k'));
     const free = fairness({ maxConcurrent: 1, by: () => undefined });
-    free.enter(record('c', 'k'));
-    free.enter(record('d', 'k'));
+    free.enqueue(record('c', 'k'));
+    free.enqueue(record('d', 'k'));
     expect(turns).toEqual(['a', 'b', 'c', 'd']);
     expect(seen[0]).toEqual({ topic: 'orders', key: 'k', orderingKey: undefined, properties: { tenant: 'of-a' } });
   });
@@ -215,9 +215,9 @@ describe('the fairness.by function', () => {
     ['returns a promise that rejects', (() => Promise.reject(new Error('no database'))) as never],
   ])('that %s is logged as an error, and the message key is used instead', (_, by) => {
     const shares = fairness({ maxConcurrent: 1, by });
-    shares.enter(record('a1', 'a'));
-    shares.enter(record('a2', 'a'));
-    shares.enter(record('b1', 'b'));
+    shares.enqueue(record('a1', 'a'));
+    shares.enqueue(record('a2', 'a'));
+    shares.enqueue(record('b1', 'b'));
     expect(turns).toEqual(['a1', 'b1']);
     expect(errors).toEqual(Array(3).fill('"fairness.by" failed; using the message\'s ordering key or key instead'));
   });

@@ -62,7 +62,7 @@ describe('duplicates', () => {
   });
 
   it('of an acknowledged message are recognised within the duplicate window, and run after it', async () => {
-    registry.settled(admitNew(message(1)));
+    registry.markAcknowledged(admitNew(message(1)));
     await clock.advanceBy(WINDOW_MS);
     expect(registry.admit(message(1))).toEqual({ duplicateOf: 'acknowledged' });
     await clock.advanceBy(1);
@@ -122,7 +122,7 @@ describe('attempt numbers', () => {
   it('reset after the acknowledgement', async () => {
     const record = admitNew(message(1));
     fail(record);
-    registry.settled(record);
+    registry.markAcknowledged(record);
     await clock.advanceBy(WINDOW_MS + 1);
     expect(admitNew(message(1)).attempt).toBe(1);
   });
@@ -172,7 +172,7 @@ describe('producer batches', () => {
     registry.scheduleNack(a, clock.now() + 100);
     await clock.advanceBy(1_000);
     expect(asked).toEqual([]);
-    registry.settled(b);
+    registry.markAcknowledged(b);
     await clock.advanceBy(0);
     expect(asked).toEqual(['1']);
   });
@@ -183,7 +183,7 @@ describe('producer batches', () => {
     registry.scheduleNack(a, clock.now() + 100);
     await clock.advanceBy(100);
     b.enterWait('delayed');
-    registry.recordIdle(b);
+    registry.onRecordIdle(b);
     await clock.advanceBy(0);
     expect(asked).toEqual(['1']);
     expect(registry.admit(inBatch(1, 1))).toEqual({ duplicateOf: 'in-progress', record: b });
@@ -191,7 +191,7 @@ describe('producer batches', () => {
 
   it('on redelivery, finished messages do not run again and those not yet due keep waiting', async () => {
     const [a, b, c] = [admitNew(inBatch(1, 0)), admitNew(inBatch(1, 1)), admitNew(inBatch(1, 2))];
-    registry.settled(a);
+    registry.markAcknowledged(a);
     fail(b);
     registry.scheduleNack(b, clock.now() + 100);
     fail(c);
@@ -201,21 +201,21 @@ describe('producer batches', () => {
     expect(registry.admit(inBatch(1, 0))).toEqual({ duplicateOf: 'acknowledged' });
     expect(admitNew(inBatch(1, 1)).attempt).toBe(2);
     expect(registry.admit(inBatch(1, 2))).toEqual({ duplicateOf: 'nacked' });
-    registry.settled(aliveRecord(inBatch(1, 1)));
+    registry.markAcknowledged(aliveRecord(inBatch(1, 1)));
     await clock.advanceBy(900);
     expect(asked).toEqual(['1', '1']);
     expect(admitNew(inBatch(1, 2)).attempt).toBe(2);
   });
 
   it('a fully acknowledged entry is deduplicated like a single message', async () => {
-    for (const index of [0, 1, 2]) registry.settled(admitNew(inBatch(1, index)));
+    for (const index of [0, 1, 2]) registry.markAcknowledged(admitNew(inBatch(1, index)));
     expect(registry.admit(inBatch(1, 1))).toEqual({ duplicateOf: 'acknowledged' });
     await clock.advanceBy(WINDOW_MS + 1);
     expect(registry.admit(inBatch(1, 1))).toBeInstanceOf(DeliveryRecord);
   });
 
   it('a bounded number of partly acknowledged entries is remembered', () => {
-    for (let entry = 0; entry < 10_001; entry++) registry.settled(admitNew(inBatch(entry, 0)));
+    for (let entry = 0; entry < 10_001; entry++) registry.markAcknowledged(admitNew(inBatch(entry, 0)));
     expect(registry.admit(inBatch(10_000, 0))).toEqual({ duplicateOf: 'acknowledged' });
     expect(registry.admit(inBatch(0, 0))).toBeInstanceOf(DeliveryRecord);
   });
@@ -241,7 +241,7 @@ describe("a batch message that arrives during its entry's redelivery request", (
 
   it('for the first time does not stop a failed request from being retried', async () => {
     await askedBack();
-    registry.settled(admitNew(inBatch(1, 1)));
+    registry.markAcknowledged(admitNew(inBatch(1, 1)));
     await clock.advanceBy(5_000);
 
     expect(asked).toEqual(['1', '1']);
@@ -249,7 +249,7 @@ describe("a batch message that arrives during its entry's redelivery request", (
 
   it('as a redelivery stops a failed request from being retried', async () => {
     await askedBack();
-    registry.settled(admitNew(inBatch(1, 0)));
+    registry.markAcknowledged(admitNew(inBatch(1, 0)));
     await clock.advanceBy(5_000);
 
     expect(asked).toEqual(['1']);

@@ -2,7 +2,7 @@
 import { PulseworkError, type MessageId } from 'pulsework';
 import { expect, it } from 'vitest';
 import type { OfficialModule } from '../../../../src/transports/pulsar/official-client.js';
-import { UNKNOWN_BATCH_SIZE, officialIdOf, portIdOf } from '../../../../src/transports/pulsar/official-ids.js';
+import { UNKNOWN_BATCH_SIZE, officialIdOf, toMessageId } from '../../../../src/transports/pulsar/official-ids.js';
 import { ScriptedId } from '../../../support/pulsar-client/scripted-id.js';
 
 const plain: MessageId = { ledgerId: 7, entryId: 3, partition: -1, batchIndex: -1, batchSize: 0, topic: 't' };
@@ -18,22 +18,22 @@ it('all fields of an official message id are read, up to 2^53-1', () => {
     { ...plain, batchIndex: 4, batchSize: 10 },
   ]) {
     const official = new ScriptedId(id);
-    expect(portIdOf(official, topicOf)).toEqual(id);
+    expect(toMessageId(official, topicOf)).toEqual(id);
   }
 });
 
 it('a batch id without a size gets UNKNOWN_BATCH_SIZE', () => {
   const official = new ScriptedId({ ...plain, batchIndex: 4 });
-  expect(portIdOf(official, topicOf)).toEqual({ ...plain, batchIndex: 4, batchSize: UNKNOWN_BATCH_SIZE });
+  expect(toMessageId(official, topicOf)).toEqual({ ...plain, batchIndex: 4, batchSize: UNKNOWN_BATCH_SIZE });
 });
 
 it('the id -1:-1 of a deduplicated message is read', () => {
   const official = new ScriptedId({ ...plain, ledgerId: -1, entryId: -1 });
-  expect(portIdOf(official, topicOf)).toEqual({ ...plain, ledgerId: -1, entryId: -1 });
+  expect(toMessageId(official, topicOf)).toEqual({ ...plain, ledgerId: -1, entryId: -1 });
 });
 
 it('unknown fields in a serialized id are skipped', () => {
-  expect(portIdOf(bytesOf(0x08, 7, 0x10, 3, 0x42, 2, 0x08, 1), topicOf)).toEqual(plain);
+  expect(toMessageId(bytesOf(0x08, 7, 0x10, 3, 0x42, 2, 0x08, 1), topicOf)).toEqual(plain);
 });
 
 it.each([
@@ -42,11 +42,11 @@ it.each([
   ['an unexpected wire type', [0x0d, 1, 2, 3, 4]],
   ['a number above 2^53-1', [0x08, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x7f, 0x10, 3]],
 ])('a serialized id with %s is rejected', (_, bytes) => {
-  expect(() => portIdOf(bytesOf(...bytes), topicOf)).toThrow(PulseworkError);
+  expect(() => toMessageId(bytesOf(...bytes), topicOf)).toThrow(PulseworkError);
 });
 
 it('officialIdOf builds a readable id of the whole entry (R8)', () => {
-  const known = (id: MessageId) => portIdOf(officialIdOf(module, id), topicOf);
+  const known = (id: MessageId) => toMessageId(officialIdOf(module, id), topicOf);
   expect(known({ ...plain, partition: 2, batchIndex: 5, batchSize: 9 })).toEqual({ ...plain, partition: 2 });
 });
 

@@ -1,20 +1,20 @@
 // The partitions in a list of topics.
 import { expect, it } from 'vitest';
-import { attachable, listedPartitions } from '../../../../../src/transports/wire/cluster/topic-source.js';
+import { expandPartitions, countListedPartitions } from '../../../../../src/transports/wire/cluster/topic-source.js';
 
 const full = (local: string): string => `persistent://public/default/${local}`;
 
 it('partitions listed individually expand to all partitions of their topic, without duplicates', () => {
   const listed = [full('a'), full('b-partition-0'), full('b-partition-2'), full('b'), full('c-partition-0')];
 
-  expect(listedPartitions(listed)).toEqual(
+  expect(countListedPartitions(listed)).toEqual(
     new Map([
       [full('b'), 2],
       [full('c'), 1],
     ]),
   );
   expect(
-    attachable(
+    expandPartitions(
       listed,
       new Map([
         [full('b'), 3],

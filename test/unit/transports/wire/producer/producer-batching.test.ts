@@ -28,7 +28,7 @@ const plain: EncodedMessage = { payload: Buffer.from('hello'), properties: {} };
 
 function pending(sequenceId: number, message: Partial<EncodedMessage> = {}): PendingMessage {
   const whole = { ...plain, ...message };
-  return { message: whole, sequenceId, bytes: sizeOf(whole), sinceMs: 0 };
+  return { message: whole, sequenceId, bytes: sizeOf(whole), publishedAtMs: 0 };
 }
 
 function batchOf(messages: readonly PendingMessage[]): OutgoingBatch {
@@ -39,7 +39,7 @@ function batchOf(messages: readonly PendingMessage[]): OutgoingBatch {
 
 /** The sequence ids of its messages, as they are written. */
 function idsOf(batch: OutgoingBatch): number[] {
-  if (batch.size === 1) return [batch.lowestId];
+  if (batch.size === 1) return [batch.lowestSequenceId];
   return decodeBatch(batch.payload(), batch.size).map(({ metadata }) => metadata.sequenceId ?? -1);
 }
 
@@ -110,7 +110,7 @@ describe('a message is sent unbatched, after the current batch,', () => {
 
   it('if its sequence id may be a duplicate (G-01)', () => {
     const { batches, sent } = batcher();
-    batches.startAfter(10);
+    batches.setLastSequenceId(10);
 
     for (const id of [11, 12, 11, 10, 13]) void batches.add(pending(id));
     batches.flush();
@@ -224,7 +224,7 @@ describe('an encoded entry', () => {
 
     const { payload: stored } = entryOf(encodeBatch(batch, false, origin));
 
-    expect(batch.first.payload).toEqual(Buffer.from('one'));
+    expect(batch.firstMessage.payload).toEqual(Buffer.from('one'));
     expect(decodeBatch(stored, 2).map(({ start, end }) => stored.toString('utf8', start, end))).toEqual(['one', 'one']);
   });
 
@@ -234,11 +234,11 @@ describe('an encoded entry', () => {
       { payload: null, key: Buffer.from([1]) },
       { properties: { name: 'value' }, eventTimeMs: 7, orderingKey: Buffer.from('o') },
     ];
-    const [one, other] = batchOf(messages.map((message, id) => pending(id + 5, message))).halves();
+    const [one, other] = batchOf(messages.map((message, id) => pending(id + 5, message))).splitInHalf();
 
     expect([idsOf(one), idsOf(other)]).toEqual([[5], [6, 7]]);
-    expect(one.first).toMatchObject({ payload: Buffer.from('a'), key: 'k' });
-    expect(other.first).toMatchObject({ payload: null, key: Buffer.from([1]) });
+    expect(one.firstMessage).toMatchObject({ payload: Buffer.from('a'), key: 'k' });
+    expect(other.firstMessage).toMatchObject({ payload: null, key: Buffer.from([1]) });
     const [, last] = decodeBatch(other.payload(), 2);
     expect(last?.metadata).toMatchObject({ eventTime: 7, orderingKey: Buffer.from('o') });
     expect(last?.metadata.properties).toEqual([{ key: 'name', value: 'value' }]);
@@ -338,11 +338,11 @@ describe('publish capacity', () => {
     const admit = ({ sequenceId }: PendingMessage) => void admitted.push(sequenceId);
     const [one, other] = [roomFor(10, shared, admit), roomFor(10, shared, admit)];
     const message = { ...pending(1), bytes: 80 };
-    void one.enter(message);
+    void one.sendWhenAvailable(message);
 
-    void other.enter({ ...pending(2), bytes: 80 });
+    void other.sendWhenAvailable({ ...pending(2), bytes: 80 });
     expect(admitted).toEqual([1]);
-    one.leave({ count: 1, bytes: 80 });
+    one.release({ count: 1, bytes: 80 });
 
     expect(admitted).toEqual([1, 2]);
   });
@@ -351,7 +351,7 @@ describe('publish capacity', () => {
     const admitted: number[] = [];
     const room = roomFor(10, new PendingBytes(100), ({ sequenceId }) => void admitted.push(sequenceId));
 
-    void room.enter({ ...pending(1), bytes: 1_000 });
+    void room.sendWhenAvailable({ ...pending(1), bytes: 1_000 });
 
     expect(admitted).toEqual([1]);
   });
@@ -360,11 +360,11 @@ describe('publish capacity', () => {
     let failing = 0;
     const room: PublishCapacity = roomFor(1, new PendingBytes(100), (message) => {
       if (message.sequenceId !== 0) failing += 1;
-      if (message.sequenceId !== 0) room.leave({ count: 1, bytes: 1 });
+      if (message.sequenceId !== 0) room.release({ count: 1, bytes: 1 });
     });
-    for (let id = 0; id < 20_000; id++) void room.enter({ ...pending(id), bytes: 1 });
+    for (let id = 0; id < 20_000; id++) void room.sendWhenAvailable({ ...pending(id), bytes: 1 });
 
-    room.leave({ count: 1, bytes: 1 });
+    room.release({ count: 1, bytes: 1 });
 
     expect(failing).toBe(19_999);
   });
@@ -373,10 +373,11 @@ describe('publish capacity', () => {
     const admitted: number[] = [];
     const room = roomFor(10, new PendingBytes(100), ({ sequenceId }) => void admitted.push(sequenceId));
     const first = { ...pending(1), bytes: 60 };
-    for (const message of [first, { ...pending(2), bytes: 60 }, { ...pending(3), bytes: 10 }]) void room.enter(message);
+    for (const message of [first, { ...pending(2), bytes: 60 }, { ...pending(3), bytes: 10 }])
+      void room.sendWhenAvailable(message);
     expect(admitted).toEqual([1]);
 
-    room.leave({ count: 1, bytes: 60 });
+    room.release({ count: 1, bytes: 60 });
 
     expect(admitted).toEqual([1, 2, 3]);
   });

@@ -2,7 +2,7 @@
 import { beforeEach, describe, expect, it } from 'vitest';
 import { TransportError } from '../../../../../src/core/base/errors.js';
 import { PendingReceipts } from '../../../../../src/transports/wire/producer/pending-receipts.js';
-import { frameMemory, freeFrameMemory } from '../../../../../src/transports/wire/protocol/frame-memory.js';
+import { allocateFrame, freeFrameMemory } from '../../../../../src/transports/wire/protocol/frame-memory.js';
 import { SERVER_ERROR } from '../../../../../src/transports/wire/network/server-errors.js';
 import { WireClient, type WirePublisherOptions } from '../../../../../src/wire.js';
 import { WireServer, type Script } from '../../../../support/fakes/wire-server.js';
@@ -27,7 +27,7 @@ describe('the receipts of one entry', () => {
     const receipts = new PendingReceipts(0);
     const promises = [0, 1, 2].map(() => receipts.add(10, undefined));
 
-    receipts.stored(place);
+    receipts.resolveAll(place);
 
     const ids = await Promise.all(promises);
     expect(ids).toEqual([0, 1, 2].map((batchIndex) => ({ ...place, batchIndex, batchSize: 3 })));
@@ -38,7 +38,7 @@ describe('the receipts of one entry', () => {
     const receipts = new PendingReceipts(0);
     const promise = receipts.add(10, undefined);
 
-    receipts.stored(place);
+    receipts.resolveAll(place);
 
     await expect(promise).resolves.toEqual({ ...place, batchIndex: -1, batchSize: 0 });
   });
@@ -48,7 +48,7 @@ describe('the receipts of one entry', () => {
     const promises = [0, 1].map(() => receipts.add(10, undefined));
     const error = new TransportError('CALL_TIMED_OUT', 'too late', { retriable: true });
 
-    receipts.failed(error);
+    receipts.rejectAll(error);
 
     const settled = await Promise.allSettled(promises);
     expect(settled).toEqual([0, 1].map(() => ({ status: 'rejected', reason: error })));
@@ -80,35 +80,35 @@ describe('the receipts of one entry', () => {
 
 describe('a frame buffer', () => {
   beforeEach(() => {
-    for (let i = 0; i < MANY; i++) frameMemory(LARGE);
+    for (let i = 0; i < MANY; i++) allocateFrame(LARGE);
   });
 
   it('is reused only after it is freed', () => {
-    const first = frameMemory(LARGE);
-    const second = frameMemory(LARGE);
+    const first = allocateFrame(LARGE);
+    const second = allocateFrame(LARGE);
     expect(second.buffer).not.toBe(first.buffer);
 
     freeFrameMemory(first);
 
-    expect(frameMemory(LARGE + 1).buffer).toBe(first.buffer);
-    expect(frameMemory(LARGE).buffer).not.toBe(first.buffer);
+    expect(allocateFrame(LARGE + 1).buffer).toBe(first.buffer);
+    expect(allocateFrame(LARGE).buffer).not.toBe(first.buffer);
   });
 
   it('has the requested length, even outside the pooled sizes', () => {
     for (const bytes of [10, LARGE, 10 * LARGE]) {
-      const memory = frameMemory(bytes);
+      const memory = allocateFrame(bytes);
       freeFrameMemory(memory);
       expect(memory).toHaveLength(bytes);
     }
-    expect(frameMemory(10 * LARGE)).toHaveLength(10 * LARGE);
+    expect(allocateFrame(10 * LARGE)).toHaveLength(10 * LARGE);
   });
 
   it('is pooled only up to a limit', () => {
-    const frames = Array.from({ length: MANY }, () => frameMemory(LARGE));
+    const frames = Array.from({ length: MANY }, () => allocateFrame(LARGE));
     for (const frame of frames) freeFrameMemory(frame);
     const buffers = new Set(frames.map(({ buffer }) => buffer));
 
-    const again = Array.from({ length: MANY }, () => frameMemory(LARGE)).filter(({ buffer }) => buffers.has(buffer));
+    const again = Array.from({ length: MANY }, () => allocateFrame(LARGE)).filter(({ buffer }) => buffers.has(buffer));
 
     expect(again.length).toBeGreaterThan(0);
     expect(again.length).toBeLessThan(MANY);
@@ -129,7 +129,7 @@ describe('a frame buffer', () => {
 
     await publisher.publish(message, 0);
 
-    expect(frameMemory(LARGE).includes(mark)).toBe(true);
+    expect(allocateFrame(LARGE).includes(mark)).toBe(true);
   });
 
   it('is not freed after a resend, because the old socket may still read it', async () => {
@@ -149,7 +149,7 @@ describe('a frame buffer', () => {
     await publisher.publish(message, 0);
 
     expect(sends).toBe(2);
-    expect(frameMemory(LARGE).includes(mark)).toBe(false);
+    expect(allocateFrame(LARGE).includes(mark)).toBe(false);
   });
 
   it('is not freed if its sequence id was reused after a failure', async () => {
@@ -169,10 +169,10 @@ describe('a frame buffer', () => {
 
     const again = marked();
     await publisher.publish(again.message, 0);
-    expect(frameMemory(LARGE).includes(again.mark)).toBe(false);
+    expect(allocateFrame(LARGE).includes(again.mark)).toBe(false);
 
     const next = marked();
     await publisher.publish(next.message, 1);
-    expect(frameMemory(LARGE).includes(next.mark)).toBe(true);
+    expect(allocateFrame(LARGE).includes(next.mark)).toBe(true);
   });
 });

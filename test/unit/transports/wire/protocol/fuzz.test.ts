@@ -3,7 +3,7 @@
 import { deflateSync } from 'node:zlib';
 import fc from 'fast-check';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { decodeArrival, type DecodedEntry } from '../../../../../src/transports/wire/consumer/entry-decoder.js';
+import { decodeReceivedEntry, type DecodedEntry } from '../../../../../src/transports/wire/consumer/entry-decoder.js';
 import { loadCodec } from '../../../../../src/transports/wire/protocol/compression.js';
 import { FrameReader } from '../../../../../src/transports/wire/protocol/frame-reader.js';
 import { decodeFrame, encodeCommand, encodeSend } from '../../../../../src/transports/wire/protocol/frames.js';
@@ -127,7 +127,7 @@ describe('an entry', () => {
   beforeAll(async () => {
     for (const number of Object.values(CODECS)) await loadCodec(number);
   });
-  const decode = (bytes: Buffer): DecodedEntry => decodeArrival(MESSAGE, bytes, PLACE) as DecodedEntry;
+  const decode = (bytes: Buffer): DecodedEntry => decodeReceivedEntry(MESSAGE, bytes, PLACE) as DecodedEntry;
   const entryOf = (payload: Uint8Array, more: Partial<MessageMetadata>): Buffer =>
     sectionOf(
       encodeSend(
