@@ -32,6 +32,7 @@ type BatchSubscribeOptions = SubscribeOptions & { readonly batch: BatchOptions }
 /**
  * Decorates instance methods that accept a `Delivery<Payload>` (or nothing) and always return an Outcome. The
  * descriptor carries the method's type. `prototype?: never` excludes static methods.
+ * @advanced
  */
 export type HandlerMethodDecorator<Payload> = <Method extends HandlerFunction<Payload>>(
   prototype: object & { readonly prototype?: never },
@@ -41,6 +42,7 @@ export type HandlerMethodDecorator<Payload> = <Method extends HandlerFunction<Pa
 
 /**
  * Decorates methods that accept `readonly Delivery<Payload>[]` and return one outcome for the batch or one per message.
+ * @advanced
  */
 export type BatchMethodDecorator<Payload> = <Method extends BatchHandlerFunction<Payload>>(
   prototype: object & { readonly prototype?: never },

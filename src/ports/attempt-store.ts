@@ -12,7 +12,7 @@
 // and leaves no open records.
 import type { AttemptEnd, AttemptStart } from '../core/records/attempt-records.js';
 
-/** The recorded history of a message's earlier runs. */
+/** The recorded history of a message's earlier runs. @advanced */
 export interface AttemptRecord {
   /** Attempts used: `recorded` in `attempt = max(carried, counted, recorded, seen) + 1`. */
   readonly attempts: number;
@@ -24,7 +24,7 @@ export interface AttemptRecord {
   readonly deaths: number;
 }
 
-/** Record counts at the time the store was opened. */
+/** Record counts at the time the store was opened. @advanced */
 export interface AttemptStoreSummary {
   readonly records: number;
   readonly suspects: number;

@@ -7,7 +7,7 @@ import type { MetadataStore } from './metadata-store.js';
 /** Undefined if the write is already complete, which saves a promise per message. */
 export type Stored = Promise<void> | undefined;
 
-/** An immutable entry: one message, a producer batch or a chunk. */
+/** An immutable entry: one message, a producer batch or a chunk. @advanced */
 export interface StoredEntry {
   readonly publishTimeMs: number;
   readonly producerName: string;
@@ -40,7 +40,10 @@ export interface AcknowledgementRecord extends EntryAddress {
   readonly cumulative: boolean;
 }
 
-/** A state change other than an entry or an acknowledgement. Topic names are full and include the partition. */
+/**
+ * A state change other than an entry or an acknowledgement. Topic names are full and include the partition.
+ * @advanced
+ */
 export type BrokerChange =
   /** Creating or deleting a topic discards earlier data under that name. */
   | { readonly kind: 'topic-created' | 'topic-deleted' | 'topic-terminated'; readonly topic: string }
@@ -70,7 +73,7 @@ export interface BrokerStore {
   changed?(change: BrokerChange): void;
 }
 
-/** A store that survives crashes and restarts. Only one broker can use it at a time. */
+/** A store that survives crashes and restarts. Only one broker can use it at a time. @advanced */
 export interface DurableBrokerStore extends BrokerStore {
   /** For logs and errors. */
   readonly name: string;
@@ -89,6 +92,7 @@ export interface DurableBrokerStore extends BrokerStore {
   close(): Promise<void>;
 }
 
+/** @advanced */
 export interface StoredBroker {
   /** The highest ledger id ever used, or 0. */
   readonly lastLedgerId: number;
@@ -97,6 +101,7 @@ export interface StoredBroker {
   readonly topics: readonly StoredTopic[];
 }
 
+/** @advanced */
 export interface StoredTopic {
   readonly name: string;
   readonly isTerminated: boolean;
@@ -107,12 +112,14 @@ export interface StoredTopic {
   readonly sequenceIds: ReadonlyMap<string, number>;
 }
 
+/** @advanced */
 export interface StoredLedger {
   readonly id: number;
   /** By entry id; undefined where storing failed. */
   readonly entries: readonly (StoredEntry | undefined)[];
 }
 
+/** @advanced */
 export interface StoredSubscription {
   readonly name: string;
   /** Everything up to and including this is acknowledged. Its ledger may be gone. */

@@ -4,6 +4,7 @@
 // the key, and a rollback or a crash releases it.
 import type { RecordedOutcome } from '../core/records/recorded-outcome.js';
 
+/** @advanced */
 export interface EffectTimes {
   /** Minimum time to retain the outcome. */
   readonly ttlMs: number;
@@ -11,7 +12,7 @@ export interface EffectTimes {
   readonly waitMs: number;
 }
 
-/** The result of `EffectStore.begin`. @typeParam Tx the transaction handle, e.g. a `pg` client. */
+/** The result of `EffectStore.begin`. @typeParam Tx the transaction handle, e.g. a `pg` client. @advanced */
 export type EffectAnswer<Tx extends object> =
   | { readonly kind: 'begun'; readonly transaction: EffectTransaction<Tx> }
   /** The key was already processed with this outcome. */
@@ -31,6 +32,7 @@ export interface EffectStore<Tx extends object> {
   begin(key: string, times: EffectTimes): Promise<EffectAnswer<Tx>>;
 }
 
+/** @advanced */
 export interface EffectTransaction<Tx extends object> {
   /** The handle for the user's writes. The user must not commit or roll back. It may be reused later. */
   readonly tx: Tx;

@@ -1,5 +1,6 @@
 // A minimal HTTP interface for fetching access tokens.
 
+/** @advanced */
 export interface HttpRequest {
   readonly method: 'GET' | 'POST';
   readonly url: string;
@@ -11,6 +12,7 @@ export interface HttpRequest {
   readonly maxBytes: number;
 }
 
+/** @advanced */
 export interface HttpAnswer {
   readonly status: number;
   readonly body: string;
@@ -19,5 +21,6 @@ export interface HttpAnswer {
 /**
  * Resolves with the response for any status. Does not follow redirects, which could leak credentials.
  * @throws if no response arrives or `signal` aborts.
+ * @advanced
  */
 export type HttpFetch = (request: HttpRequest) => Promise<HttpAnswer>;

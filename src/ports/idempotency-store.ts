@@ -9,6 +9,7 @@
 // several processes uses its own clock.
 import type { RecordedOutcome } from '../core/records/recorded-outcome.js';
 
+/** @advanced */
 export type ClaimAnswer =
   | { readonly kind: 'claimed' }
   /** The key was already processed with this outcome. */
@@ -16,6 +17,7 @@ export type ClaimAnswer =
   /** Another owner holds the key. Its lease expires in `remainingMs` unless renewed. */
   | { readonly kind: 'busy'; readonly remainingMs: number };
 
+/** @advanced */
 export interface LeaseTimes {
   /** Epoch milliseconds by the caller's clock. */
   readonly nowMs: number;
@@ -23,6 +25,7 @@ export interface LeaseTimes {
   readonly leaseMs: number;
 }
 
+/** @advanced */
 export interface RecordTimes {
   readonly nowMs: number;
   /** Minimum time to retain the outcome, unless the store reports evicting it at a size limit. */

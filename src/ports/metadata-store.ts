@@ -7,6 +7,7 @@
 // Calls are atomic and may be concurrent, also across processes. Writes through one store take effect in call order,
 // even if not awaited. A read sees every write that resolved before the read started.
 
+/** @advanced */
 export interface MetadataEntry {
   readonly path: string;
   /** A copy. Modifying it does not affect the store. */
@@ -14,17 +15,18 @@ export interface MetadataEntry {
   readonly version: number;
 }
 
-/** An entry as it was found in an index. */
+/** An entry as it was found in an index. @advanced */
 export interface IndexedEntry extends MetadataEntry {
   readonly key: string;
 }
 
-/** An entry's key in a secondary index. An entry may have several keys, in one index or many. */
+/** An entry's key in a secondary index. An entry may have several keys, in one index or many. @advanced */
 export interface IndexKey {
   readonly index: string;
   readonly key: string;
 }
 
+/** @advanced */
 export interface PutOptions {
   /** The required current version, or `NO_ENTRY` (-1) if the entry must not exist. @default any version */
   readonly expectedVersion?: number | undefined;
@@ -32,7 +34,7 @@ export interface PutOptions {
   readonly indexes?: readonly IndexKey[] | undefined;
 }
 
-/** A range of paths. As with index keys, `from` is inclusive; `to` and `after` are exclusive. */
+/** A range of paths. As with index keys, `from` is inclusive; `to` and `after` are exclusive. @advanced */
 export interface PathRange {
   /** @default from the first */
   readonly from?: string | undefined;
@@ -44,6 +46,7 @@ export interface PathRange {
   readonly limit?: number | undefined;
 }
 
+/** @advanced */
 export interface IndexRange {
   readonly index: string;
   /** @default from the first key */
@@ -58,6 +61,7 @@ export interface IndexRange {
   readonly limit?: number | undefined;
 }
 
+/** @advanced */
 export interface SequenceWatch {
   /** Stops notifications, including pending ones. */
   close(): void;
@@ -67,6 +71,7 @@ export interface SequenceWatch {
  * Calls fail with ILLEGAL_STATE before `open` and ALREADY_CLOSED after `close`. STORE_FULL, STORE_NOT_WRITABLE and
  * STORE_LOCKED mean that nothing changed. After STORE_FAILED a write may have succeeded, so read before retrying.
  * Invalid names, such as a path without `/`, cause a ConfigurationError.
+ * @advanced
  */
 export interface MetadataStore {
   /** For logs and errors, e.g. `sqlite /var/lib/billing/broker.db`. */

@@ -12,23 +12,25 @@
 // rejected call may have taken effect.
 import type { OutboxRecord } from '../core/records/outbox-record.js';
 
-/** One stored outbox message. */
+/** One stored outbox message. @advanced */
 export interface OutboxRow extends OutboxRecord {
   readonly id: number;
 }
 
+/** @advanced */
 export interface ClaimedRow extends OutboxRow {
   /** Greater than those of all rows claimed before. */
   readonly number: number;
 }
 
-/** A row whose message was permanently rejected. It blocks later rows with the same topic and key. */
+/** A row whose message was permanently rejected. It blocks later rows with the same topic and key. @advanced */
 export interface RefusedRow extends OutboxRow {
   readonly reason: string;
   /** Epoch milliseconds. */
   readonly refusedMs: number;
 }
 
+/** @advanced */
 export interface OutboxSummary {
   /** Rows that are waiting or claimed, counted up to `MAX_WAITING_COUNTED` (100,000). */
   readonly waiting: number;
@@ -72,6 +74,7 @@ export interface OutboxStore<Tx = never> {
 /**
  * The leader's operations. The leader calls `claim` or `summary` at least every 3 s as a heartbeat.
  * @throws PulseworkError OUTBOX_LEAD_LOST from any call after a takeover or a lost connection; STORE_FAILED.
+ * @advanced
  */
 export interface OutboxLead {
   /** Created with the tables. Used in producer names, so it must be unique to this outbox. */

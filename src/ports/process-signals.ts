@@ -1,5 +1,6 @@
 // Operating system signals, for graceful shutdown.
 
+/** @advanced */
 export interface ProcessSignals {
   /** The signals that this process can handle, e.g. `SIGTERM`. */
   readonly names: readonly string[];

@@ -45,13 +45,17 @@ export interface DeliveryIdentity {
   readonly attempt: number;
 }
 
+/** @advanced */
 export interface RunStart extends DeliveryIdentity {
   /** The broker's count. */
   readonly redeliveryCount: number;
   readonly payloadBytes: number;
 }
 
-/** Observes one run. It ends with exactly one of `settled` and `dropped`, after any `settlementFailed` calls. */
+/**
+ * Observes one run. It ends with exactly one of `settled` and `dropped`, after any `settlementFailed` calls.
+ * @advanced
+ */
 export interface RunObserver {
   /** Fields for each log line about the run, such as a trace id. */
   readonly logFields?: LogFields | undefined;
@@ -75,15 +79,17 @@ export interface RunObserver {
   dropped(): void;
 }
 
-/** A request to the transaction coordinator. */
+/** A request to the transaction coordinator. @advanced */
 export type TransactionCall = 'begin' | 'commit' | 'abort';
 
+/** @advanced */
 export interface BatchStart {
   readonly handler: string;
   readonly subscription: string;
   readonly deliveries: readonly RunStart[];
 }
 
+/** @advanced */
 export interface BatchObserver {
   /** One for each delivery, in their order. */
   readonly runs: readonly (RunObserver | undefined)[];
@@ -93,9 +99,13 @@ export interface BatchObserver {
   ended(error: Error | undefined): void;
 }
 
-/** `message` comes from an outcome or a publisher. Dead letters and retry letters are copies of a handled message. */
+/**
+ * `message` comes from an outcome or a publisher. Dead letters and retry letters are copies of a handled message.
+ * @advanced
+ */
 export type PublishKind = 'message' | 'dead-letter' | 'retry-letter';
 
+/** @advanced */
 export interface PublishStart {
   readonly kind: PublishKind;
   /** Full name. */
@@ -108,12 +118,13 @@ export interface PublishStart {
   readonly isRelayed?: boolean | undefined;
 }
 
-/** Exactly one of `done` and `failed` ends it. */
+/** Exactly one of `done` and `failed` ends it. @advanced */
 export interface CallObserver {
   done(): void;
   failed(error: Error): void;
 }
 
+/** @advanced */
 export interface PublishObserver {
   /** The properties to publish, usually the message's own plus a trace context. */
   readonly properties: MessageProperties;

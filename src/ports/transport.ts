@@ -11,7 +11,7 @@ import type { Logger } from './logger.js';
 import type { PrefetchControl } from './prefetch-control.js';
 import type { InTransaction, Transaction, TransactionOptions } from './transaction.js';
 
-/** Optional transport features. Startup fails if a handler needs one that the transport lacks. */
+/** Optional transport features. Startup fails if a handler needs one that the transport lacks. @advanced */
 export type Capability =
   /** `acknowledge` resolves on the broker's confirmation, not when the client queues the request. */
   | 'ack-receipts'
@@ -100,7 +100,7 @@ export interface Transport {
   destroy?(): void;
 }
 
-/** How a transport reports to the runtime that uses it. */
+/** How a transport reports to the runtime that uses it. @advanced */
 export interface TransportObserver {
   /** The runtime's logger. A transport uses it unless the user gave the transport its own. */
   readonly logger: Logger;
@@ -130,6 +130,7 @@ export interface Stall {
   readonly subscription?: string | undefined;
 }
 
+/** @advanced */
 export interface PublisherRequest extends ProducerOptions {
   /**
    * A subscription to create at the earliest position before the publisher opens, so that the broker retains the
@@ -207,6 +208,7 @@ export interface Subscription {
   close(): Promise<void>;
 }
 
+/** @advanced */
 export interface SubscriptionState {
   /** Full name, including the partition. Each partition may use a different connection. */
   readonly topic: string;

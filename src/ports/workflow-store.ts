@@ -29,7 +29,7 @@ export interface WorkflowParent extends WorkflowKey {
   readonly at: number;
 }
 
-/** The initial data of a workflow. */
+/** The initial data of a workflow. @advanced */
 export interface NewWorkflow {
   /** The version of the workflow definition. */
   readonly version: number;
@@ -62,6 +62,7 @@ export interface WorkflowEvent {
   readonly context?: Readonly<Record<string, string>> | undefined;
 }
 
+/** @advanced */
 export interface InboxEvent extends WorkflowEvent {
   /** The position in the inbox. Increasing, and never 0. */
   readonly seq: number;
@@ -103,7 +104,7 @@ export interface WorkflowRecord extends WorkflowKey {
   readonly wakeMs?: number | undefined;
 }
 
-/** The data needed to resume a workflow. */
+/** The data needed to resume a workflow. @advanced */
 export interface WorkflowSnapshot {
   readonly record: WorkflowRecord;
   /** The entries of the current run, in order. */
@@ -112,12 +113,14 @@ export interface WorkflowSnapshot {
   readonly inbox: readonly InboxEvent[];
 }
 
+/** @advanced */
 export interface AcquiredWorkflow extends WorkflowSnapshot {
   readonly epoch: number;
   /** The `expectedVersion` for the next write. */
   readonly writeVersion: number;
 }
 
+/** @advanced */
 export interface LeaseRequest {
   /** Identifies this process. */
   readonly owner: string;
@@ -128,6 +131,7 @@ export interface LeaseRequest {
 /** Identifies a workflow definition. */
 export type WorkflowVersion = Pick<WorkflowRecord, 'name' | 'version'>;
 
+/** @advanced */
 export interface AcquireRequest extends LeaseRequest {
   /** Only workflows with one of these definitions. Ignoring this slows down rolling deploys. @default any */
   readonly versions?: readonly WorkflowVersion[] | undefined;
@@ -135,29 +139,32 @@ export interface AcquireRequest extends LeaseRequest {
   readonly known?: KnownWorkflow | undefined;
 }
 
+/** @advanced */
 export interface KnownWorkflow {
   readonly seed: string;
   readonly writeVersion: number;
 }
 
+/** @advanced */
 export interface OutgoingRequest extends LeaseRequest {
   readonly limit: number;
   /** Workflows to exclude, because the relay cannot send their messages at present. @default none */
   readonly exceptWorkflows?: readonly WorkflowKey[] | undefined;
 }
 
-/** An outgoing message of a workflow. */
+/** An outgoing message of a workflow. @advanced */
 export interface OutgoingRow {
   /** Unique; the message carries it as `pulsework-message-id`, so that receivers recognise a repeat. */
   readonly messageId: string;
   readonly message: RecordedMessage;
 }
 
+/** @advanced */
 export interface TakenOutgoing extends OutgoingRow {
   readonly key: WorkflowKey;
 }
 
-/** The workflow's state after a write. */
+/** The workflow's state after a write. @advanced */
 export type WorkflowChange =
   | {
       readonly status: 'running' | 'blocked' | 'stuck';
@@ -175,6 +182,7 @@ export type WorkflowChange =
    */
   | { readonly status: 'continued'; readonly input?: unknown; readonly seed: string; readonly version: number };
 
+/** @advanced */
 export interface WorkflowWrite {
   readonly epoch: number;
   readonly expectedVersion: number;
@@ -208,6 +216,7 @@ export interface WorkflowWrite {
   readonly unlessNewEvent?: boolean | undefined;
 }
 
+/** @advanced */
 export interface WriteAnswer {
   readonly writeVersion: number;
   /** If false despite `release`, a new event has arrived and the lease is still held. */
@@ -232,6 +241,7 @@ export interface WorkflowFilter {
   readonly limit: number;
 }
 
+/** @advanced */
 export interface DueQuestion {
   /** Only workflows of these names. */
   readonly names: readonly string[];
@@ -242,17 +252,19 @@ export interface DueQuestion {
   readonly limit: number;
 }
 
+/** @advanced */
 export interface DueWorkflow extends WorkflowKey {
   readonly wakeMs: number;
 }
 
+/** @advanced */
 export interface WorkflowNews {
   readonly ended: boolean;
   /** The `seq` of the newest event, or 0. Consumed events may count. */
   readonly inboxSeq: number;
 }
 
-/** Reports changes made by any process. Reports only reduce latency: they may be repeated, late or lost. */
+/** Reports changes made by any process. Reports only reduce latency: they may be repeated, late or lost. @advanced */
 export interface WorkflowChanges {
   /**
    * Calls `listener` after the workflow ends or receives an event.
@@ -262,7 +274,7 @@ export interface WorkflowChanges {
   watch(key: WorkflowKey, intervalMs: number, listener: (news: WorkflowNews) => void): () => void;
 }
 
-/** A run that begins with a journal: a retry or a fork. */
+/** A run that begins with a journal: a retry or a fork. @advanced */
 export interface RestoredWorkflow {
   /** The complete record. Its status is `running`. */
   readonly record: Omit<WorkflowRecord, 'wakeMs'>;
@@ -278,7 +290,7 @@ export interface RestoredWorkflow {
   readonly keepsEventIds?: boolean | undefined;
 }
 
-/** The optional request fields that a store honours. */
+/** The optional request fields that a store honours. @advanced */
 export interface WorkflowStoreCapabilities {
   readonly updatesAttributes?: boolean | undefined;
   readonly listsNewestFirst?: boolean | undefined;

@@ -4,7 +4,7 @@ import type { MessageProperties } from '../core/message/properties.js';
 import type { JournalError, WorkflowStatus } from '../core/records/workflow-journal.js';
 import type { WorkflowCount, WorkflowProgress } from './workflow-progress.js';
 
-/** An event that a caller or another workflow writes directly to the store. */
+/** An event that a caller or another workflow writes directly to the store. @advanced */
 export interface DirectEvent {
   readonly workflow: string;
   readonly id: string;
@@ -12,7 +12,7 @@ export interface DirectEvent {
   readonly kind: string;
 }
 
-/** Each method is optional; as in `Telemetry`. */
+/** Each method is optional; as in `Telemetry`. @advanced */
 export interface WorkflowHooks {
   /**
    * Extracts context, usually a trace context, from a message that starts a workflow or sends it an event. It is stored
@@ -28,7 +28,7 @@ export interface WorkflowHooks {
   onWorkflowCounts?(counts: readonly WorkflowCount[]): void;
 }
 
-/** An activation lasts from acquiring a workflow's lease to releasing it. */
+/** An activation lasts from acquiring a workflow's lease to releasing it. @advanced */
 export interface ActivationStart {
   /** The workflow name. */
   readonly workflow: string;
@@ -41,7 +41,7 @@ export interface ActivationStart {
   readonly causes: readonly MessageProperties[];
 }
 
-/** Observes one activation. `ended` is called exactly once, after all steps have ended. */
+/** Observes one activation. `ended` is called exactly once, after all steps have ended. @advanced */
 export interface ActivationObserver {
   /** Returns the properties for an outgoing message, usually its own plus a trace context. */
   propertiesOf(properties: MessageProperties): MessageProperties;
@@ -51,19 +51,21 @@ export interface ActivationObserver {
   ended(end: ActivationEnd): void;
 }
 
+/** @advanced */
 export interface ActivationEnd {
   /** The resulting status. `lost` means that another process took over or progress could not be stored. */
   readonly status: WorkflowStatus | 'continued' | 'lost';
   readonly error?: JournalError | undefined;
 }
 
-/** An attempt of a step or compensation. */
+/** An attempt of a step or compensation. @advanced */
 export interface StepStart {
   readonly command: 'step' | 'compensate';
   readonly name: string;
   readonly attempt: number;
 }
 
+/** @advanced */
 export interface StepObserver {
   /** Calls `run` in the context of this attempt and returns its result. */
   within<T>(run: () => T): T;
@@ -72,6 +74,7 @@ export interface StepObserver {
   ended(end: StepEnd): void;
 }
 
+/** @advanced */
 export interface StepEnd {
   /**
    * - `retry`: the attempt failed and will be retried.

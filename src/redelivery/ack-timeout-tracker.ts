@@ -7,6 +7,7 @@ import type { Clock } from '../ports/clock.js';
 import { REQUEST_OPTIONS, checkRequestOptions, type NegativeAckTrackerOptions } from './negative-ack-options.js';
 import { NegativeAckTracker, dueTimeAfter, type NackedMessage } from './negative-ack-tracker.js';
 
+/** @advanced */
 export interface AckTimeoutTrackerOptions extends Pick<
   NegativeAckTrackerOptions,
   'redeliver' | 'random' | 'maxIdsPerRequest' | 'retryRequestMs' | 'onRequestFailed'
@@ -26,6 +27,7 @@ export const MIN_ACK_TIMEOUT_MS = seconds(1);
  * Tracks an ack timeout per entry, from the delivery of its first message until its last is settled. Timeouts
  * have millisecond precision and never fire early; other clients round up to a tick. Each entry uses about 100
  * bytes, and all share one timer.
+ * @advanced
  */
 export class AckTimeoutTracker {
   readonly #deadlines: NegativeAckTracker;

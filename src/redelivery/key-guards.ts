@@ -12,6 +12,7 @@ import { WHOLE_ENTRY, hasIndex, indexSetOf, withIndex, withoutIndex, type BatchI
 /** How long a guard outlasts the retry delay. Another consumer may handle the retry unnoticed. */
 const GUARD_GRACE_MS = seconds(60);
 
+/** @advanced */
 export type KeyedMessage = Pick<ReceivedMessage, 'id' | 'key' | 'orderingKey'>;
 
 /** An entry with messages that failed here and are not known to be acknowledged. */
@@ -35,6 +36,7 @@ interface KeyGuard {
 /**
  * Tracks a subscription's keys that have a failed, unacknowledged message. Report every nack to it, and
  * consult it before each delivery.
+ * @advanced
  */
 export class KeyGuards {
   readonly #clock: Clock;

@@ -5,6 +5,7 @@ import type { MessageId } from '../core/message/message-id.js';
 import { OptionChecker, minutes } from '../core/base/options.js';
 import type { Clock } from '../ports/clock.js';
 
+/** @advanced */
 export interface NegativeAckTrackerOptions {
   readonly clock: Pick<Clock, 'now' | 'setTimer'>;
   /**

@@ -11,13 +11,13 @@ import {
   type NegativeAckTrackerOptions,
 } from './negative-ack-options.js';
 
-/** A nacked message. `redeliveryCount` comes from the broker and starts at 0. */
+/** A nacked message. `redeliveryCount` comes from the broker and starts at 0. @advanced */
 export interface NackedMessage {
   readonly id: MessageId;
   readonly redeliveryCount?: number | undefined;
 }
 
-/** A pending entry and its due time in epoch milliseconds. */
+/** A pending entry and its due time in epoch milliseconds. @advanced */
 export interface HeldMessage {
   readonly id: MessageId;
   readonly dueMs: number;
@@ -29,6 +29,7 @@ const MAX_IDLE_CAPACITY = 1_024;
 /**
  * Delays redelivery by id. Each entry is pending until due, in flight while its request is made, then gone. All
  * methods return at once. A waiting entry costs about 100 bytes; one timer serves all of them.
+ * @advanced
  */
 export class NegativeAckTracker {
   readonly #clock: Pick<Clock, 'now' | 'setTimer'>;

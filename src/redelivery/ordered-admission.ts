@@ -10,6 +10,7 @@ import { orderKeyOf } from '../core/message/message-key.js';
  * - `key-awaiting-retry`: this or an earlier message of the key failed and awaits redelivery.
  * - `earlier-message-unresolved`: an earlier message is unacknowledged, or this one is already being handled.
  * - `superseded-connection`: its connection was replaced, so all unacknowledged messages are redelivered.
+ * @advanced
  */
 export type ReturnReason = 'key-awaiting-retry' | 'earlier-message-unresolved' | 'superseded-connection';
 
@@ -18,12 +19,14 @@ export type ReturnReason = 'key-awaiting-retry' | 'earlier-message-unresolved' |
  * - `admitted`: it is the earliest unacknowledged message of its key.
  * - `admitted-without-guarantee`: it has no key, or the broker does not preserve order.
  * - `returned`: the broker will resend it with the same redelivery count. Discard it without an ack or nack.
+ * @advanced
  */
 export type Admission =
   | { readonly outcome: 'admitted' }
   | { readonly outcome: 'admitted-without-guarantee' }
   | { readonly outcome: 'returned'; readonly reason: ReturnReason };
 
+/** @advanced */
 export interface OrderedAdmissionOptions {
   /**
    * Returns the whole entry to the broker without raising its redelivery count. Called from `acquire`, once per entry.
@@ -80,6 +83,7 @@ const EARLIER_MESSAGE_UNRESOLVED: Admission = { outcome: 'returned', reason: 'ea
  *
  * Order is guaranteed if the application acquires, handles and settles each key's messages in arrival order, and the
  * broker preserves key order after failures.
+ * @advanced
  */
 export class OrderedAdmission {
   readonly #returnToBroker: OrderedAdmissionOptions['giveBack'];

@@ -12,6 +12,7 @@ import { allStored, type TopicSubscription } from '../topics/topic-subscription.
 import type { EntryId, MessagePosition } from '../log/entry.js';
 import { alreadyAcknowledged } from '../transactions/pending-ack-errors.js';
 
+/** @advanced */
 export class ConsumerHandle {
   /** Full name of the topic, with its partition. */
   readonly topic: string;

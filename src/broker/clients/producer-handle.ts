@@ -20,6 +20,7 @@ export interface ProducerHandleDependencies {
   readonly faults: BrokerFaults;
 }
 
+/** @advanced */
 export class ProducerHandle {
   /** Full name of the topic, with its partition. */
   readonly topic: string;

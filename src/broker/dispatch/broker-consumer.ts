@@ -5,7 +5,7 @@ import type { Entry } from '../log/entry.js';
 import type { KeySharedSettings } from './key-shared-settings.js';
 import { RedeliveryRate } from './redelivery-rate.js';
 
-/** An entry on its way to a client. */
+/** An entry on its way to a client. @advanced */
 export interface DeliveredEntry {
   readonly ledgerId: number;
   readonly entryId: number;
@@ -15,7 +15,7 @@ export interface DeliveredEntry {
   readonly redeliveryCount: number;
 }
 
-/** The client's callbacks. The broker calls them asynchronously, never during a call from the client. */
+/** The client's callbacks. The broker calls them asynchronously, never during a call from the client. @advanced */
 export interface ConsumerSink {
   deliver(delivered: DeliveredEntry): void;
   /** Failover only: whether this is the active consumer now. */

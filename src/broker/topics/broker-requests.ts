@@ -15,6 +15,7 @@ import { stickyRangeProblems } from '../dispatch/sticky-ranges.js';
 
 type Unchecked<Request> = { readonly [K in keyof Request]: unknown };
 
+/** @advanced */
 export interface ConsumerRequest {
   /** Short or full name of a topic or of one partition. */
   readonly topic: string;
@@ -37,6 +38,7 @@ export interface ConsumerRequest {
   readonly allowOutOfOrder?: boolean | undefined;
 }
 
+/** @advanced */
 export interface ProducerRequest {
   /** Short or full name of a topic or of one partition. */
   readonly topic: string;

@@ -20,7 +20,10 @@ interface PartitionedTopic {
   roundRobinIndex: number;
 }
 
-/** Called asynchronously with the full names of created or deleted topics. Query the broker for their current state. */
+/**
+ * Called asynchronously with the full names of created or deleted topics. Query the broker for their current state.
+ * @advanced
+ */
 export type TopicsChanged = (names: readonly string[]) => void;
 
 export interface TopicRegistryDependencies {

@@ -251,13 +251,13 @@ export interface BatchHandlerDefinitionOptions<S extends Source, P> extends Omit
   readonly handle: BatchHandlerFunction<P>;
 }
 
-/** A schema and codec for a source given by name or pattern. */
+/** A schema and codec for a source given by name or pattern. @advanced */
 export interface SourcePayload<Schema extends StandardSchemaV1 = StandardSchemaV1> {
   readonly payload?: Schema | undefined;
   readonly codec?: Codec | undefined;
 }
 
-/** A codec for a name or pattern source without a schema. `T` is the decoded type. */
+/** A codec for a name or pattern source without a schema. `T` is the decoded type. @advanced */
 export interface SourceCodec<T = unknown> {
   readonly payload?: undefined;
   readonly codec?: Codec<T> | undefined;
@@ -356,10 +356,10 @@ export function defineHandler(given: object): HandlerDefinition {
   return { kind: 'handler', name, source, subscription, payload, codec, options: rest, batch, handle };
 }
 
-/** The key under which decorators store class metadata for the runtime. */
+/** The key under which decorators store class metadata for the runtime. @advanced */
 export const HANDLER_CLASS: unique symbol = Symbol.for('pulsework.handler-class') as never;
 
-/** One decorated method. */
+/** One decorated method. @advanced */
 export interface HandlerMethod {
   readonly method: string | symbol;
   readonly source: Source;
@@ -367,7 +367,10 @@ export interface HandlerMethod {
     SourcePayload & { readonly subscription?: string | undefined; readonly batch?: BatchOptions | undefined };
 }
 
-/** A class with handler methods. `defaults` is absent when the class itself was not decorated: an error at start. */
+/**
+ * A class with handler methods. `defaults` is absent when the class itself was not decorated: an error at start.
+ * @advanced
+ */
 export interface HandlerClassDefinition {
   readonly defaults: (HandlerOptions & { readonly subscription?: string | undefined }) | undefined;
   readonly methods: readonly HandlerMethod[];

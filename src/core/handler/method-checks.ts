@@ -27,7 +27,10 @@ export type NoOutcome = 'a handler must return an outcome on every path, such as
 /** The second argument of a method decorator: the name with `experimentalDecorators`, otherwise the context. */
 type PublicMethod = string | symbol | { readonly kind: 'method'; readonly static: false; readonly private: false };
 
-/** Decorates a public instance method, in both decorator modes. It is one signature, because overloads hide the cause. */
+/**
+ * Decorates a public instance method, in both decorator modes. It is one signature, because overloads hide the cause.
+ * @advanced
+ */
 export type CheckedDecorator<Expected extends AnyFunction, WrongResult = NoOutcome> = <Target, Method = Target>(
   target: Target,
   name: TypeCheckResult<Method, Expected, WrongResult, InstanceOnly<Target>['type']>['type'],

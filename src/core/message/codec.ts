@@ -21,7 +21,7 @@ export type EncodedPayload = Pick<EncodedMessage, 'payload' | 'key' | 'schema'>;
 /** Returns null for a tombstone. @throws if the payload cannot be read. */
 export type SchemaDecoder<T> = (payload: Uint8Array | null, key?: MessageKey) => T | null;
 
-/** Connects a codec to Pulsar's schema registry. */
+/** Connects a codec to Pulsar's schema registry. @advanced */
 export interface SchemaBinding<T> {
   /** Declared by producers and consumers. Undefined if the codec follows the topic's schema. */
   readonly schema: SchemaInfo | undefined;

@@ -20,7 +20,7 @@ export interface MessageId {
   readonly firstChunk?: EntryPosition | undefined;
 }
 
-/** Identifies an entry, the unit of redelivery. Messages in a producer batch share one entry. */
+/** Identifies an entry, the unit of redelivery. Messages in a producer batch share one entry. @advanced */
 export interface EntryPosition {
   readonly ledgerId: number;
   readonly entryId: number;

@@ -26,6 +26,7 @@ export const ORDERED_NEGATIVE_ACK_MODES: readonly OrderedNegativeAckMode[] = ['d
 /** Where a new subscription starts. Ignored for an existing subscription. */
 export type InitialPosition = 'earliest' | 'latest';
 
+/** @advanced */
 export interface SubscriptionSpec extends ConsumerOptions {
   /** Full topic names, at least one; none with `pattern`. A partitioned topic is named without its partitions. */
   readonly topics: readonly string[];

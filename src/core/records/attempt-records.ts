@@ -18,6 +18,7 @@ export interface StoredAttempt {
   readonly notBeforeMs: number | undefined;
 }
 
+/** @advanced */
 export interface AttemptStart {
   /** The attempt number, starting at 1. All earlier attempts count as used. */
   readonly attempt: number;
@@ -25,6 +26,7 @@ export interface AttemptStart {
   readonly alone: boolean;
 }
 
+/** @advanced */
 export interface AttemptEnd {
   /** Attempts used, including this run if it failed. */
   readonly attempts: number;

@@ -1,7 +1,7 @@
 // Rules shared by all metadata stores: path syntax, sort order, sequences, validation and version conflicts.
 import { ConfigurationError, PulseworkError, describeValue } from '../base/errors.js';
 
-/** The expected version of an entry that must not exist. */
+/** The expected version of an entry that must not exist. @advanced */
 export const NO_ENTRY = -1;
 
 /** An entry's key in a secondary index. */

@@ -4,6 +4,7 @@ import { murmur3 } from '../message/key-hash.js';
 import type { EncodedMessage } from '../message/message.js';
 import { PreparedMessage, recordedMessage, restoredMessage, type RecordedMessage } from './recorded-outcome.js';
 
+/** @advanced */
 export interface OutboxRecord {
   /** Short or full topic name. The relaying runtime resolves it unless `headers` marks it as a full name. */
   readonly topic: string;

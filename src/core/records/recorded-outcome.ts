@@ -23,7 +23,7 @@ import type { ProducerOptions } from '../message/producer-options.js';
 /** Outcomes after which the message is not retried. */
 export type FinalOutcome = Success | Skip | Poison;
 
-/** A stored outcome. Bytes are base64-encoded. `version` increases on incompatible changes. */
+/** A stored outcome. Bytes are base64-encoded. `version` increases on incompatible changes. @advanced */
 export type RecordedOutcome =
   | { readonly version: 1; readonly kind: 'success'; readonly messages: readonly RecordedMessage[] }
   | { readonly version: 1; readonly kind: 'skip'; readonly reason: string }
@@ -35,6 +35,7 @@ export type RecordedOutcome =
       readonly error?: RecordedError | undefined;
     };
 
+/** @advanced */
 export interface RecordedMessage {
   /** Full topic name. */
   readonly topic: string;
@@ -49,7 +50,7 @@ export interface RecordedMessage {
   readonly deliverAtMs?: number | undefined;
 }
 
-/** Error details for a dead letter. Only the outermost error has a stack. */
+/** Error details for a dead letter. Only the outermost error has a stack. @advanced */
 export interface RecordedError {
   readonly name: string;
   readonly message: string;

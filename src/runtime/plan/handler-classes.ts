@@ -17,6 +17,7 @@ import { looksMinified, withStableKeys } from './minified-classes.js';
 
 /** The class passed to a resolver, typed so that `new handlerClass(bank)` compiles. It may be abstract. */
 // oxlint-disable-next-line typescript/no-explicit-any -- only the resolver knows the constructor parameters
+/** @advanced */
 export type ResolvableClass = new (...args: any[]) => object;
 
 /**

@@ -79,6 +79,7 @@ export interface OfficialProducerConfig {
   compressionType: 'None' | 'Zlib' | 'LZ4' | 'ZSTD' | 'SNAPPY';
 }
 
+/** @advanced */
 export interface OfficialClient {
   subscribe(config: OfficialConsumerConfig): Promise<OfficialConsumer>;
   createProducer(config: OfficialProducerConfig): Promise<OfficialProducer>;
@@ -86,7 +87,7 @@ export interface OfficialClient {
   close(): Promise<unknown>;
 }
 
-/** The result of `import('pulsar-client')`. */
+/** The result of `import('pulsar-client')`. @advanced */
 export interface OfficialModule {
   // oxlint-disable-next-line typescript/no-explicit-any -- the package's own type is a union that nobody here builds by hand
   readonly Client: (new (config: any) => OfficialClient) & {

@@ -8,6 +8,7 @@ export interface UpdateSchemas {
   readonly result?: StandardSchemaV1 | undefined;
 }
 
+/** @advanced */
 export type DeclaredUpdates = Readonly<Record<string, UpdateSchemas>>;
 
 /** The schemas of a query; see `flow.query`. */

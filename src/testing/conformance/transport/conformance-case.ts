@@ -10,9 +10,10 @@ import {
   type OptionalMember,
 } from './conformance-harness.js';
 
-/** A rule from test/conformance/rules.md: its number, a colon and a sentence that states it. */
+/** A rule from test/conformance/rules.md: its number, a colon and a sentence that states it. @advanced */
 export type ConformanceRule = `${'N' | 'A' | 'D' | 'K' | 'Y' | 'T' | 'S' | 'G'}-${number}: ${string}`;
 
+/** @advanced */
 export interface ConformanceCase {
   /** A unique identifier that stays the same between releases. Use it to select or skip the case. */
   readonly title: string;
@@ -31,7 +32,10 @@ export interface ConformanceCase {
 /** A case as written in this folder. */
 export type TransportCase = Omit<ConformanceCase, 'title'> & CaseNames;
 
-/** `gate` means that the case takes a few seconds at most. Other values say where it runs instead, and why. */
+/**
+ * `gate` means that the case takes a few seconds at most. Other values say where it runs instead, and why.
+ * @advanced
+ */
 export type RealTimeLimit = 'gate' | { readonly only: 'campaign' | 'never'; readonly reason: string };
 
 /** The same cases for each type of subscription. */
@@ -47,7 +51,7 @@ export function onNewTopic(run: (world: ConformanceWorld, topic: string) => Prom
   return async (world) => run(world, await world.newTopic());
 }
 
-/** Why a case cannot run with this harness and a transport of these capabilities; undefined when it can. */
+/** Why a case cannot run with this harness and a transport of these capabilities; undefined when it can. @advanced */
 export function missingFor(
   { needs = [] }: ConformanceCase,
   capabilities: ReadonlySet<Capability>,

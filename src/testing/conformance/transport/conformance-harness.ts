@@ -15,7 +15,7 @@ export interface BrokerBehaviour {
   readonly rewindsOnAbort: boolean;
 }
 
-/** Connects a case to the broker and transport under test. Use one harness per case. */
+/** Connects a case to the broker and transport under test. Use one harness per case. @advanced */
 export interface ConformanceHarness {
   /** Another client of the same broker, as another process would have it. The case closes it. */
   newTransport(): Promise<Transport>;
@@ -61,7 +61,7 @@ export interface ConformanceHarness {
   readDeadLetters(topic: string, subscription: string): Promise<readonly ReceivedMessage[]>;
 }
 
-/** Subscription statistics from the broker. */
+/** Subscription statistics from the broker. @advanced */
 export interface SubscriptionFigures {
   /** Entries that are not acknowledged; a producer batch is one. */
   readonly backlog: number;
@@ -71,7 +71,7 @@ export interface SubscriptionFigures {
   readonly permits: Readonly<Record<string, number>>;
 }
 
-/** An optional harness feature, independent of the transport's capabilities. */
+/** An optional harness feature, independent of the transport's capabilities. @advanced */
 export type HarnessAbility =
   | 'producer-batches'
   | 'producer-chunks'

@@ -31,6 +31,7 @@ export type TestSubscriptionOptions = Partial<Omit<SubscriptionSpec, 'topics'>> 
   readonly transport?: Transport | undefined;
 };
 
+/** @advanced */
 export class ConformanceWorld {
   readonly broker: BrokerBehaviour;
   readonly #harness: ConformanceHarness;

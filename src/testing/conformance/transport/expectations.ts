@@ -2,7 +2,7 @@
 import { PulseworkError, describeValue, type ErrorCode } from '../../../core/base/errors.js';
 import type { ReceivedMessage } from '../../../core/message/message.js';
 
-/** Thrown when a transport fails a conformance case. */
+/** Thrown when a transport fails a conformance case. @advanced */
 export class ConformanceFailure extends Error {
   override readonly name = 'ConformanceFailure';
 }

@@ -32,7 +32,7 @@ import { transactionalCumulativeCases } from './transactional-cumulative-cases.j
 import { transactionalHandlerCases } from './transactional-handler-cases.js';
 import { unloadCases } from './unload-cases.js';
 
-/** Titles are unique. Cases share nothing: they may run in any order and at the same time. */
+/** Titles are unique. Cases share nothing: they may run in any order and at the same time. @advanced */
 export const conformanceCases: readonly (ConformanceCase & Pick<CaseNames, 'description'>)[] = [
   ...openingCases,
   ...acknowledgementCases,
@@ -67,6 +67,7 @@ export const conformanceCases: readonly (ConformanceCase & Pick<CaseNames, 'desc
 /**
  * Runs one case and always closes the resources it opened.
  * @throws ConformanceFailure with the expected and actual values. Transport errors are rethrown.
+ * @advanced
  */
 export async function runConformanceCase(conformanceCase: ConformanceCase, harness: ConformanceHarness): Promise<void> {
   const world = new ConformanceWorld(harness, await harness.brokerBehaviour?.());

@@ -10,6 +10,7 @@ import type {
 } from '../../../ports/workflow-store.js';
 import type { CaseNames } from '../case-titles.js';
 
+/** @advanced */
 export interface WorkflowStoreCase {
   /** A unique identifier that stays the same between releases. Use it to select or skip the case. */
   readonly title: string;

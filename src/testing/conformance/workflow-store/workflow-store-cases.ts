@@ -215,6 +215,7 @@ const WRITE_CASES: readonly StoreCase[] = [
   },
 ];
 
+/** @advanced */
 export const workflowStoreCases: readonly (WorkflowStoreCase & Pick<CaseNames, 'description'>)[] = [
   ...INBOX_CASES,
   ...WRITE_CASES,
