@@ -73,6 +73,8 @@ const RULES: Readonly<Record<string, Rule>> = {
       'src/dashboard',
       'src/operations',
       'src/dev-server',
+      'src/index.ts',
+      'src/operations.ts',
       'src/embedded.ts',
       'src/sqlite.ts',
       ...BELOW_OPERATIONS,
