@@ -36,6 +36,7 @@ interface AcknowledgingDelivery {
 
 export class ConsumerLoop {
   readonly #options: ConsumerLoopOptions;
+  #isStarted = false;
   #isProcessing = false;
   #hasWork = false;
   /** Settlements in progress that no handler run started, such as retries. They hold no slot. */
@@ -48,6 +49,12 @@ export class ConsumerLoop {
 
   constructor(options: ConsumerLoopOptions) {
     this.#options = options;
+  }
+
+  /** Begins to receive. Timers can call `wake` earlier, while the rest of the worker is still starting. */
+  start(): void {
+    this.#isStarted = true;
+    this.wake();
   }
 
   /** Does all work that is possible now. A nested call is handled by the outer one. */
@@ -83,7 +90,7 @@ export class ConsumerLoop {
       else void this.#deliver(record);
     }
 
-    this.#requestMessage();
+    if (this.#isStarted) this.#requestMessage();
   }
 
   #requestMessage(): void {

@@ -13,7 +13,6 @@ export class SubscriptionRunner {
   readonly plan: HandlerPlan;
   readonly #pipeline: Pipeline;
   #drainPromise: Promise<void> | undefined;
-  #isStarted = false;
   #hasLocalPause = false;
   #hasSharedPause = false;
 
@@ -24,14 +23,13 @@ export class SubscriptionRunner {
 
   start(): void {
     const { subscription, stalls, connections, scheduler, loop } = this.#pipeline;
-    this.#isStarted = true;
     subscription.onState((change) => {
       stalls.stateChanged(change);
       // The broker sends the messages of a standby consumer to the new active consumer.
       if (change.state !== 'lost' && change.state !== 'standby') connections.set(change);
       else if (connections.markDisconnected(change.topic)) scheduler.connectionLost(change.topic);
     });
-    loop.wake();
+    loop.start();
   }
 
   pause(): void {
@@ -135,7 +133,7 @@ export class SubscriptionRunner {
     if (this.#hasLocalPause || this.#hasSharedPause) {
       if (pauses.set('operator', true)) outage.releaseProbes();
       limiter?.onActivity();
-    } else if (pauses.set('operator', false) && this.#isStarted) loop.wake();
+    } else if (pauses.set('operator', false)) loop.wake();
   }
 
   #degradedReason(blocked: number): string | undefined {

@@ -343,3 +343,25 @@ it('the test kit accepts a config with "status" and publishes no reports', async
 
   expect([kit.outcomes().length, kit.broker.hasTopic('pulsework-status')]).toEqual([1, false]);
 });
+
+it('a worker with a slow startup runs no handler before it has started, and then retries in key order', async () => {
+  const { world, start } = cluster();
+  const events: unknown[] = [];
+  const handler = defineHandler({
+    ...blocking,
+    redelivery: { backoff: fixedBackoff(100) },
+    handle: ({ payload, attempt }) => (events.push(payload), payload === 1 && attempt === 1 ? retry() : success()),
+  });
+  const slowPlugin = {
+    name: 'slow',
+    async onStart() {
+      for (const payload of [1, 2]) await world.publish('orders', payload, { key: 'ann' });
+      await new Promise<void>((resolve) => world.clock.setTimer(3_000, resolve));
+      events.push('started');
+    },
+  };
+  await start(handler, { plugins: [slowPlugin] });
+  await world.clock.advanceBy(1_000);
+
+  expect(events).toEqual(['started', 1, 1, 2]);
+});
