@@ -83,7 +83,8 @@ export class FakeClock implements Clock {
       timer.run();
       await settlePromises();
     }
-    this.#nowMs = targetMs;
+    // An overlapping call may have advanced further.
+    this.#nowMs = Math.max(this.#nowMs, targetMs);
   }
 
   /** Advances to the next due time and runs its timers. Returns false if no timer is set. */

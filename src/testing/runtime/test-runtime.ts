@@ -85,6 +85,7 @@ export class TestRuntime implements AsyncDisposable {
     this.broker = world.broker;
     this.runtime = world.runtime;
     this.#deps = parts;
+    if (parts.workflows !== undefined) this.#settleDuringRequests(parts.workflows);
   }
 
   /** The workflow API. Await `settled` or `advanceBy` before a result. @throws PulseworkError ILLEGAL_STATE */
@@ -165,6 +166,18 @@ export class TestRuntime implements AsyncDisposable {
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
+  }
+
+  /** A query or update runs workflow code, which needs turns of the clock while the test awaits the answer. */
+  #settleDuringRequests(workflows: Workflows): void {
+    for (const method of ['query', 'update'] as const) {
+      const request = workflows[method].bind(workflows) as (...args: unknown[]) => Promise<unknown>;
+      const settling = (...args: unknown[]): Promise<unknown> => {
+        void this.settled();
+        return request(...args);
+      };
+      Object.assign(workflows, { [method]: settling });
+    }
   }
 
   #fullName(topic: string | Topic<never>): string {

@@ -136,6 +136,33 @@ describe('the test kit', () => {
     expect(await handle.result()).toBe(3);
   });
 
+  it('answers an awaited query and update without advancing the clock', async () => {
+    const counter = defineWorkflow({
+      name: 'counter',
+      version: 1,
+      input: z.null(),
+      updates: { add: { input: z.number(), result: z.number() } },
+      async run(flow) {
+        let total = 0;
+        flow.query('total', () => total);
+        flow.onUpdate('add', async (amount) => (total += await flow.step('check', () => amount)));
+        await flow.sleep('rest', days(30));
+      },
+    });
+    await using kit = await testRuntime({ workflows: { store: memoryWorkflowStore(), definitions: [counter] } });
+    const startMs = kit.clock.now();
+    const handle = await kit.workflows.start(counter, { id: 'c', input: null });
+
+    expect(await handle.query('total')).toBe(0);
+    expect(await handle.update('add', 2)).toBe(2);
+    expect(await kit.workflows.update(counter, 'c', 'add', 3)).toBe(5);
+    expect(kit.clock.now()).toBe(startMs);
+
+    const [total] = await Promise.all([handle.query('total'), kit.advanceBy(days(1))]);
+    await kit.settled();
+    expect([total, kit.clock.now()]).toEqual([5, startMs + days(1)]);
+  });
+
   it('sets the references of a workflow under testWorkflow', async () => {
     await using test = await testWorkflow(Ship, { resolve: createShop().config.resolve });
     test.broker.createSubscription('audits', 'reader');
