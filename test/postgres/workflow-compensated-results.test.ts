@@ -1,6 +1,6 @@
 // Forks and retries compensate a step at most once, and warn when they may rely on a compensated step.
 import { poison, topic } from 'pulsework';
-import type { Flow } from 'pulsework/workflow';
+import type { Flow, WorkflowContext } from 'pulsework/workflow';
 import { expect } from 'vitest';
 import { NO_SCANS, define } from '../support/workflow/fleet-tools.js';
 import { inVirtualTime, type VirtualFleet } from '../support/workflow/virtual-fleet.js';
@@ -80,3 +80,21 @@ for (const [from, expected] of [
       expect([(await handle.describe())?.result, warnings(fleet)]).toEqual(['A2', expected]);
     },
   );
+
+inVirtualTime('a retry does not warn about reusing the compensation of a scope', async (fleet) => {
+  const { handle } = await charged(fleet, async (flow) => {
+    const context = flow as WorkflowContext;
+    const hold = async (): Promise<void> => {
+      await flow.step('hold', () => 'seat', { compensate: () => undefined });
+      await flow.sleep('confirmation', 1_000);
+    };
+    await context.scope('seat', hold, { timeoutMs: 10 }).catch(() => undefined);
+    return flow.step('ship', () => (flow.run === 1 ? poison('closed') : 'shipped'));
+  });
+  fleet.logs.length = 0;
+  await handle.retry();
+  await fleet.advanceBy(100);
+
+  expect((await handle.describe())?.result).toBe('shipped');
+  expect(warnings(fleet)).toEqual(['workflow result reused after a step ran again']);
+});

@@ -31,7 +31,7 @@ export class ActivationLog {
 
   /** Warns if a result that a retry or fork reuses may depend on a compensated step. */
   warnIfReusingCompensated(command: Command, entry: JournalEntry, commands: readonly Command[]): void {
-    if (entry.kind !== 'completed' || command.isWait) return;
+    if (entry.kind !== 'completed' || command.isWait || command.kind === 'compensate') return;
     const step = describeCommand(command);
     if (entry.compensableBy !== undefined && command.compensate !== undefined) {
       const what =
