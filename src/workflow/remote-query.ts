@@ -55,7 +55,10 @@ export async function queryWorker(host: ClientHost, call: QueryCall): Promise<un
     if (cause instanceof PulseworkError && cause.code !== 'CALL_TIMED_OUT' && cause.code !== 'WORKFLOW_NOT_FOUND')
       throw cause;
     const message = `query ${JSON.stringify(call.name)} of workflow ${describeKey(key)} had no answer within ${timeoutMs} ms; check that a worker with version ${version} is running`;
-    throw new PulseworkError('CALL_TIMED_OUT', message, { cause });
+    // The error of `resultOf` names the internal request. Its own cause is the store's error, if any.
+    throw new PulseworkError('CALL_TIMED_OUT', message, {
+      cause: cause instanceof PulseworkError ? cause.cause : cause,
+    });
   });
   await deleteRequest(host, requestKey);
   const reply = JSON.parse(text as string) as QueryReply;

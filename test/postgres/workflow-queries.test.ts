@@ -62,10 +62,12 @@ onEveryStore("a client's query waits for a worker that has the workflow's versio
   await fleet.worker([defineWorkflow({ ...stock, version: 2, run })], { scanIntervalMs: 20 });
   const { client, requests } = await clientOf(fleet);
   const handle = await client.start(stock, { id: 'a', input: null });
-  await expect(handle.query('count', 'tea', { timeoutMs: 50 })).rejects.toMatchObject({
+  const unanswered = handle.query('count', 'tea', { timeoutMs: 50 });
+  await expect(unanswered).rejects.toMatchObject({
     code: 'CALL_TIMED_OUT',
     message: expect.stringContaining('a worker with version 1') as unknown,
   });
+  await expect(unanswered).rejects.not.toHaveProperty('cause');
 
   const answer = handle.query('count', 'tea');
   await fleet.worker([defineWorkflow({ ...stock, run })], { scanIntervalMs: 20 });
