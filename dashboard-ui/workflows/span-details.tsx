@@ -17,7 +17,11 @@ interface Props {
   readonly onClose: () => void;
 }
 
-const DUE_LABELS: Partial<Record<Row['kind'], string>> = { sleep: 'Wakes', signal: 'Times out' };
+const DUE_LABELS: Partial<Record<Row['kind'], string>> = {
+  sleep: 'Wakes',
+  signal: 'Times out',
+  condition: 'Times out',
+};
 
 export function SpanDetails({ workflow, run, row, onClose }: Props): VNode {
   const { index, kind, state, startMs, endMs, dueMs, childId } = row;
@@ -78,7 +82,8 @@ function RetryFrom({
   workflow: { name, id, status, canRetry, parent },
   row,
 }: Pick<Props, 'workflow' | 'row'>): VNode | null {
-  if (!canRetry || status === 'stuck' || !['step', 'sleep', 'signal', 'child'].includes(row.kind)) return null;
+  if (!canRetry || status === 'stuck' || !['step', 'sleep', 'signal', 'condition', 'child'].includes(row.kind))
+    return null;
   return (
     <Action
       label="Retry from here"

@@ -9,7 +9,7 @@ import {
 } from '../core/records/workflow-journal.js';
 import type { ProgressCommand, WorkflowProgress } from '../ports/workflow-progress.js';
 import type { WorkflowRecord } from '../ports/workflow-store.js';
-import { describeCommand } from './replay/command.js';
+import { describeWait } from './replay/command.js';
 import { truncateToBytes } from '../core/base/text.js';
 import { TRIGGER_ATTRIBUTE } from './define/triggers.js';
 import { SCHEDULE_ATTRIBUTE } from './schedules/schedule-state.js';
@@ -46,8 +46,10 @@ export function workflowTimeline({ record, journal }: WorkflowHistory): string {
   return [timelineTitle(record), '', ...formatColumns(lines, record.runStartedMs)].join('\n');
 }
 
+type ConditionFlag = Pick<WorkflowWait, 'isCondition'>;
+
 /** An event of a command, or a finished line. */
-type TimelineItem = WorkflowProgress | (Line & { readonly kind: 'line' });
+type TimelineItem = (WorkflowProgress & ConditionFlag) | (Line & { readonly kind: 'line' });
 
 function timelineItems(record: WorkflowRecord, journal: WorkflowHistory['journal']): readonly TimelineItem[] {
   const progress = new JournalProgress();
@@ -64,7 +66,9 @@ function timelineItems(record: WorkflowRecord, journal: WorkflowHistory['journal
     if (note !== undefined) return noteTexts(note, record).map(line);
     if (entry.kind === 'cancelled' && entry.timeoutMs !== undefined)
       return [line(['timed out', `after ${durationText(entry.timeoutMs)}; pending operations were rejected`])];
-    return progress.advance(record, [entry]).flatMap((event) => {
+    const flag: ConditionFlag = 'at' in entry && awaits.get(entry.at) === 'condition' ? { isCondition: true } : {};
+    return progress.advance(record, [entry]).flatMap((plain) => {
+      const event = { ...plain, ...flag };
       if ('at' in event && !reusedCommands.has(event.at)) {
         const awaited = awaits.get(event.at);
         if (awaited === 'start' && event.kind === 'completed') return line([subjectText(event), 'started detached']);
@@ -193,8 +197,8 @@ function lineOf(progress: WorkflowProgress, atMs: number): Line | [] {
   }
 }
 
-function subjectText({ command, name }: ProgressCommand): string {
-  return describeCommand({ kind: command, name });
+function subjectText({ command, name, isCondition }: ProgressCommand & ConditionFlag): string {
+  return describeWait({ command, name, isCondition });
 }
 
 function detailText(progress: Extract<WorkflowProgress, ProgressCommand>): string {
@@ -238,7 +242,7 @@ function requestedText({ command, untilMs, atMs }: Extract<WorkflowProgress, { k
   }
 }
 
-function completedText(progress: Extract<WorkflowProgress, { kind: 'completed' }>): string {
+function completedText(progress: Extract<WorkflowProgress, { kind: 'completed' }> & ConditionFlag): string {
   const { command, attempt, durationMs, lateMs = 0, timedOut } = progress;
   const took = durationText(durationMs);
   const late = lateMs > 0 ? `, ${durationText(lateMs)} late` : '';
@@ -247,7 +251,7 @@ function completedText(progress: Extract<WorkflowProgress, { kind: 'completed' }
     case 'sleep':
       return `finished${late}`;
     case 'signal':
-      return `received after ${took}`;
+      return `${progress.isCondition === true ? 'met' : 'received'} after ${took}`;
     case 'publish':
       return 'queued for publishing';
     case 'child':
@@ -266,7 +270,7 @@ function currentStateLines({ status, waits, error, runStartedMs }: WorkflowRecor
   if (error !== undefined) return [now(status, errorText(error))];
   return waits.map((wait) =>
     now(
-      `waits for ${wait.limiter === undefined ? describeCommand({ kind: wait.command, name: wait.name }) : wait.name}`,
+      `waits for ${describeWait(wait)}`,
       [deadlineText(wait, runStartedMs), heartbeatText(wait, runStartedMs)].filter((text) => text !== '').join(', '),
     ),
   );

@@ -71,6 +71,24 @@ test('the workflow timeline distinguishes abandoned, expired and pending waits',
   ]);
 });
 
+test('a condition is shown as a condition, and is not offered as a signal', async (context) => {
+  const waits = defineWorkflow({
+    name: 'waits',
+    version: 1,
+    input: z.null(),
+    async run(flow) {
+      await flow.sleep('nap', 1);
+      await flow.all([flow.condition('paid', () => false), flow.sleep('brief', 1), flow.signal('go')]);
+    },
+  });
+  const shop = await openShop(context, { definitions: [waits] });
+  await shop.workflows.start(waits, { id: 'a', input: null });
+  await expect
+    .poll(async () => (await timeline(shop, 'waits')).slice(1))
+    .toEqual(['condition paid: waiting []', 'sleep brief: completed []', 'signal go: waiting []']);
+  expect((await callApi<WorkflowView>(shop.board, 'workflows/show?name=waits&id=a')).body.signals).toEqual(['go']);
+});
+
 test('the workflow routes redact every read and download, and truncate large values', async (context) => {
   const shop = await openShop(context, { redact: [/secret/, /"pin":"\w+"/] });
   await failOrder(shop, 'secret');

@@ -99,3 +99,19 @@ inVirtualTime('a signal that arrives during the last write still reaches its han
 
   expect(await handle.describe()).toMatchObject({ status: 'completed', result: ['late'] });
 });
+
+inVirtualTime('a timeline and a description tell a condition from a signal', async (fleet) => {
+  const { after, handle } = await startWithLedger(fleet, async (flow) => {
+    let isPaid = false;
+    flow.onSignal('pay', () => void (isPaid = true));
+    await flow.condition('paid', () => isPaid);
+    await flow.signal('packed');
+  });
+  await after(100);
+  expect((await handle.describe())?.waits).toEqual([{ command: 'signal', name: 'paid', isCondition: true }]);
+  expect(await handle.timeline()).toMatch(/ms +condition "paid" +waiting\n +now +waits for condition "paid"$/);
+
+  await handle.signal('pay');
+  await after(100);
+  expect(await handle.timeline()).toMatch(/condition "paid" +met after 100 ms\n[^]*waits for signal "packed"$/);
+});

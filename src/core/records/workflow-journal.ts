@@ -51,8 +51,8 @@ export type JournalEntry =
       readonly dueMs?: number | undefined;
       /** The id of a child. */
       readonly child?: string | undefined;
-      /** Set if the command waits only for the start of a child, or only for the result of a workflow. */
-      readonly awaits?: 'start' | 'result' | undefined;
+      /** Set if the command waits only for the start of a child, only for the result of a workflow, or for a condition. */
+      readonly awaits?: 'start' | 'result' | 'condition' | undefined;
       /** Set only on a format marker, whose `at` is -1. The following entries use this journal format. */
       readonly format?: number | undefined;
       /** A fact that belongs to no command. Set only on a format marker. */
@@ -234,6 +234,8 @@ export interface RunOrigin {
 export interface WorkflowWait {
   readonly command: CommandKind;
   readonly name: string;
+  /** Set on a `signal` command that waits for `flow.condition` or `flow.handlersFinished`, and reads no signal. */
+  readonly isCondition?: true | undefined;
   /** When the wait expires. Absent if it has no deadline. */
   readonly untilMs?: number | undefined;
   /** The latest heartbeat of a step. */

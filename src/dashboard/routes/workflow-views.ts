@@ -86,7 +86,9 @@ export async function workflowView(
 ): Promise<WorkflowView> {
   const { version, run, retries, parent, waits } = record;
   const awaited = waits
-    .filter(({ command, limiter }) => command === 'signal' && limiter === undefined)
+    .filter(
+      ({ command, limiter, isCondition }) => command === 'signal' && limiter === undefined && isCondition !== true,
+    )
     .map(({ name }) => name)
     .filter((name) => declaredSignals?.includes(name) ?? previewText(name, redact) === name);
   return {

@@ -1,13 +1,13 @@
 // One-line descriptions of workflows and schedules, for lists.
 import { durationText } from '../../core/base/duration-text.js';
 import type { WorkflowRecord } from '../../ports/workflow-store.js';
-import { describeCommand } from '../../workflow/replay/command.js';
+import { describeWait } from '../../workflow/replay/command.js';
 import type { ScheduleOptions } from '../../workflow/schedules/schedule-options.js';
 
 /** The workflow's error, or its first wait. */
 export function stateText({ error, waits: [wait] }: WorkflowRecord): string | undefined {
   if (error !== undefined || wait === undefined) return error?.message;
-  return `waits for ${wait.limiter === undefined ? describeCommand({ kind: wait.command, name: wait.name }) : wait.name}`;
+  return `waits for ${describeWait(wait)}`;
 }
 
 export function timingText({ cron, timeZone = 'UTC', everyMs = 0 }: ScheduleOptions): string {

@@ -32,7 +32,7 @@ export interface SpanAttempt {
 }
 
 export interface Span {
-  readonly kind: CommandKind | 'update' | 'event';
+  readonly kind: CommandKind | 'condition' | 'update' | 'event';
   readonly name: string;
   /** The command number. */
   readonly at?: number | undefined;
@@ -96,7 +96,8 @@ class SpanBuilder {
     const unmatched = new Set(waits);
     for (const [index, span] of [...this.#spans.entries()].toReversed()) {
       if (span.endMs !== undefined) continue;
-      const wait = [...unmatched].find(({ command, name }) => command === span.kind && name === span.name);
+      const kind = span.kind === 'condition' ? 'signal' : span.kind;
+      const wait = [...unmatched].find(({ command, name }) => command === kind && name === span.name);
       const turnMs = this.#nextTurnMs[index];
       if (hasEnded(status)) abandon(span, span.state === 'running' ? endedMs : turnMs);
       else if (wait !== undefined) unmatched.delete(wait);
@@ -105,10 +106,11 @@ class SpanBuilder {
     return this.#spans;
   }
 
-  #addCommand({ at, command: kind, name, atMs, dueMs, child, format, note, admitted }: CommandEntry): void {
+  #addCommand({ at, command, name, atMs, dueMs, child, awaits, format, note, admitted }: CommandEntry): void {
     if (admitted) this.#addEvent('waited for its limits', atMs, { startMs: this.#record.runStartedMs });
     if (note !== undefined) this.#addNote(note, atMs);
     if (format !== undefined) return;
+    const kind = awaits === 'condition' ? awaits : command;
     const state = kind === 'child' ? 'running' : 'waiting';
     if (kind === 'patched') this.#addEvent(name, atMs, { kind });
     else this.#open(at, { kind, name, at, childId: child, startMs: atMs, dueMs, state, attempts: [] });

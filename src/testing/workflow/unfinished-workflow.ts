@@ -2,7 +2,7 @@
 import type { WorkflowWait } from '../../core/records/workflow-journal.js';
 import type { LogFields, Logger } from '../../ports/logger.js';
 import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
-import { describeCommand } from '../../workflow/replay/command.js';
+import { describeWait } from '../../workflow/replay/command.js';
 import { describeKey } from '../../workflow/define/workflow-errors.js';
 import { isError } from '../../core/base/errors.js';
 
@@ -49,8 +49,9 @@ export function describeUnfinished(
   return `${state}${what === '' ? '' : `: it waits for ${what}`}${warned}`;
 }
 
-function waitText({ command, name }: WorkflowWait, ranLocally: (step: string) => boolean): string {
-  const what = describeCommand({ kind: command, name });
+function waitText(wait: WorkflowWait, ranLocally: (step: string) => boolean): string {
+  const { command, name } = wait;
+  const what = describeWait(wait);
   if (command !== 'step' && command !== 'compensate') return what;
   return ranLocally(command === 'step' ? name : `undo ${name}`)
     ? `${what}, which awaits a promise that advancing the fake clock does not resolve`

@@ -6,7 +6,7 @@ import type { MessageOptions } from '../../core/message/message.js';
 import type { RedeliveryPolicy } from '../../core/outcome/redelivery-policy.js';
 import type { Redact } from '../../core/outcome/redaction.js';
 import type { Topic } from '../../core/message/topic.js';
-import type { CommandKind, JournalError } from '../../core/records/workflow-journal.js';
+import type { CommandKind, JournalError, WorkflowWait } from '../../core/records/workflow-journal.js';
 import type { Compensation, RunningStep } from '../define/definition.js';
 import type { CancellationScope } from './cancellation-scope.js';
 
@@ -228,4 +228,10 @@ const KIND_LABELS: Readonly<Partial<Record<CommandKind, string>>> = {
 /** Formats a command for messages, for example `step "charge"`. */
 export function describeCommand({ kind, name }: { readonly kind: CommandKind; readonly name: string }): string {
   return `${KIND_LABELS[kind] ?? kind} ${JSON.stringify(name)}`;
+}
+
+/** Formats a wait for messages, for example `condition "paid"`. */
+export function describeWait({ command, name, isCondition, limiter }: WorkflowWait): string {
+  if (limiter !== undefined) return name;
+  return isCondition === true ? `condition ${JSON.stringify(name)}` : describeCommand({ kind: command, name });
 }

@@ -166,8 +166,13 @@ function commandEntry({ at, name, work, place }: Command, atMs: number): Command
     const { until } = work;
     return { ...entry, dueMs: until instanceof Date ? until.getTime() : atMs + until };
   }
-  if (work.command === 'signal' && work.timeoutMs !== undefined) return { ...entry, dueMs: atMs + work.timeoutMs };
-  return entry;
+  if (work.command !== 'signal') return entry;
+  const { timeoutMs, condition } = work;
+  return {
+    ...entry,
+    ...(timeoutMs !== undefined && { dueMs: atMs + timeoutMs }),
+    ...(condition !== undefined && { awaits: 'condition' }),
+  };
 }
 
 /** Builds the message for a publish or child start. @throws PulseworkError PUBLISH_REFUSED if it can never be sent */
@@ -266,9 +271,14 @@ export function stepInCrashBackoff(execution: Execution, nowMs: number): Command
 /** Describes the first open commands. @param runs whether a step is running locally, so that its timeout applies */
 export function describeWaits(open: readonly Command[], runs: (command: Command) => boolean): readonly WorkflowWait[] {
   return open.slice(0, MAX_REPORTED_WAITS).map((command) => {
-    const { kind, name } = command;
+    const { kind, name, work } = command;
     const untilMs = deadlineMs(command, runs(command));
-    return { command: kind, name, ...(untilMs !== undefined && Number.isFinite(untilMs) && { untilMs }) };
+    return {
+      command: kind,
+      name,
+      ...(work.command === 'signal' && work.condition !== undefined && { isCondition: true }),
+      ...(untilMs !== undefined && Number.isFinite(untilMs) && { untilMs }),
+    };
   });
 }
 

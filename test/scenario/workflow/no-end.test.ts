@@ -1,7 +1,7 @@
 // What a test is told of a workflow that does not end: what it waits for, who has to bring that, and what was warned of.
 import { days, defineHandler, poison, success, topic } from 'pulsework';
 import { testWorkflow, type TestWorkflowOptions, type WorkflowTest } from 'pulsework/testing';
-import { defineWorkflow, type Flow, type WorkflowDefinition } from 'pulsework/workflow';
+import { defineWorkflow, type Flow, type WorkflowContext, type WorkflowDefinition } from 'pulsework/workflow';
 import { expect, it } from 'vitest';
 import { z } from 'zod';
 
@@ -27,6 +27,12 @@ async function toldOf(
   const end: unknown = await test.result(job, '1').catch((error: unknown) => error);
   return (end as Error).message;
 }
+
+it('the test kit names the condition that an unfinished workflow waits for', async () => {
+  expect(await toldOf((flow) => (flow as WorkflowContext).condition('paid', () => false))).toBe(
+    'the workflow is running and cannot finish: it waits for condition "paid"',
+  );
+});
 
 it('the test kit names the signal that an unfinished workflow waits for, and reports a dropped signal', async () => {
   const run = (flow: Flow) => flow.signal('packed', { payload: z.object({ by: z.string() }) });
