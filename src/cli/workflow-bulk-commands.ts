@@ -72,7 +72,9 @@ async function runBulkAction(cli: Cli, action: BulkAction, name: string, flags: 
     out.progress(`${done} of ${workflows.length}`);
     signal.throwIfAborted();
   });
-  cli.printResult({ ...result, hasMore }, () => out.line(`${past} ${countText(result.completed)}.`));
+  cli.printResult({ ...result, hasMore }, () => {
+    if (workflows.length > 0) out.line(`${past} ${countText(result.completed)}.`);
+  });
   for (const { reason } of result.skipped) out.note(`Skipped: ${reason}`);
   if (result.skipped.length > 0) cli.exitCode = EXIT.failed;
 }

@@ -46,6 +46,7 @@ it('`pulsework pause` and `resume` name the workers that confirmed, and `status`
 
   expect((await run('resume', 'charge', '--json')).json()).toMatchObject([{ confirmed: { length: 2 } }]);
   expect((await run('status', '--strict')).code).toBe(0);
+  expect((await run('resume', 'charge')).stderr).toContain('charge was not paused');
 });
 
 it('`pulsework release` and `skip` unblock a key, and fail if no such key is blocked', async () => {
@@ -64,7 +65,12 @@ it('`pulsework release` and `skip` unblock a key, and fail if no such key is blo
   await expect.poll(() => runtime.health()[0]?.blocked, WAIT).toBe(2);
   isBroken = false;
 
-  expect((await run('release', 'charge', 'ann')).stdout).toContain('Released 1 key of charge.');
+  await run('pause', 'charge');
+  expect(await run('release', 'charge', 'ann')).toMatchObject({
+    stdout: expect.stringContaining('Released 1 key of charge.'),
+    stderr: expect.stringContaining('continues only after "pulsework resume charge"'),
+  });
+  expect((await run('resume', 'charge')).stderr).toBe('');
   expect((await run('status')).stdout).toMatch(/key bob is blocked by message \S+ on \S+: declined/);
   expect(await run('skip', 'charge', 'bob')).toMatchObject({ code: 2, stdout: '' });
   expect((await run('skip', 'charge', 'bob', '--yes')).stdout).toContain('Skipped 1 message of charge.');

@@ -104,6 +104,11 @@ test('the CLI retries and cancels in bulk after listing the workflows', async (c
   expect((await run('retry-all order --attribute region=eu --yes')).stdout).toMatch(
     /\na +failed +.*no courier tea\nRetried 1 workflow/,
   );
+  expect(await run('retry-all order --attribute region=none --yes')).toMatchObject({
+    code: 0,
+    stdout: '',
+    stderr: 'No workflows to retry.\n',
+  });
   await run('cancel-all approval --yes');
 
   await shop.reaches('order', 'a', 'completed');

@@ -102,6 +102,10 @@ async function runControlCommand(
     cli.out.note(`The ${action} is stored. A worker applies it when it starts or reconnects.`);
   const foundNothing = isUnblock && unblocked === 0;
   if (foundNothing) cli.out.note('No worker reported such a blocked key. "pulsework status" lists them.');
+  if (unblocked > 0 && row.pause !== undefined)
+    cli.out.note(`${handler} is paused, so the key continues only after "pulsework resume ${handler}".`);
+  if (action === 'resume' && row.pause === undefined)
+    cli.out.note(`${handler} was not paused by "pulsework pause". "pulsework status" shows its state.`);
   if (foundNothing || unconfirmed.length > 0) cli.exitCode = EXIT.failed;
 }
 

@@ -70,7 +70,7 @@ async function changeRejectedRows(
 
 function printRejectedRows(cli: Cli, messages: readonly RefusedMessage[]): void {
   const rows = messages.map(({ id, topic, key, payload, reason, refusedMs }) => ({
-    ...{ id, topic, key, reason, payload },
+    ...{ id, topic, key: parseKey(key), reason, payload },
     rejectedAt: new Date(refusedMs).toISOString(),
   }));
   if (cli.json) return rows.forEach((row) => cli.out.json(row));
@@ -81,9 +81,14 @@ function printRejectedRows(cli: Cli, messages: readonly RefusedMessage[]): void 
       id,
       rejectedAt,
       topic,
-      key,
+      typeof key === 'object' ? key.base64 : key,
       payload?.length,
       reason,
     ]),
   );
+}
+
+/** The outbox stores a key as JSON. */
+function parseKey(json: string | undefined): string | { readonly base64: string } | undefined {
+  return json === undefined ? undefined : (JSON.parse(json) as string | { readonly base64: string });
 }

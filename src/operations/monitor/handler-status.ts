@@ -68,7 +68,8 @@ function workersCondition({ sources, worker, pause }: StatusInputs): Condition {
   const condition = combined ?? each.find((one) => one?.label === 'Failing');
   const affected = sources.filter((_, at) => each[at]?.label === condition?.label);
   if (condition === undefined || affected.length === 0 || affected.length === sources.length) return condition;
-  const share = `On ${affected.length} of ${sources.length} workers, such as ${affected[0]?.worker}`;
+  const example = affected.length === 1 ? ` (${affected[0]?.worker})` : `, such as ${affected[0]?.worker}`;
+  const share = `On ${affected.length} of ${sources.length} workers${example}`;
   return { ...condition, cause: `${share}: ${condition.cause}` };
 }
 

@@ -146,7 +146,7 @@ export class OutboxLanes {
     const markStored = (): void => {
       for (const dropped of lane.dropRejected(row)) this.#updateBacklog(dropped, -1);
       logger.error(
-        'outbox message permanently rejected; its key is blocked until you call outbox.release() or outbox.skip()',
+        'outbox message permanently rejected; its key is blocked until you run "pulsework outbox retry" or "drop", or call outbox.release() or outbox.skip()',
         fields,
       );
     };

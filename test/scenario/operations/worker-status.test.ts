@@ -153,7 +153,7 @@ it('a handler that fails on one of many workers is reported with that worker', a
   await world.publishBatch('orders', Array<number>(50).fill(0));
   await world.clock.advanceBy(5_500);
 
-  expect(summary().handlers[0]?.status.cause).toMatch(/^On 1 of 2 workers, such as \S+: 1 of 1 run failed.*disk full/);
+  expect(summary().handlers[0]?.status.cause).toMatch(/^On 1 of 2 workers \(\S+\): 1 of 1 run failed.*disk full/);
 });
 
 it('a pause stops all workers, lasts through a deploy, and ends with a resume', async () => {

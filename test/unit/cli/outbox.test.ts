@@ -23,9 +23,9 @@ it('`outbox list` shows each rejected message with its reason, and says when the
   const { run } = await rejectedMessages('ann', 'bob');
   const { stdout, stderr } = await run('list', '--limit', '1');
 
-  expect(stdout).toMatch(/^ID.*\n\d+ +1970-01-01T00:00:00.000Z +orders +"ann" +13 +the message is too large\n$/);
+  expect(stdout).toMatch(/^ID.*\n\d+ +1970-01-01T00:00:00.000Z +orders +ann +13 +the message is too large\n$/);
   expect(stderr).toContain('more than 1');
-  expect((await run('list', '--json')).json()).toMatchObject([{ key: '"ann"' }, { key: '"bob"' }]);
+  expect((await run('list', '--json')).json()).toMatchObject([{ key: 'ann' }, { key: 'bob' }]);
 });
 
 it('`outbox retry` queues and `outbox drop` deletes only the named messages', async () => {
