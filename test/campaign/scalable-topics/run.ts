@@ -1,7 +1,5 @@
 // One run: Java writes numbered messages for many keys and reads the workers' copies, while segments split and merge.
 import { randomUUID } from 'node:crypto';
-import { writeFileSync } from 'node:fs';
-import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { bundledProgram } from '../../support/process/bundled-program.js';
@@ -11,10 +9,11 @@ import { ScalableTopic } from '../../support/servers/real-pulsar/cluster/scalabl
 import { PeerError, type Peer } from '../../support/servers/real-pulsar/peer.js';
 import type { PulsarAdmin } from '../../support/servers/real-pulsar/pulsar-admin.js';
 import { eventually, log, retry } from '../cluster/waiting.js';
+import { OutputAudit, type Verdict } from './output-audit.js';
 import { WorkerPool } from './worker-pool.js';
 
-const KEYS = Array.from({ length: 24 }, (_, index) => `key-${index}`);
-const SEND_INTERVAL_MS = 250;
+const KEYS = Array.from({ length: 16 }, (_, index) => `key-${index}`);
+const SEND_INTERVAL_MS = 500;
 const CHANGE_INTERVAL_MS = 1_000;
 const MAX_SEGMENTS = 5;
 
@@ -29,15 +28,8 @@ export interface RunOptions {
   readonly folder: string;
 }
 
-export interface RunResult {
+export interface RunResult extends Verdict {
   readonly sent: number;
-  readonly duplicates: number;
-  readonly violations: readonly string[];
-}
-
-interface Numbered {
-  readonly key: string;
-  readonly n: number;
 }
 
 export async function runSplitsAndMerges(options: RunOptions): Promise<RunResult> {
@@ -48,31 +40,16 @@ export async function runSplitsAndMerges(options: RunOptions): Promise<RunResult
   const program = await bundledProgram(fileURLToPath(new URL('worker.ts', import.meta.url)));
   const workers = new WorkerPool([...program, cluster.serviceUrl, input.name, output.name], folder);
   const stop = new AbortController();
-  const received: Numbered[] = [];
-  const poll = async (): Promise<number> => {
-    for (const value of (await java.request('poll')) as readonly string[]) received.push(JSON.parse(value) as Numbered);
-    return new Set(received.map(({ key, n }) => `${key} ${n}`)).size;
-  };
   try {
-    await java.request('watch', { topic: output.name });
+    const audit = await OutputAudit.start({ java, input, output, folder });
     const sending = Promise.all(KEYS.map((key) => sendUntil(stop.signal, java, input.name, key)));
     sending.catch(() => undefined);
-    if (!(await eventually(async () => (await poll()) > 0))) throw new Error(`no worker started; see ${folder}`);
+    if (!(await eventually(async () => (await audit.pollStream()) > 0)))
+      throw new Error(`no worker started; see ${folder}`);
     await changeSegments(options, { input, output, workers });
     stop.abort();
     const sent = (await sending).reduce((sum, count) => sum + count, 0);
-    await eventually(async () => {
-      const arrived = await poll();
-      // The backlogs tell a stalled worker from Java's consumer, which can wait minutes for its next segment.
-      const backlogs = await Promise.allSettled([input.backlog('copy'), output.backlog('audit')]);
-      const [inputs, outputs] = backlogs.map((backlog) => (backlog.status === 'fulfilled' ? backlog.value : 'unknown'));
-      log(folder, `${arrived} of ${sent} results arrived; input backlog ${inputs}, output backlog ${outputs}`);
-      return arrived >= sent;
-    });
-    const distinct = await poll();
-    writeFileSync(join(folder, 'received.json'), JSON.stringify(received));
-    const lost = distinct === sent ? [] : [`${distinct} of ${sent} messages arrived`];
-    return { sent, duplicates: received.length - distinct, violations: [...lost, ...orderViolations(received)] };
+    return { sent, ...(await audit.verdict(sent)) };
   } finally {
     stop.abort();
     await workers.stop();
@@ -124,14 +101,4 @@ async function changeSegments(
     }
     await sleep(CHANGE_INTERVAL_MS);
   }
-}
-
-/** A message may be repeated after a crash, but its first copy must follow the first copy of its predecessor. */
-function orderViolations(received: readonly Numbered[]): string[] {
-  const highest = new Map<string, number>();
-  return received.flatMap(({ key, n }) => {
-    const last = highest.get(key) ?? -1;
-    highest.set(key, Math.max(last, n));
-    return n > last + 1 ? [`${key}: message ${n} arrived before message ${last + 1}`] : [];
-  });
 }

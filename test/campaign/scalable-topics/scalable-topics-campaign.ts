@@ -19,6 +19,7 @@ class ScalableTopicsCampaign implements Campaign {
   readonly runLimitMs = 1_800_000;
   #sent = 0;
   #duplicates = 0;
+  #foundOnlyByScan = 0;
 
   setUp(): Promise<string | undefined> {
     mkdirSync(LOG_FOLDER, { recursive: true });
@@ -32,9 +33,10 @@ class ScalableTopicsCampaign implements Campaign {
     try {
       java = await startScalablePeer(cluster.serviceUrl, join(folder, 'java.log'));
       const options = { cluster, java, seed, changes: CHANGES, brokersToKill: cluster.brokers, folder };
-      const { sent, duplicates, violations } = await runSplitsAndMerges(options);
+      const { sent, duplicates, foundOnlyByScan, violations } = await runSplitsAndMerges(options);
       this.#sent += sent;
       this.#duplicates += duplicates;
+      this.#foundOnlyByScan += foundOnlyByScan;
       return violations;
     } finally {
       await java?.close();
@@ -43,7 +45,7 @@ class ScalableTopicsCampaign implements Campaign {
   }
 
   summary(): string {
-    return `${this.#sent} inputs, ${this.#duplicates} duplicate outputs, logs in ${LOG_FOLDER}`;
+    return `${this.#sent} inputs, ${this.#duplicates} duplicate outputs, ${this.#foundOnlyByScan} outputs found only by scanning the segments, logs in ${LOG_FOLDER}`;
   }
 }
 

@@ -12,7 +12,7 @@ class Copier {
   /** The retries leave a backlog in sealed segments, which newer messages of the same key must not overtake. */
   @Subscribe(input, { type: 'key-shared', ordering: 'key' })
   copy({ payload, attempt }: Delivery<{ key: string; n: number }>): Outcome {
-    if (payload.n % 5 === 0 && attempt === 1) return retryAfter(400, 'every fifth message fails once');
+    if (payload.n % 5 === 0 && attempt === 1) return retryAfter(800, 'every fifth message fails once');
     return success(output.message(payload, { key: payload.key }));
   }
 }

@@ -11,10 +11,13 @@ import java.util.List;
 import java.util.Map;
 import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ConcurrentSkipListMap;
 import java.util.concurrent.LinkedBlockingQueue;
 import org.apache.pulsar.client.api.v5.Message;
+import org.apache.pulsar.client.api.v5.MessageId;
 import org.apache.pulsar.client.api.v5.Producer;
 import org.apache.pulsar.client.api.v5.PulsarClient;
+import org.apache.pulsar.client.api.v5.QueueConsumer;
 import org.apache.pulsar.client.api.v5.StreamConsumer;
 import org.apache.pulsar.client.api.v5.config.BatchingPolicy;
 import org.apache.pulsar.client.api.v5.config.SubscriptionInitialPosition;
@@ -26,6 +29,8 @@ public final class ScalablePeer {
     private final PulsarClient client;
     private final Map<String, Producer<byte[]>> producers = new HashMap<>();
     private final BlockingQueue<String> received = new LinkedBlockingQueue<>();
+    /** Ids sort by segment and then by position. A successor has a higher segment id than its parents. */
+    private final Map<MessageId, String> stored = new ConcurrentSkipListMap<>();
 
     private ScalablePeer(String serviceUrl) throws Exception {
         client = PulsarClient.builder().serviceUrl(serviceUrl).build();
@@ -62,6 +67,8 @@ public final class ScalablePeer {
             }
             case "watch" -> watch(topic);
             case "poll" -> received.drainTo(values);
+            case "scan" -> scan(topic, request.get("subscription").asText());
+            case "stored" -> values.addAll(stored.values());
             default -> throw new IllegalArgumentException("unknown command " + request.get("command"));
         }
         return CompletableFuture.completedFuture(values);
@@ -78,13 +85,32 @@ public final class ScalablePeer {
     private void watch(String topic) throws Exception {
         StreamConsumer<byte[]> consumer = client.newStreamConsumer(Schema.bytes()).topic(topic).subscriptionName("audit")
             .subscriptionInitialPosition(SubscriptionInitialPosition.EARLIEST).subscribe();
+        repeatInBackground(() -> {
+            Message<byte[]> message = consumer.receive();
+            received.add(new String(message.data(), StandardCharsets.UTF_8));
+            consumer.acknowledgeCumulative(message.id());
+        });
+    }
+
+    /** A queue consumer reads all segments at once, without waiting for the controller to assign them. */
+    private void scan(String topic, String subscription) throws Exception {
+        QueueConsumer<byte[]> consumer = client.newQueueConsumer(Schema.bytes()).topic(topic).subscriptionName(subscription)
+            .subscriptionInitialPosition(SubscriptionInitialPosition.EARLIEST).subscribe();
+        repeatInBackground(() -> {
+            Message<byte[]> message = consumer.receive();
+            stored.put(message.id(), new String(message.data(), StandardCharsets.UTF_8));
+            consumer.acknowledge(message.id());
+        });
+    }
+
+    private interface Step {
+        void run() throws Exception;
+    }
+
+    private static void repeatInBackground(Step step) {
         new Thread(() -> {
             try {
-                while (true) {
-                    Message<byte[]> message = consumer.receive();
-                    received.add(new String(message.data(), StandardCharsets.UTF_8));
-                    consumer.acknowledgeCumulative(message.id());
-                }
+                while (true) step.run();
             } catch (Exception error) {
                 error.printStackTrace();
                 Runtime.getRuntime().halt(1);

@@ -52,6 +52,11 @@ export class ScalableTopic {
     await this.#admin().call('POST', `${this.#path}/merge/${active[index]}/${active[index + 1]}`);
   }
 
+  /** Registers a subscription for queue consumers. The broker keeps sealed segments until it has read them. */
+  async createQueueSubscription(subscription: string): Promise<void> {
+    await this.#admin().call('PUT', `${this.#path}/subscriptions/${subscription}?type=QUEUE`, {});
+  }
+
   /** The unacknowledged entries of a subscription in all segments. Undefined if it does not exist. */
   async backlog(subscription: string): Promise<number | undefined> {
     const stats = (await this.#admin().call('GET', `${this.#path}/stats`)) as {
