@@ -1,7 +1,9 @@
 // Topic names: short and full forms, partitions, and the names derived from a topic and a subscription.
 import { PulseworkError, describeValue } from '../base/errors.js';
 import { formatSegmentTopicName, isSegmentTopic, parseSegmentTopicName } from './segment-topic-name.js';
-import type { Topic } from './topic.js';
+
+/** A name, or a result of `topic()`. */
+type TopicOrName = string | { readonly kind: 'topic'; readonly name: string };
 
 export const DEFAULT_NAMESPACE = 'public/default';
 
@@ -81,17 +83,17 @@ export function localName(topic: string): string {
  * Returns `<topic>-<subscription>-DLQ` without a partition suffix, like the Java client.
  * @param topic a name or a `topic()`. A short name produces a short result.
  */
-export function deadLetterTopicName(topic: string | Topic<never>, subscription: string): string {
+export function deadLetterTopicName(topic: TopicOrName, subscription: string): string {
   return `${retryAndDlqTopicPrefix(topic)}-${subscription}-DLQ`;
 }
 
 /** Returns `<topic>-<subscription>-RETRY`, like the Java client. @param topic a name or a `topic()`. */
-export function retryTopicName(topic: string | Topic<never>, subscription: string): string {
+export function retryTopicName(topic: TopicOrName, subscription: string): string {
   return `${retryAndDlqTopicPrefix(topic)}-${subscription}-RETRY`;
 }
 
 /** Always a classic persistent topic: a non-persistent one would drop the letters. */
-function retryAndDlqTopicPrefix(topic: string | Topic<never>): string {
+function retryAndDlqTopicPrefix(topic: TopicOrName): string {
   const name = typeof topic === 'string' ? topic : topic.name;
   if (isSegmentTopic(name)) {
     const [tenant, namespace, ...local] = fullTopicOrSegmentName(name).split('/').slice(2);
