@@ -15,9 +15,8 @@ import type { Plugin } from '../../ports/plugin.js';
 import { RunScope, type MessageScope } from './message-scope.js';
 import { looksMinified, withStableKeys } from './minified-classes.js';
 
-/** The class passed to a resolver, typed so that `new handlerClass(bank)` compiles. It may be abstract. */
+/** The class passed to a resolver, typed so that `new handlerClass(bank)` compiles. It may be abstract. @advanced */
 // oxlint-disable-next-line typescript/no-explicit-any -- only the resolver knows the constructor parameters
-/** @advanced */
 export type ResolvableClass = new (...args: any[]) => object;
 
 /**

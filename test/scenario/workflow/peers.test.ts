@@ -160,7 +160,7 @@ it('a parent collects 1,000 children without replaying for each one', { timeout:
     async run(flow, count) {
       replays += 1;
       const results = await flow.all(Array.from({ length: count }, (_, n) => flow.child(Child, n)));
-      return results.reduce<number>((sum, n) => sum + Number(n), 0);
+      return results.reduce<number>((sum, n) => sum + n, 0);
     },
   });
   await using test = await testWorkflow([Parent, Child]);
