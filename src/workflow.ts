@@ -34,6 +34,7 @@ export type {
   UpdateHandlerOptions,
   WorkflowClass,
   WorkflowContext,
+  FullFlow,
   WorkflowContract,
   WorkflowDefinition,
   WorkflowInput,

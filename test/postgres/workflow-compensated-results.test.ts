@@ -1,6 +1,6 @@
 // Forks and retries compensate a step at most once, and warn when they may rely on a compensated step.
 import { poison, topic } from 'pulsework';
-import type { Flow, WorkflowContext } from 'pulsework/workflow';
+import type { Flow, FullFlow } from 'pulsework/workflow';
 import { expect } from 'vitest';
 import { NO_SCANS, define } from '../support/workflow/fleet-tools.js';
 import { inVirtualTime, type VirtualFleet } from '../support/workflow/virtual-fleet.js';
@@ -83,7 +83,7 @@ for (const [from, expected] of [
 
 inVirtualTime('a retry does not warn about reusing the compensation of a scope', async (fleet) => {
   const { handle } = await charged(fleet, async (flow) => {
-    const context = flow as WorkflowContext;
+    const context = flow as FullFlow;
     const hold = async (): Promise<void> => {
       await flow.step('hold', () => 'seat', { compensate: () => undefined });
       await flow.sleep('confirmation', 1_000);

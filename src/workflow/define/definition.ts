@@ -417,7 +417,7 @@ export interface UpdateHandlerOptions<In> {
   readonly validate?: ((input: In) => unknown) | undefined;
 }
 
-/** The complete `flow` argument of a workflow method. `U` is the `updates` option of its definition. */
+/** `Flow` with updates, conditions and search attributes. `U` is the `updates` option of its definition. */
 export interface WorkflowContext<U extends DeclaredUpdates = DeclaredUpdates> extends Flow {
   /**
    * Registers the handler for `workflows.update`. It is workflow code: it may change the method's variables and call
@@ -430,6 +430,21 @@ export interface WorkflowContext<U extends DeclaredUpdates = DeclaredUpdates> ex
     ) => SchemaInput<U[N]['result']> | Promise<SchemaInput<U[N]['result']>>,
     options?: UpdateHandlerOptions<SignalPayload<U[N]['input']>>,
   ): void;
+  /** Waits until `isMet`, which reads the method's variables, returns true. Returns false after `timeoutMs`. */
+  condition(
+    name: string,
+    isMet: () => boolean,
+    options?: { readonly timeoutMs?: number | undefined },
+  ): Promise<boolean>;
+  /** Sets search attributes for `list`, and keeps the others. `undefined` removes an attribute. */
+  setAttributes(changes: Readonly<Record<string, string | undefined>>): void;
+}
+
+/**
+ * The complete `flow` argument of a workflow method. It is a separate type so that existing test doubles of `Flow` and
+ * `WorkflowContext` keep compiling. `FlowOf` adds the types of one workflow.
+ */
+export interface FullFlow<U extends DeclaredUpdates = DeclaredUpdates> extends WorkflowContext<U> {
   /**
    * Calls `handler` for each signal with this name that no `flow.signal` call is waiting for. Handlers are workflow
    * code, and run concurrently with the method and each other. An error fails the workflow.
@@ -457,12 +472,4 @@ export interface WorkflowContext<U extends DeclaredUpdates = DeclaredUpdates> ex
   ): Promise<ExternalWorkflow<W>>;
   /** Returns a handle to another workflow, such as a detached child of an earlier run. */
   handle<W extends WorkflowReference>(workflow: W, id: string): ExternalWorkflow<W>;
-  /** Waits until `isMet`, which reads the method's variables, returns true. Returns false after `timeoutMs`. */
-  condition(
-    name: string,
-    isMet: () => boolean,
-    options?: { readonly timeoutMs?: number | undefined },
-  ): Promise<boolean>;
-  /** Sets search attributes for `list`, and keeps the others. `undefined` removes an attribute. */
-  setAttributes(changes: Readonly<Record<string, string | undefined>>): void;
 }

@@ -11,7 +11,7 @@ import type {
   TypedBy,
   UpdatesOf,
 } from './contract-types.js';
-import type { SignalOptions, WorkflowContext } from './definition.js';
+import type { SignalOptions, FullFlow } from './definition.js';
 
 type ReceivedSignal<W, N, S> = S extends StandardSchemaV1 ? SignalPayload<S> : SignalReceived<W, N>;
 
@@ -22,7 +22,7 @@ type ReceivedSignal<W, N, S> = S extends StandardSchemaV1 ? SignalPayload<S> : S
  * @example
  * async run(flow: FlowOf<typeof orderContract>, order: Order) {}
  */
-export interface FlowOf<W> extends WorkflowContext<UpdatesOf<W>>, TypedBy<W> {
+export interface FlowOf<W> extends FullFlow<UpdatesOf<W>>, TypedBy<W> {
   signal<S extends StandardSchemaV1 | undefined = undefined, N extends string = string>(
     name: SignalName<W, N>,
     options: SignalOptions<S> & { readonly timeoutMs: number },

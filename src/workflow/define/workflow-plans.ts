@@ -12,7 +12,7 @@ import {
   classMetadataOf,
   type DecoratedMethod,
   type WorkflowClass,
-  type WorkflowContext,
+  type FullFlow,
   type WorkflowDefinition,
   type WorkflowMethod,
   type WorkflowOptions,
@@ -215,7 +215,7 @@ function resolveRunMethod(
   methods: readonly DecoratedMethod[],
 ): WorkflowMethod<never, unknown> {
   return (flow, input) => {
-    registerMethods(flow as WorkflowContext, instance, methods);
+    registerMethods(flow as FullFlow, instance, methods);
     return instance.run(flow, input);
   };
 }
