@@ -182,6 +182,8 @@ export const SAMPLES: Readonly<Record<string, readonly unknown[]>> = {
   'workflow.signals': set(() => ({ packed: z.string() })),
   'workflow.queries': set(() => ({ stage: z.string() })),
   'workflow.updates': set(() => ({ address: { input: z.string(), result: z.string() } })),
+  'workflow.timeoutMs': [3_600_000],
+  'workflow.idReuse': ['after-failure', 'after-end'],
   'workflow.limits': [OBJECT],
   'workflow.limits.concurrency': [1],
   'workflow.limits.rate': [{ limit: 1, perMs: 20 }],

@@ -29,7 +29,7 @@ describe('pending ack storage', () => {
   it.each([
     [SEGMENT, true],
     [TOPIC, false],
-    ['topic://public/default/orders', false],
+    ['topic://public/default/orders', true],
     ['non-persistent://public/default/orders', false],
   ])('for %s uses the metadata store (%s) or otherwise a log (T-43)', async (topic, isInMetadata) => {
     const world = await SegmentWorld.with(A);

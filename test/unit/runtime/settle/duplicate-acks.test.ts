@@ -20,7 +20,7 @@ beforeEach(() => {
     clock,
     random: () => 0.5,
     registry: { isUnsettled: () => unsettled },
-    reporter: { callFailed: () => undefined } as never,
+    reporter: { reportCallFailure: () => undefined } as never,
     subscription: { acknowledge: async () => undefined } as never,
     calls: {
       run: async () => {
