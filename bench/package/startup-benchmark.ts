@@ -59,7 +59,7 @@ function cpuTimeMs(cwd: string, args: readonly string[]): number {
   const script = '"$@" > /dev/null && times';
   // Variables such as NODE_EXTRA_CA_CERTS add a fixed cost to every process, which would flatter the ratios.
   const env = { PATH: process.env['PATH'] };
-  const output = execFileSync('bash', ['-c', script, 'bash', process.execPath, ...args], {
+  const output = execFileSync('bash', ['--norc', '-c', script, 'bash', process.execPath, ...args], {
     cwd,
     env,
     encoding: 'utf8',
