@@ -1,7 +1,17 @@
 // The CPU time of short processes that use the built package in a project from `pulsework init`, beside `node -e 0`.
 // PULSEWORK_BENCH_OTHER_BUILD names another built checkout to compare `explain` with. It needs bash.
 import { execFileSync } from 'node:child_process';
-import { cpSync, existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync } from 'node:fs';
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  readdirSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import type { Benchmark, Measurement, Variant } from '../harness/variant.js';
@@ -20,13 +30,12 @@ export const startupBenchmark: Benchmark = {
     { ...command(BARE_NODE, ROOT, ['-e', '0']), baseline: undefined },
     command("import 'pulsework'", ROOT, ['--input-type=module', '-e', "import 'pulsework'"]),
     command('pulsework --version', ROOT, [PROGRAM, '--version']),
-    ...['minimal', 'default'].flatMap((template) => [
-      command(`explain, ${template} project`, ROOT, [PROGRAM, 'explain'], template),
-      {
-        ...command(`explain, ${template} project, other build`, OTHER_BUILD ?? '', [PROGRAM, 'explain'], template),
-        unavailable: () => (OTHER_BUILD === undefined ? 'PULSEWORK_BENCH_OTHER_BUILD is not set' : undefined),
-      },
-    ]),
+    command('explain, default project', ROOT, [PROGRAM, 'explain'], 'default'),
+    command('explain, minimal project', ROOT, [PROGRAM, 'explain']),
+    {
+      ...command('explain, minimal project, other build', OTHER_BUILD ?? '', [PROGRAM, 'explain']),
+      unavailable: () => (OTHER_BUILD === undefined ? 'PULSEWORK_BENCH_OTHER_BUILD is not set' : undefined),
+    },
   ],
 };
 
@@ -51,6 +60,9 @@ function createProject(checkout: string, template: string): string {
     cwd: project,
     stdio: 'pipe',
   });
+  // Older builds reject this option, and `explain` does not use it.
+  const config = join(project, 'pulsework.config.ts');
+  writeFileSync(config, readFileSync(config, 'utf8').replace(/status: true,?/, ''));
   return project;
 }
 
