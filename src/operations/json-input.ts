@@ -19,7 +19,7 @@ export function isJson(text: string): boolean {
   }
 }
 
-/** Says where and why a text is not JSON, or returns undefined. Quotes at most a few characters of the text. */
+/** Says where and why a string is not JSON, or returns undefined. Quotes at most a few characters of it. */
 export function jsonProblem(text: string): string | undefined {
   if (isJson(text)) return undefined;
   try {

@@ -181,7 +181,7 @@ export class SegmentRouter {
     return this.#activeRoutes.find(({ segment }) => hash <= segment.hashEnd);
   }
 
-  /** Messages without a key stay on one segment until its batch is sent, or for good with `routing: 'single'`. */
+  /** Messages without a key stay on one segment until its batch is sent, or permanently with `routing: 'single'`. */
   #keylessHash(): number {
     const current = this.#keylessCount;
     const route = current && this.#routeOf(current.hash);
