@@ -46,7 +46,7 @@ export interface DeliveryRegistryOptions {
   readonly duplicateWindowMs: number;
   /**
    * False without acknowledgement receipts. Such a client can also miss the disconnect of a cursor reset, so only
-   * requested copies count as duplicates. @default true
+   * copies of redelivered messages count as duplicates. @default true
    */
   readonly confirmsAcks?: boolean | undefined;
   /** If true, a batch in progress remembers its committed messages across a disconnect. @default false */
@@ -95,7 +95,7 @@ export class DeliveryRegistry {
     this.#canResumeNack = options.canResumeNack ?? (() => true);
     this.#confirmsAcks = options.confirmsAcks ?? true;
     this.#isTransactional = options.isTransactional ?? false;
-    this.#duplicateFilter = new DuplicateFilter(options.clock, this.#confirmsAcks ? options.duplicateWindowMs : 0);
+    this.#duplicateFilter = new DuplicateFilter(options.clock, options.duplicateWindowMs);
     this.#nackTracker = new NegativeAckTracker({
       clock: options.clock,
       redeliver: (ids) => {
@@ -222,7 +222,9 @@ export class DeliveryRegistry {
     if (known instanceof BatchEntry && known.hasEarlierAcks) return;
     // The new connection may have prefetched a copy, which a pause can hold back for longer than the duplicate window.
     if (this.#confirmsAcks && this.#hasReconnected(record.message)) this.#duplicateFilter.expectDuplicate(id, true);
-    this.#duplicateFilter.recordAck(id, nowMs);
+    // A busy broker can answer one redelivery request with two copies.
+    if (this.#confirmsAcks || record.message.redeliveryCount > 0) this.#duplicateFilter.recordAck(id, nowMs);
+    else this.#duplicateFilter.markExpectedAcknowledged(id);
   }
 
   /** Drops the payload and schedules a nack for `dueMs`. */

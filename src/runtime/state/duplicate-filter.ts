@@ -39,8 +39,7 @@ export class DuplicateFilter {
 
   /** Call when the whole entry is acknowledged. */
   recordAck(id: MessageId, nowMs: number): void {
-    const expected = this.#findExpected(id);
-    if (expected !== undefined) expected.isAcknowledged = true;
+    this.markExpectedAcknowledged(id);
     if (this.#windowMs === 0) return;
     if (
       Math.abs(nowMs - this.#generationStartMs) > this.#windowMs ||
@@ -51,6 +50,12 @@ export class DuplicateFilter {
       this.#generationStartMs = nowMs;
     }
     this.#currentGeneration.set(id, nowMs);
+  }
+
+  /** Like `recordAck`, but only a copy that was announced with `expectDuplicate` counts as a duplicate. */
+  markExpectedAcknowledged(id: MessageId): void {
+    const expected = this.#findExpected(id);
+    if (expected !== undefined) expected.isAcknowledged = true;
   }
 
   /** Records a redelivery request. @param isLive whether the entry is still being processed. */

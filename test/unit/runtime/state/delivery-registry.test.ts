@@ -69,6 +69,24 @@ describe('duplicates', () => {
     expect(registry.admit(message(1))).toBeInstanceOf(DeliveryRecord);
   });
 
+  it('on a client without acknowledgement receipts are recognised only if the message was redelivered', () => {
+    registry = new DeliveryRegistry({
+      clock,
+      duplicateWindowMs: WINDOW_MS,
+      confirmsAcks: false,
+      onReleased: () => undefined,
+      onRequestFailed: () => undefined,
+      redeliver: () => Promise.resolve(),
+    });
+    registry.markAcknowledged(admitNew(message(1, {}, 1)));
+    registry.markAcknowledged(admitNew(message(2)));
+
+    expect(registry.admit(message(1, {}, 1))).toEqual({ duplicateOf: 'acknowledged' });
+    // The broker forgets the redelivery count when it receives the acknowledgement.
+    expect(registry.admit(message(1, {}, 0))).toEqual({ duplicateOf: 'acknowledged' });
+    expect(registry.admit(message(2))).toBeInstanceOf(DeliveryRecord);
+  });
+
   it('of a message with a delayed nack keep waiting until it is due', async () => {
     const record = admitNew(message(1));
     fail(record);
