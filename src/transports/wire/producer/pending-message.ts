@@ -79,7 +79,11 @@ export class PublishCapacity {
   /** Sends the message as soon as there is capacity and all earlier messages have been sent. */
   sendWhenAvailable(message: PendingMessage): Promise<MessageId> {
     if (this.#queue.size === 0 && this.#hasCapacityFor(message)) return this.#reserveAndSend(message);
-    const own = { ...message, message: defensiveCopy(message.message), sinceMs: this.#clock.elapsedMs() };
+    const own: PendingMessage = {
+      ...message,
+      message: defensiveCopy(message.message),
+      publishedAtMs: this.#clock.elapsedMs(),
+    };
     this.#pendingBytes.waiting.add(this);
     return new Promise((settle) => this.#queue.push({ message: own, resolvePublish: settle }));
   }

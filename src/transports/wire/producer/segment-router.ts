@@ -159,8 +159,12 @@ export class SegmentRouter {
     // Java's stream consumers receive a batch by its first key, so a batch of several keys would lose their order.
     const batching = options.batching && { ...options.batching, byKey: true };
     // A message keeps its capacity while it moves to another segment.
-    const parts = { ...this.#deps, options: { ...options, batching }, done: () => undefined };
-    return new TopicProducer(this.#context, name, parts, brokerName);
+    const deps: TopicProducerDependencies = {
+      ...this.#deps,
+      options: { ...options, batching },
+      onPublishSettled: () => undefined,
+    };
+    return new TopicProducer(this.#context, name, deps, brokerName);
   }
 
   async #open(route: SegmentRoute): Promise<void> {

@@ -86,6 +86,23 @@ it('a merged segment receives the rejected messages of both parents in call orde
   expect((await Promise.all(receipts)).map(({ topic }) => topic.slice(-1))).toEqual(['0', '2', '2', '2', '2']);
 });
 
+it('a message on a scalable topic counts against maxPendingMessages until it is stored, also when it moves', async () => {
+  const { server, client, push, confirm, terminate, roundTrip, count } = await start(HALVES);
+  const publisher = await client.publisher(TOPIC, { batching: false, maxPendingMessages: 1 });
+  const receipts = [LOW, LOW, LOW].map((key) => publisher.publish(message(key)));
+
+  terminate(await server.command('SEND'));
+  await push(MERGED);
+
+  for (const sends of [2, 3, 4]) {
+    const send = await server.command('SEND', sends);
+    await roundTrip();
+    expect(count('SEND')).toBe(sends);
+    confirm(send);
+  }
+  expect((await Promise.all(receipts)).map(({ entryId }) => entryId)).toEqual([0, 1, 2]);
+});
+
 it('a publisher fetches the layout again if the update after a seal is lost', async () => {
   const { broker, server, clock, client, confirm, terminate, roundTrip } = await start([segment(0, 0, 0xffff)]);
   const receipt = (await client.publisher(TOPIC, { batching: false })).publish(message(HIGH));

@@ -319,6 +319,24 @@ describe('maxPendingMessages', () => {
     await expect(Promise.all(receipts)).resolves.toHaveLength(3);
   });
 
+  it('counts the wait for capacity towards the send timeout', async () => {
+    const clock = new SocketClock();
+    const { client, server } = await start({ SEND: () => undefined }, { clock });
+    const publisher = await client.publisher(TOPIC, { ...UNBATCHED, maxPendingMessages: 1, sendTimeoutMs: 1_000 });
+    const errors: unknown[] = [];
+    for (const id of [0, 1]) publisher.publish(hello, id).catch((error: unknown) => errors.push(error));
+    const first = await server.command('SEND');
+    await clock.advanceBy(600);
+    stored(server.peers[0]!, first);
+    const second = await server.command('SEND', 2);
+
+    await clock.advanceBy(400);
+    stored(server.peers[0]!, second);
+    await publisher.close();
+
+    expect(errors).toMatchObject([{ code: 'CALL_TIMED_OUT' }]);
+  });
+
   it('fails waiting messages on close, while sent messages complete', async () => {
     let answer = (): void => undefined;
     const { client, server } = await start({ SEND: (send, peer) => void (answer = () => stored(peer, send)) });
