@@ -27,6 +27,9 @@ const BROKER_SETTINGS = {
   loadBalancerSheddingEnabled: false,
   loadBalancerOverrideBrokerNicSpeedGbps: 10,
   transactionCoordinatorEnabled: true,
+  // On 5.0.1, a load report for the new segments of a running migration creates an empty ZooKeeper node for the topic.
+  // The migration then fails with "Topic is already scalable". Only automatic splits and merges need these reports.
+  scalableTopicLoadReportIntervalSeconds: 0,
 };
 
 export class ClusterNode {

@@ -1,5 +1,5 @@
 // Creates, splits, merges and migrates a scalable topic through the admin API of Pulsar 5.
-import { AdminCallError, type PulsarAdmin } from '../pulsar-admin.js';
+import type { PulsarAdmin } from '../pulsar-admin.js';
 
 interface SegmentInfo {
   readonly segmentId: number;
@@ -29,14 +29,7 @@ export class ScalableTopic {
 
   /** Converts the classic topic of the same name, although clients are attached. */
   async migrate(): Promise<void> {
-    try {
-      await this.#admin().call('POST', `${this.#path}/migrate?force=true`);
-    } catch (error) {
-      if (!(error instanceof AdminCallError && error.status === 409)) throw error;
-      // A busy broker can answer "already scalable". Only a migration leaves a new topic with sealed segments.
-      const { segments } = (await this.#admin().call('GET', this.#path)) as { segments: Record<string, SegmentInfo> };
-      if (Object.values(segments).every(({ active }) => active)) throw error;
-    }
+    await this.#admin().call('POST', `${this.#path}/migrate?force=true`);
   }
 
   /** The ids of the active segments, by hash. */
