@@ -1,9 +1,10 @@
 // Scalable topics on Pulsar 5.0.1 with one broker. `npm run campaign -- scalable-topics` adds broker kills.
-// Set PULSAR5_URL and PULSAR5_ADMIN_URL to use a running cluster.
+// Set PULSAR5_URL and PULSAR5_ADMIN_URL to use a running cluster with the broker settings of `cluster-node.ts`.
 import { randomUUID } from 'node:crypto';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import {
   Runtime,
   defineHandler,
@@ -14,6 +15,7 @@ import {
   success,
   topic,
   type HandlerDefinition,
+  type MessageId,
   type RuntimeOptions,
 } from 'pulsework';
 import { avroCodec } from 'pulsework/avro';
@@ -41,6 +43,10 @@ import { PulsarAdmin } from '../support/servers/real-pulsar/pulsar-admin.js';
 import { requireBroker } from '../support/servers/real-pulsar/required-broker.js';
 
 const TIMEOUT_MS = 900_000;
+/** How long a starved broker may take for a transaction or a backlog. */
+const SLOW_BROKER_MS = 240_000;
+/** Without a limit, a slow broker falls behind until the send timeout expires. A round has one message for each key. */
+const MAX_UNCONFIRMED_ROUNDS = 4;
 const KEYS = ['a', 'key-0', 'key-1', 'order-42', 'Zürich', '日本語', '😀', 'b'];
 const folder = mkdtempSync(join(tmpdir(), 'pulsework-scalable-'));
 
@@ -106,6 +112,11 @@ function recorder(name: string) {
   return { handler, state, publish };
 }
 
+/** Polls slowly, because the broker makes an HTTP request for each segment to answer. */
+async function expectNoBacklog(context: TestContext, scalable: ScalableTopic, subscription: string): Promise<void> {
+  await context.expect.poll(() => scalable.backlog(subscription), { interval: 500, timeout: SLOW_BROKER_MS }).toBe(0);
+}
+
 const eachKeyHas = (numbers: readonly number[]) => Object.fromEntries(KEYS.map((key) => [key, numbers]));
 
 describe.concurrent('a scalable topic', { timeout: TIMEOUT_MS }, () => {
@@ -154,26 +165,37 @@ describe.concurrent('a scalable topic', { timeout: TIMEOUT_MS }, () => {
       });
       const publisher = await client.publisher(scalable.name, options);
       const padding = 'chunking' in options ? ' '.repeat(2_500) : '';
-      const changes = scalable
-        .split()
-        .then(() => scalable.merge())
-        .then(() => true);
-      const receipts = [];
-      let rounds = 0;
-      for (let isDone = false; !isDone; rounds++) {
-        isDone = await Promise.race([changes, new Promise<false>((resolve) => setTimeout(resolve, 20, false))]);
-        receipts.push(...KEYS.map((key) => publisher.publish(bytes(`${rounds}${padding}`, key))));
-      }
-      const ids = await Promise.all(receipts);
+      const rounds: Promise<MessageId[]>[] = [];
+      const publishRound = (): void => {
+        const text = `${rounds.length}${padding}`;
+        rounds.push(Promise.all(KEYS.map((key) => publisher.publish(bytes(text, key)))));
+      };
+      const publishDuring = async (change: Promise<void>, segments: number): Promise<void> => {
+        const changed = change.then(() => context.expect.poll(() => publisher.topics()).toHaveLength(segments));
+        const isChanged = changed.then(() => true);
+        do {
+          publishRound();
+          await rounds.at(-MAX_UNCONFIRMED_ROUNDS);
+        } while (!(await Promise.race([isChanged, sleep(20, false)])));
+        publishRound();
+        await Promise.all(rounds);
+      };
+      publishRound();
+      await Promise.all(rounds);
 
+      await publishDuring(scalable.split(), 2);
+      await publishDuring(scalable.merge(), 1);
+
+      const ids = (await Promise.all(rounds)).flat();
       const seen: Record<string, number[]> = {};
       for (let count = 0; count < ids.length; count++) {
         const message = (await subscription.receive(AbortSignal.timeout(PATIENCE_MS)))!;
         (seen[String(message.key)] ??= []).push(Number(textOf(message)));
         subscription.acknowledge([message.id]).catch(() => undefined);
       }
-      expect(seen).toEqual(eachKeyHas(upTo(rounds)));
-      await context.expect.poll(() => scalable.backlog('s')).toBe(0);
+      expect(seen).toEqual(eachKeyHas(upTo(rounds.length)));
+      expect(new Set(ids.map((id) => id.topic)).size).toBe(4);
+      await expectNoBacklog(context, scalable, 's');
     },
   );
 
@@ -286,6 +308,8 @@ describe.concurrent('a scalable topic', { timeout: TIMEOUT_MS }, () => {
     await scalable.split();
     for (const kind of ['retried', 'redriven']) await runtime.publisher(jobs).publish({ kind }, { key: kind });
     await context.expect.poll(() => done.toSorted()).toEqual(['delayed', 'retried']);
+    // The worker acknowledges a message after its dead letter is stored.
+    await expectNoBacklog(context, scalable, 'work');
 
     const transport = wire({ serviceUrl });
     context.onTestFinished(() => transport.close());
@@ -334,7 +358,7 @@ describe.concurrent('a scalable topic', { timeout: TIMEOUT_MS }, () => {
       const publisher = await client.publisher(output.name);
       await (await client.publisher(input.name)).publish(bytes('input'));
       const [message] = await receive(inputs, 1);
-      const transaction = await client.newTransaction({ scalable: true });
+      const transaction = await client.newTransaction({ scalable: true, timeoutMs: SLOW_BROKER_MS });
       await publisher.publish(bytes('before', 'a'), undefined, { transaction });
       await inputs.acknowledge([message!.id], { transaction });
       await Promise.all([input.split(), output.split()]);
@@ -351,7 +375,7 @@ describe.concurrent('a scalable topic', { timeout: TIMEOUT_MS }, () => {
         await outputs.acknowledge(received.map(({ id }) => id));
       }
       if (end === 'abort') expect(texts(await receive(inputs, 1))).toEqual(['input']);
-      else await context.expect.poll(() => input.backlog('s')).toBe(0);
+      else await expectNoBacklog(context, input, 's');
     },
   );
 
@@ -364,7 +388,7 @@ describe.concurrent('a scalable topic', { timeout: TIMEOUT_MS }, () => {
       const failed = new Set<number>();
       const copy = defineHandler({
         ...{ name: 'copy', source: inputs, subscription: 'copy', publishes: [outputs] },
-        transactional: { ...transactional, timeoutMs: 60_000 },
+        transactional: { ...transactional, timeoutMs: SLOW_BROKER_MS },
         redelivery: { backoff: fixedBackoff(50) },
         handle: ({ payload }) => success(outputs.message(payload), outputs.message(-payload - 1)),
       });
@@ -391,8 +415,8 @@ describe.concurrent('a scalable topic', { timeout: TIMEOUT_MS }, () => {
         if (n % 12 === 6) await Promise.all([input.split(), output.split()]);
       }
 
-      await context.expect.poll(() => input.backlog('copy')).toBe(0);
-      await context.expect.poll(() => output.backlog('collect')).toBe(0);
+      await expectNoBacklog(context, input, 'copy');
+      await expectNoBacklog(context, output, 'collect');
       expect(copies.toSorted((a, b) => a - b)).toEqual(upTo(48).map((n) => n - 24));
       expect(failed.size).toBe(6);
     },
