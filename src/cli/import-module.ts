@@ -4,21 +4,43 @@ import { createRequire } from 'node:module';
 import { dirname, join, sep } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { CliError, EXIT } from './exit-codes.js';
-import { readManifest } from './manifest.js';
+import { readManifest, type Manifest } from './manifest.js';
+
+/**
+ * Libraries with hundreds of ES modules that read no settings when they load and that OpenTelemetry does not
+ * instrument, so it is safe to load them before the application's code. Inversify must follow reflect-metadata.
+ */
+const PRELOADED_PACKAGES = ['zod', 'reflect-metadata', 'inversify'];
 
 let loaderRegistration: Promise<void> | undefined;
 
 export async function importModule(path: string): Promise<Readonly<Record<string, unknown>>> {
-  if (/\.[cm]?tsx?$/.test(path)) await (loaderRegistration ??= registerTypeScript(path));
-  // With tsx's hooks, a CommonJS file that is loaded by import() cannot require an ES module.
-  if (path.endsWith('.cts') || (/\.tsx?$/.test(path) && !isModulePackage(dirname(path))))
-    return { default: createRequire(path)(path) as unknown };
+  if (/\.[cm]?tsx?$/.test(path)) {
+    await (loaderRegistration ??= registerTypeScript(path));
+    // With tsx's hooks, a CommonJS file that is loaded by import() cannot require an ES module.
+    if (isCommonJs(path)) return { default: createRequire(path)(path) as unknown };
+  }
   return (await import(pathToFileURL(path).href)) as Readonly<Record<string, unknown>>;
 }
 
-function isModulePackage(folder: string): boolean {
-  if (existsSync(join(folder, 'package.json'))) return readManifest(folder).type === 'module';
-  return folder !== dirname(folder) && isModulePackage(dirname(folder));
+function isCommonJs(typeScriptPath: string): boolean {
+  if (/\.[cm]ts$/.test(typeScriptPath)) return typeScriptPath.endsWith('.cts');
+  return nearestManifest(dirname(typeScriptPath)).type !== 'module';
+}
+
+function nearestManifest(folder: string): Manifest {
+  const isLast = existsSync(join(folder, 'package.json')) || folder === dirname(folder);
+  return isLast ? readManifest(folder) : nearestManifest(dirname(folder));
+}
+
+/** A module costs three times as much to load once it has to pass through tsx's hooks. */
+async function preloadLibraries(path: string): Promise<void> {
+  await Promise.all([import('../index.js'), import('../operations.js')]);
+  // `require` bypasses the hooks, and may select another build of a package.
+  if (isCommonJs(path)) return;
+  const { dependencies = {} } = nearestManifest(dirname(path));
+  // If a package fails to load, the application's own import reports that.
+  for (const name of PRELOADED_PACKAGES) if (name in dependencies) await import(name).catch(() => undefined);
 }
 
 async function registerTypeScript(path: string): Promise<void> {
@@ -29,8 +51,7 @@ async function registerTypeScript(path: string): Promise<void> {
       EXIT.usage,
     );
   });
-  // Every config imports these, and a module costs three times as much once it has to pass through tsx's hooks.
-  await Promise.all([import('../index.js'), import('../operations.js')]);
+  await preloadLibraries(path);
   // oxlint-disable-next-line typescript/no-deprecated -- tsx installs its CommonJS hook here
   const { extensions } = createRequire(path);
   const native = extensions['.js'];
