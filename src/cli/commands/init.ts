@@ -60,12 +60,17 @@ function init(cli: Cli, given: string, template: Template): void {
 /** A Docker build sees only the project folder, so a packed Pulsework is copied there. @returns the new files. */
 function copyPackage({ out }: Cli, folder: string, dependencies: Record<string, string>): string[] {
   const source = dependencies['pulsework'] ?? '';
+  const warnUnreachable = (location: string): void =>
+    out.note(
+      `warning: a Docker build cannot reach ${location}; run "npm pack" and install the result from this project`,
+    );
+  if (source.startsWith('git+file:')) warnUnreachable(source);
   if (!source.startsWith('file:')) return [];
   const path = resolve(folder, source.slice('file:'.length));
   const name = basename(path);
   const isPresent = dirname(path) === folder;
   if (!name.endsWith('.tgz') || !existsSync(path) || (!isPresent && existsSync(join(folder, name)))) {
-    out.note(`warning: a Docker build cannot reach ${path}; run "npm pack" and install the result from this project`);
+    warnUnreachable(path);
     return [];
   }
   dependencies['pulsework'] = `file:${name}`;

@@ -57,6 +57,15 @@ it.each(['../pulsework.tgz', 'pulsework.tgz'])(
   },
 );
 
+it.each([
+  ['git+file:///repositories/pulsework', /a Docker build cannot reach git\+file:/],
+  ['git+https://example.com/pulsework.git', /^$/],
+])('init warns about the git URL %s only if it is local', async (pulsework, warning) => {
+  const cwd = project({ 'package.json': JSON.stringify({ dependencies: { pulsework } }) });
+
+  expect((await runCli(['init'], { cwd })).stderr).toMatch(warning);
+});
+
 it('init warns about an unpacked Pulsework and a tsconfig.json without decorators', async () => {
   const { stderr } = await runCli(['init'], { cwd: project({ 'tsconfig.json': '{}' }) });
 
