@@ -13,6 +13,7 @@ import type {
 } from '../ports/workflow-store.js';
 import { encodeRow } from './events/encoded-rows.js';
 import { SCHEDULE_PREFIX } from './schedules/schedule-state.js';
+import type { PlainDataWarning } from './worker/plain-data-warning.js';
 
 /** The fields with user data that records, new workflows and changes share. */
 interface RecordPayloads {
@@ -23,7 +24,11 @@ interface RecordPayloads {
 }
 
 /** Wraps the calls. Read `changes`, `capabilities` and the time from the store itself. */
-export function encodedStore(store: WorkflowStore, codec: WorkflowCodec | undefined): WorkflowStore {
+export function encodedStore(
+  store: WorkflowStore,
+  codec: WorkflowCodec | undefined,
+  plainDataWarning?: PlainDataWarning,
+): WorkflowStore {
   const decoder = new PayloadDecoder(codec);
   const encoder = codec && new PayloadEncoder(codec);
   const restore = store.restore?.bind(store);
@@ -43,9 +48,17 @@ export function encodedStore(store: WorkflowStore, codec: WorkflowCodec | undefi
     append: (key, event, times) =>
       store.append(key, encoder?.event(event) ?? escapeEncodedLookalike(event, event.payload), times),
     write: (key, write) => store.write(key, encoder?.write(write) ?? write),
-    acquire: (key, lease) => store.acquire(key, lease).then(decoder.snapshot),
+    acquire: (key, lease) =>
+      store.acquire(key, lease).then((snapshot) => {
+        if (snapshot !== undefined) plainDataWarning?.checkSnapshot(snapshot);
+        return decoder.snapshot(snapshot);
+      }),
     read: (key) => store.read(key).then(decoder.snapshot),
-    inbox: (key, afterSeq) => store.inbox(key, afterSeq).then(decoder.events),
+    inbox: (key, afterSeq) =>
+      store.inbox(key, afterSeq).then((events) => {
+        plainDataWarning?.checkInbox(key, events);
+        return decoder.events(events);
+      }),
     get: (key) => store.get(key).then((record) => record && decoder.record(record)),
     list: async (filter) => (await store.list(filter)).map(decoder.listed),
     ...(remove !== undefined && { delete: remove }),

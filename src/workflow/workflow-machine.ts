@@ -26,6 +26,7 @@ import { randomSeed } from './events/workflow-ids.js';
 import { DirectEvents } from './worker/direct-events.js';
 import type { IntakeDependencies } from './worker/event-intake.js';
 import { MarkerPublisher } from './worker/marker-publisher.js';
+import { PlainDataWarning } from './worker/plain-data-warning.js';
 import { StrandedWorkflows } from './worker/stranded-workflows.js';
 import { Relay } from './worker/relay.js';
 import { WorkflowCounts } from './worker/workflow-counts.js';
@@ -61,6 +62,7 @@ export class WorkflowMachine implements ActivationDependencies, IntakeDependenci
   readonly changes: ActivationDependencies['changes'];
   readonly ends: EndWatchers;
   readonly directEvents: DirectEvents;
+  readonly plainDataWarning: PlainDataWarning | undefined;
   readonly #markerPublisher: MarkerPublisher;
   readonly #options: ResolvedWorkflowsOptions;
   readonly #store: WorkflowStore;
@@ -81,7 +83,7 @@ export class WorkflowMachine implements ActivationDependencies, IntakeDependenci
     instantiatedWorkflows: InstantiatedWorkflows,
     context: ExtensionContext,
   ) {
-    const { clock, environment, callTimeoutMs, transport } = context.options;
+    const { clock, environment, callTimeoutMs, transport, workflowCodec } = context.options;
     const { leaseMs, scanIntervalMs, redact } = options;
     const logger = redact === undefined ? context.options.logger : new RedactingLogger(context.options.logger, redact);
     if (transport.isVolatile === true && options.store.name !== 'memory')
@@ -110,7 +112,8 @@ export class WorkflowMachine implements ActivationDependencies, IntakeDependenci
     this.directEvents = new DirectEvents(this, context.publishers);
     this.#markerPublisher = new MarkerPublisher(context, this.owner);
     this.#options = options;
-    this.#store = encodedStore(options.store, context.options.workflowCodec);
+    this.plainDataWarning = workflowCodec && new PlainDataWarning(clock, logger);
+    this.#store = encodedStore(options.store, workflowCodec, this.plainDataWarning);
     this.aroundStep = context.plugins.wrapSteps();
     const guard = options.globalGuard ?? context.globalGuard;
     this.promiseScope = guard.promiseScope;

@@ -143,8 +143,10 @@ async function plantSecrets(newStore: () => WorkflowStore, workflowCodec: Workfl
     ]);
     return storeWith(store, Object.fromEntries(methods) as Partial<WorkflowStore>);
   };
+  const warnings: string[] = [];
+  const logger = consoleLogger({ level: 'warn', write: (line) => void warnings.push(line) });
   const start = async (options: Partial<RuntimeOptions> = {}): Promise<Runtime> => {
-    const shared = { transport: embedded({ broker }), logger: consoleLogger({ level: 'silent' }), workflowCodec };
+    const shared = { transport: embedded({ broker }), logger, workflowCodec };
     const runtime = await Runtime.start({ ...shared, handlers: [], ...options });
     onTestFinished(async () => void (await runtime.close()));
     return runtime;
@@ -191,6 +193,7 @@ async function plantSecrets(newStore: () => WorkflowStore, workflowCodec: Workfl
   expect(await client.list({ attributes: { shop: 'north' }, limit: 1 })).toMatchObject([{ id: 'A-1', result }]);
   await eventually(() => onTopics.filter((message) => message.includes('-DLQ '))).toHaveLength(1);
   await eventually(() => secretsIn(shipments.join())).toEqual(['published']);
+  expect(warnings.join()).not.toContain('workflow data is not encoded');
   return { inStore: secretsIn(stored.join('\n')), onTopics: secretsIn(onTopics.join('\n')) };
 }
 

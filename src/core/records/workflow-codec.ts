@@ -67,7 +67,12 @@ export function eventPayload(event: PlainEvent, codec: WorkflowCodec | undefined
 
 /** Reverses `eventPayload`. An event that cannot be decoded stays encoded, and gains a `problem`. */
 export function readEventPayload(payload: Uint8Array, codec: WorkflowCodec | undefined): unknown {
-  const event = jsonCodec.decode(payload) as Partial<EncodedEvent> | null;
+  return decodeEventJson(jsonCodec.decode(payload), codec);
+}
+
+/** Like `readEventPayload`, for a parsed payload. Returns a plain event unchanged. */
+export function decodeEventJson(json: unknown, codec: WorkflowCodec | undefined): unknown {
+  const event = json as Partial<EncodedEvent> | null;
   if (event?.v !== 2 || !isEncoded(event.encoded)) return event;
   try {
     return decodeValue(event.encoded, codec);

@@ -5,6 +5,7 @@ import { describeValue } from '../../core/base/errors.js';
 import { jsonCodec, type Codec } from '../../core/message/codec.js';
 import {
   EVENT_TOPIC_PREFIX,
+  decodeEventJson,
   eventPayload,
   readEventPayload,
   type WorkflowCodec,
@@ -70,12 +71,24 @@ export function eventTopic(name: string): Topic<EventMessage, EventMessage> {
   return topic(eventTopicName(name), { payload: eventSchema });
 }
 
-/** The event topic as its consumer reads it. Publishers use `eventTopic`, and the runtime encodes their events. */
-export function decodedEventTopic(name: string, workflowCodec: WorkflowCodec | undefined): Topic<never, EventMessage> {
+/**
+ * The event topic as its consumer reads it. Publishers use `eventTopic`, and the runtime encodes their events.
+ * @param onDecoded receives each event that was encoded on the topic
+ */
+export function decodedEventTopic(
+  name: string,
+  workflowCodec: WorkflowCodec | undefined,
+  onDecoded: (event: object) => void,
+): Topic<never, EventMessage> {
   const codec: Codec = {
     ...jsonCodec,
     encode: (event) => eventPayload(event as EventMessage, workflowCodec),
-    decode: (bytes) => readEventPayload(bytes, workflowCodec),
+    decode: (bytes) => {
+      const json = jsonCodec.decode(bytes);
+      const event = decodeEventJson(json, workflowCodec);
+      if (event !== json && typeof event === 'object' && event !== null) onDecoded(event);
+      return event;
+    },
   };
   return topic(eventTopicName(name), { payload: eventSchema, codec });
 }

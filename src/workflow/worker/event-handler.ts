@@ -28,18 +28,21 @@ export function eventHandler(
   redact: Redact | undefined,
   codec: WorkflowCodec | undefined,
 ): HandlerDefinition {
+  const decodedEvents = new WeakSet<object>();
   return defineHandler({
     name: eventTopicName(name),
-    source: decodedEventTopic(name, codec),
+    source: decodedEventTopic(name, codec, (event) => decodedEvents.add(event)),
     subscription: EVENT_SUBSCRIPTION,
     // Preserve the order of events for each workflow id.
     type: 'key-shared',
     ordering: 'key',
     redact,
-    handle: (delivery) =>
-      isNewerFormat(delivery.payload)
-        ? deferUntilUpgrade(name, delivery, parts())
-        : handle(name, delivery, parts(), { redact, hasCodec: codec !== undefined }),
+    handle: (delivery) => {
+      const { payload, publishTimeMs } = delivery;
+      if (isNewerFormat(payload)) return deferUntilUpgrade(name, delivery, parts());
+      if (!decodedEvents.has(payload)) parts().plainDataWarning?.checkTopicEvent(name, payload, publishTimeMs);
+      return handle(name, delivery, parts(), { redact, hasCodec: codec !== undefined });
+    },
   });
 }
 

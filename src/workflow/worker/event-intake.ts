@@ -15,6 +15,7 @@ import type {
 import type { ActivationDependencies } from './activation-parts.js';
 import type { ChildResult, EventMessage } from '../events/event-message.js';
 import { allowsReuse, restartForSignals, startNextRun } from './id-reuse.js';
+import type { PlainDataWarning } from './plain-data-warning.js';
 import type { IdReusePolicy } from '../define/definition.js';
 import { reusesIds, signalWithStart, startRequest } from '../events/start-requests.js';
 import { exceededLimit } from '../events/event-limits.js';
@@ -37,6 +38,8 @@ export interface IntakeDependencies extends Pick<
   readonly storeName: string;
   /** Only a worker has redaction rules. */
   readonly redact?: ActivationDependencies['redact'];
+  /** Only a worker with a workflow codec has this. */
+  readonly plainDataWarning?: PlainDataWarning | undefined;
   /** Returns the registered versions of a workflow, newest first. */
   versions(name: string): readonly DeclaredWorkflow[];
   /** Queues the workflow on this worker. */
