@@ -41,7 +41,7 @@ export function parseArguments(
     problems.push(`unknown campaign ${JSON.stringify(unknown)}`);
   const minutes = numbers.get('--minutes');
   if (minutes !== undefined && known.includes(name) && !timed.includes(name))
-    problems.push(`${name} takes no --minutes, only ${timed.join(', ')} does`);
+    problems.push(`${name} takes no --minutes`);
   const own = known.includes(name) ? checkedChoices(name, choices[name] ?? {}, chosen, problems) : {};
   if (problems.length > 0) {
     throw new RangeError(`${problems.join('; ')}; campaigns are ${known.join(', ')}; usage: ${USAGE}`);

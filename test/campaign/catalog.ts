@@ -1,81 +1,54 @@
-// All campaigns, in the order in which `--help` lists them.
-import { batchedRetriesCampaign } from './batched-retries/batched-retries-campaign.js';
-import { dashboardCampaign } from './dashboard/dashboard-campaign.js';
-import { databaseFaultsCampaign } from './database-faults/database-faults-campaign.js';
-import { deadLettersCampaign } from './dead-letters/dead-letters-campaign.js';
-import { deploymentsCampaign } from './deployments/deployments-campaign.js';
-import { brokerScaleCampaign } from './broker-scale/broker-scale-campaign.js';
+// All campaigns, in the order in which `--help` lists them. They load on demand, because loading them all takes seconds.
 import type { Campaign } from './campaign.js';
-import { transactionUnloadsCampaign } from './transaction-unloads/transaction-unloads-campaign.js';
-import { clusterCampaign } from './cluster/cluster-campaign.js';
-import { conformanceCampaign } from './conformance/conformance-campaign.js';
-import { crashCampaign } from './crash/crash-campaign.js';
-import { exactlyOnceCampaign } from './exactly-once/exactly-once-campaign.js';
-import { durableKillsCampaign } from './durable-kills/durable-kills-campaign.js';
-import { faultsCampaign } from './faults/faults-campaign.js';
-import { differentialCampaign } from './differential/differential-campaign.js';
-import { killCampaign } from './kill/kill-campaign.js';
-import { loadBalanceCampaign } from './load-balance/load-balance-campaign.js';
-import { slowJobsCampaign } from './load-balance/slow-jobs-campaign.js';
-import { longOutagesCampaign } from './long-outages/long-outages-campaign.js';
-import { nackScheduleCampaign } from './nack-schedule/nack-schedule-campaign.js';
-import { optionPairsCampaign } from './option-pairs/option-pairs-campaign.js';
-import { orderingModelCampaign } from './ordering-model/ordering-model-campaign.js';
-import { otelLinesCampaign } from './otel-lines/otel-lines-campaign.js';
-import { orderingKillsCampaign } from './ordering-kills/ordering-kills-campaign.js';
-import { queryPlansCampaign } from './query-plans/query-plans-campaign.js';
-import { outboxKillsCampaign } from './outbox-kills/outbox-kills-campaign.js';
-import { outageCampaign } from './outage/outage-campaign.js';
-import { redeliveryDelayCampaign } from './redelivery-delay/redelivery-delay-campaign.js';
-import { retryRulesCampaign } from './retry-rules/retry-rules-campaign.js';
-import { consumersCampaign } from './consumers/consumers-campaign.js';
-import { scalableTopicsCampaign } from './scalable-topics/scalable-topics-campaign.js';
-import { soakCampaign } from './soak/soak-campaign.js';
-import { transactionKillsCampaign } from './transaction-kills/transaction-kills-campaign.js';
-import { transactionsCampaign } from './transactions/transactions-campaign.js';
-import { wireCutsCampaign } from './wire-cuts/wire-cuts-campaign.js';
-import { workflowCrashesCampaign } from './workflow-crashes/workflow-crashes-campaign.js';
-import { workflowKillsCampaign } from './workflow-kills/workflow-kills-campaign.js';
-import { workflowProgramsCampaign } from './workflow-programs/workflow-programs-campaign.js';
-import { workflowRetriesCampaign } from './workflow-retries/workflow-retries-campaign.js';
 
-export const CAMPAIGNS: readonly Campaign[] = [
-  conformanceCampaign,
-  crashCampaign,
-  faultsCampaign,
-  retryRulesCampaign,
-  longOutagesCampaign,
-  loadBalanceCampaign,
-  killCampaign,
-  durableKillsCampaign,
-  orderingKillsCampaign,
-  outboxKillsCampaign,
-  databaseFaultsCampaign,
-  queryPlansCampaign,
-  exactlyOnceCampaign,
-  wireCutsCampaign,
-  clusterCampaign,
-  scalableTopicsCampaign,
-  deploymentsCampaign,
-  transactionUnloadsCampaign,
-  batchedRetriesCampaign,
-  deadLettersCampaign,
-  dashboardCampaign,
-  differentialCampaign,
-  optionPairsCampaign,
-  orderingModelCampaign,
-  transactionsCampaign,
-  transactionKillsCampaign,
-  workflowCrashesCampaign,
-  workflowKillsCampaign,
-  workflowProgramsCampaign,
-  workflowRetriesCampaign,
-  nackScheduleCampaign,
-  otelLinesCampaign,
-  outageCampaign,
-  redeliveryDelayCampaign,
-  slowJobsCampaign,
-  brokerScaleCampaign,
-  consumersCampaign,
-  soakCampaign,
-];
+export const CAMPAIGNS: ReadonlyMap<string, () => Promise<Campaign>> = new Map(
+  Object.entries({
+    conformance: async () => (await import('./conformance/conformance-campaign.js')).conformanceCampaign,
+    crash: async () => (await import('./crash/crash-campaign.js')).crashCampaign,
+    faults: async () => (await import('./faults/faults-campaign.js')).faultsCampaign,
+    'retry-rules': async () => (await import('./retry-rules/retry-rules-campaign.js')).retryRulesCampaign,
+    'long-outages': async () => (await import('./long-outages/long-outages-campaign.js')).longOutagesCampaign,
+    'load-balance': async () => (await import('./load-balance/load-balance-campaign.js')).loadBalanceCampaign,
+    kill: async () => (await import('./kill/kill-campaign.js')).killCampaign,
+    'durable-kills': async () => (await import('./durable-kills/durable-kills-campaign.js')).durableKillsCampaign,
+    'ordering-kills': async () => (await import('./ordering-kills/ordering-kills-campaign.js')).orderingKillsCampaign,
+    'outbox-kills': async () => (await import('./outbox-kills/outbox-kills-campaign.js')).outboxKillsCampaign,
+    'database-faults': async () =>
+      (await import('./database-faults/database-faults-campaign.js')).databaseFaultsCampaign,
+    'query-plans': async () => (await import('./query-plans/query-plans-campaign.js')).queryPlansCampaign,
+    'exactly-once': async () => (await import('./exactly-once/exactly-once-campaign.js')).exactlyOnceCampaign,
+    'wire-cuts': async () => (await import('./wire-cuts/wire-cuts-campaign.js')).wireCutsCampaign,
+    cluster: async () => (await import('./cluster/cluster-campaign.js')).clusterCampaign,
+    'scalable-topics': async () =>
+      (await import('./scalable-topics/scalable-topics-campaign.js')).scalableTopicsCampaign,
+    deployments: async () => (await import('./deployments/deployments-campaign.js')).deploymentsCampaign,
+    'transaction-unloads': async () =>
+      (await import('./transaction-unloads/transaction-unloads-campaign.js')).transactionUnloadsCampaign,
+    'batched-retries': async () =>
+      (await import('./batched-retries/batched-retries-campaign.js')).batchedRetriesCampaign,
+    'dead-letters': async () => (await import('./dead-letters/dead-letters-campaign.js')).deadLettersCampaign,
+    dashboard: async () => (await import('./dashboard/dashboard-campaign.js')).dashboardCampaign,
+    differential: async () => (await import('./differential/differential-campaign.js')).differentialCampaign,
+    'option-pairs': async () => (await import('./option-pairs/option-pairs-campaign.js')).optionPairsCampaign,
+    'ordering-model': async () => (await import('./ordering-model/ordering-model-campaign.js')).orderingModelCampaign,
+    transactions: async () => (await import('./transactions/transactions-campaign.js')).transactionsCampaign,
+    'transaction-kills': async () =>
+      (await import('./transaction-kills/transaction-kills-campaign.js')).transactionKillsCampaign,
+    'workflow-crashes': async () =>
+      (await import('./workflow-crashes/workflow-crashes-campaign.js')).workflowCrashesCampaign,
+    'workflow-kills': async () => (await import('./workflow-kills/workflow-kills-campaign.js')).workflowKillsCampaign,
+    'workflow-programs': async () =>
+      (await import('./workflow-programs/workflow-programs-campaign.js')).workflowProgramsCampaign,
+    'workflow-retries': async () =>
+      (await import('./workflow-retries/workflow-retries-campaign.js')).workflowRetriesCampaign,
+    'nack-schedule': async () => (await import('./nack-schedule/nack-schedule-campaign.js')).nackScheduleCampaign,
+    'otel-lines': async () => (await import('./otel-lines/otel-lines-campaign.js')).otelLinesCampaign,
+    outage: async () => (await import('./outage/outage-campaign.js')).outageCampaign,
+    'redelivery-delay': async () =>
+      (await import('./redelivery-delay/redelivery-delay-campaign.js')).redeliveryDelayCampaign,
+    'slow-jobs': async () => (await import('./load-balance/slow-jobs-campaign.js')).slowJobsCampaign,
+    'broker-scale': async () => (await import('./broker-scale/broker-scale-campaign.js')).brokerScaleCampaign,
+    consumers: async () => (await import('./consumers/consumers-campaign.js')).consumersCampaign,
+    soak: async () => (await import('./soak/soak-campaign.js')).soakCampaign,
+  }),
+);

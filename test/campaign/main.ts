@@ -4,13 +4,17 @@ import { helpText, parseArguments, type CampaignArguments } from './arguments.js
 import { CAMPAIGNS } from './catalog.js';
 import { runCampaign } from './run-campaign.js';
 
+const args = process.argv.slice(2);
+const loadNamed = args.includes('--help') ? undefined : CAMPAIGNS.get(args[0] ?? '');
+const campaigns = await Promise.all((loadNamed ? [loadNamed] : [...CAMPAIGNS.values()]).map((load) => load()));
+
 function argumentsOrExit(): CampaignArguments {
   try {
     return parseArguments(
-      process.argv.slice(2),
-      CAMPAIGNS.map(({ name }) => name),
-      CAMPAIGNS.filter(({ defaultMinutes }) => defaultMinutes !== undefined).map(({ name }) => name),
-      Object.fromEntries(CAMPAIGNS.map(({ name, choices = {} }) => [name, choices])),
+      args,
+      [...CAMPAIGNS.keys()],
+      campaigns.filter(({ defaultMinutes }) => defaultMinutes !== undefined).map(({ name }) => name),
+      Object.fromEntries(campaigns.map(({ name, choices = {} }) => [name, choices])),
     );
   } catch (error) {
     console.error(error instanceof Error ? error.message : error);
@@ -20,9 +24,9 @@ function argumentsOrExit(): CampaignArguments {
 
 const asked = argumentsOrExit();
 if (asked.kind === 'help') {
-  console.log(helpText(CAMPAIGNS));
+  console.log(helpText(campaigns));
 } else {
-  const campaign = CAMPAIGNS.find(({ name }) => name === asked.name)!;
+  const campaign = campaigns.find(({ name }) => name === asked.name)!;
   const exitCode = await runCampaign(campaign, {
     runs: asked.runs ?? campaign.defaultRuns,
     seed: asked.seed,

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
-import { ROOT } from '../../architecture/source-files.js';
+import { ROOT } from '../../support/repository-root.js';
 import { bundledProgram } from '../../support/process/bundled-program.js';
 import { otherPackage } from '../other-package.js';
 import type { HealthSample } from './evidence.js';

@@ -4,7 +4,7 @@ import { randomBytes } from 'node:crypto';
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { ROOT } from '../../architecture/source-files.js';
+import { ROOT } from '../../support/repository-root.js';
 import { PostgresServer, postgresMissing } from '../../support/servers/postgres/postgres-server.js';
 import { missingTools } from '../../support/servers/real-pulsar/artifacts.js';
 import { PulsarAdmin } from '../../support/servers/real-pulsar/pulsar-admin.js';

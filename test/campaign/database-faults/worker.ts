@@ -7,7 +7,7 @@ import { createInterface } from 'node:readline';
 import type { Readable } from 'node:stream';
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
-import { ROOT } from '../../architecture/source-files.js';
+import { ROOT } from '../../support/repository-root.js';
 import type { SilentProxy } from '../../support/servers/postgres/silent-proxy.js';
 import { otherPackage } from '../other-package.js';
 import type { WorkReport } from './workload.js';

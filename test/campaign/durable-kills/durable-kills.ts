@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { embedded } from 'pulsework/embedded';
 import { sqliteStore } from 'pulsework/sqlite';
-import { ROOT } from '../../architecture/source-files.js';
+import { ROOT } from '../../support/repository-root.js';
 import { bundledProgram } from '../../support/process/bundled-program.js';
 import { scattered } from '../../support/seeded.js';
 import { DurableAccount, KILLED_SUBSCRIPTIONS, KILLED_TOPIC } from './durable-account.js';

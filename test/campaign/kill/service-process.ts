@@ -2,7 +2,7 @@
 import { spawn, type ChildProcess, type ChildProcessByStdio } from 'node:child_process';
 import { createInterface } from 'node:readline';
 import type { Readable } from 'node:stream';
-import { ROOT } from '../../architecture/source-files.js';
+import { ROOT } from '../../support/repository-root.js';
 import { bundledProgram } from '../../support/process/bundled-program.js';
 
 const PROGRAM = 'test/campaign/kill/service-program.ts';

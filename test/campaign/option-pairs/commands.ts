@@ -7,7 +7,7 @@ import { build } from 'esbuild';
 import { systemClock } from 'pulsework';
 import { wire } from 'pulsework/wire';
 import { serveBroker } from '../../../src/dev-server/broker-server.js';
-import { ROOT } from '../../architecture/source-files.js';
+import { ROOT } from '../../support/repository-root.js';
 import { startCli } from '../../support/fixtures/run-cli.js';
 import { buildConfig, deployedName, has, type Application, type Text } from './application.js';
 import {

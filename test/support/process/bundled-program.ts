@@ -5,7 +5,7 @@ import { join, resolve } from 'node:path';
 import process from 'node:process';
 import { pathToFileURL } from 'node:url';
 import { build } from 'esbuild';
-import { ROOT } from '../../architecture/source-files.js';
+import { ROOT } from '../repository-root.js';
 
 /** Inside the package, so that its dependencies are found. */
 const FOLDER = join(ROOT, 'node_modules', '.cache', 'pulsework-programs');

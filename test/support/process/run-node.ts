@@ -1,6 +1,6 @@
 // Runs a TypeScript program in a process of its own, as a user would, and gives what it wrote and how it ended.
 import { spawn } from 'node:child_process';
-import { ROOT } from '../../architecture/source-files.js';
+import { ROOT } from '../repository-root.js';
 import { bundledProgram } from './bundled-program.js';
 
 export interface ProgramRun {

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { ROOT } from '../../architecture/source-files.js';
+import { ROOT } from '../repository-root.js';
 import { bundledProgram } from './bundled-program.js';
 import type { StorePlace } from '../fixtures/store-places.js';
 

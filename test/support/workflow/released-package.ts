@@ -8,7 +8,7 @@ import type * as Core from 'pulsework';
 import type * as Postgres from 'pulsework/postgres';
 import type * as Sqlite from 'pulsework/sqlite';
 import type * as Workflow from 'pulsework/workflow';
-import { ROOT } from '../../architecture/source-files.js';
+import { ROOT } from '../repository-root.js';
 import { RELEASE } from '../../compat/stored-data.js';
 
 export type Package = typeof Core & typeof Postgres & typeof Sqlite & typeof Workflow;

@@ -68,7 +68,7 @@ describe('--minutes', () => {
   });
 
   it.each([
-    [['wire-cuts', '--minutes', '3'], 'wire-cuts takes no --minutes, only kills does'],
+    [['wire-cuts', '--minutes', '3'], 'wire-cuts takes no --minutes'],
     [['kills', '--minutes', '0'], '--minutes needs a whole number of 1 or more, got "0"'],
     [['kills', '--minutes', 'half'], '--minutes needs a whole number of 1 or more, got "half"'],
   ])('is rejected in %j', (args, problem) => {
