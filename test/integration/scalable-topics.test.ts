@@ -223,26 +223,6 @@ describe.concurrent('a scalable topic', { timeout: TIMEOUT_MS }, () => {
     expect(problems()).not.toMatch(/disconnected|reconnect/);
   });
 
-  test.for(['with', 'without'])(
-    'keeps what is published while no worker runs, %s the admin API',
-    async (access, context) => {
-      const scalable = await newTopic().create();
-      const { logger, problems } = problemLog();
-      const client = connect(context, { logger, ...(access === 'with' && { adminUrl }) });
-      const spec = { topics: [scalable.name], subscription: 's', initialPosition: 'latest' } as const;
-      const publisher = await client.publisher(scalable.name);
-      await publisher.publish(bytes('before the subscription'));
-      await (await client.openSubscription(spec)).close();
-      await scalable.split();
-      await Promise.all(KEYS.map((key) => publisher.publish(bytes(key, key))));
-
-      expect(texts(await receive(await client.openSubscription(spec), KEYS.length)).toSorted()).toEqual(
-        KEYS.toSorted(),
-      );
-      expect(problems().includes('is registered only while a worker runs')).toBe(access === 'without');
-    },
-  );
-
   test.for([0, 2])(
     'is followed by a running worker after the migration of a topic with %i partitions',
     async (partitions, context) => {
@@ -272,6 +252,8 @@ describe.concurrent('a scalable topic', { timeout: TIMEOUT_MS }, () => {
 
   test('stalls a transactional worker with the remedy when its classic topic is migrated', async (context) => {
     const scalable = newTopic();
+    // A broker's first topic can take longer to load than a worker may take to start.
+    await admin().createTopic(classicName(scalable));
     const handler = defineHandler({
       name: 'h',
       source: classicName(scalable),
@@ -466,6 +448,27 @@ describe.concurrent('a scalable topic', { timeout: TIMEOUT_MS }, () => {
       exit: 0,
     });
   });
+
+  // These start last: the client waits only 10 s for the admin API, and a broker that has just started can be slower.
+  test.for(['with', 'without'])(
+    'keeps what is published while no worker runs, %s the admin API',
+    async (access, context) => {
+      const scalable = await newTopic().create();
+      const { logger, problems } = problemLog();
+      const client = connect(context, { logger, ...(access === 'with' && { adminUrl }) });
+      const spec = { topics: [scalable.name], subscription: 's', initialPosition: 'latest' } as const;
+      const publisher = await client.publisher(scalable.name);
+      await publisher.publish(bytes('before the subscription'));
+      await (await client.openSubscription(spec)).close();
+      await scalable.split();
+      await Promise.all(KEYS.map((key) => publisher.publish(bytes(key, key))));
+
+      expect(texts(await receive(await client.openSubscription(spec), KEYS.length)).toSorted()).toEqual(
+        KEYS.toSorted(),
+      );
+      expect(problems().includes('is registered only while a worker runs')).toBe(access === 'without');
+    },
+  );
 });
 
 test('a handler on a scalable topic fails at start on an older broker', async (context) => {
