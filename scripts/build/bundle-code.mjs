@@ -1,6 +1,6 @@
 // Bundles the compiled modules, because Node spends more time on finding and linking files than on running them. Nothing is
-// minified, and a chunk has the name of one of its modules, so stack traces are readable without source maps.
-import { writeFileSync } from 'node:fs';
+// minified, and a chunk is named after its contents, so stack traces are readable without source maps.
+import { realpathSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { build as convert } from 'esbuild';
 import { build } from 'rolldown';
@@ -18,6 +18,7 @@ export async function bundleCode(compiled) {
     output: {
       dir: DIST,
       chunkFileNames: `${CHUNKS}/[name].js`,
+      codeSplitting: { groups: sharedChunks(compiled) },
       minifyInternalExports: false,
       // Classes with equal names keep them: logs and dead letters show the class of an error.
       keepNames: true,
@@ -26,6 +27,38 @@ export async function bundleCode(compiled) {
     },
   });
   await emitCommonJs(libraryChunks(output).map((file) => join(DIST, file)));
+}
+
+/**
+ * Every application loads all of `pulsework`, which the bundler would split into dozens of files, one for each set of
+ * entry points and commands that share a module. The part that the CLI needs before it loads a command stays apart.
+ * @param {string} compiled
+ * @returns {import('rolldown').CodeSplittingGroup[]}
+ */
+function sharedChunks(compiled) {
+  /** @type {Map<string, Set<string>>} */
+  const importsByEntry = new Map();
+  /** @type {(entry: string, id: string, context: import('rolldown').ChunkingContext) => boolean} */
+  const loads = (entry, id, context) => {
+    if (!importsByEntry.has(entry)) importsByEntry.set(entry, staticImports(join(compiled, `${entry}.js`), context));
+    return importsByEntry.get(entry).has(id);
+  };
+  // The first group that matches takes the module.
+  return Object.entries({ base: ['src/index', PROGRAM], runtime: ['src/index'] }).map(([name, entries]) => ({
+    debugName: name,
+    name: (id, context) => (entries.every((entry) => loads(entry, id, context)) ? name : null),
+  }));
+}
+
+/**
+ * The modules that load with an entry module, without that module.
+ * @param {string} path
+ * @param {import('rolldown').ChunkingContext} context
+ */
+function staticImports(path, context) {
+  const ids = new Set(context.getModuleInfo(realpathSync(path)).importedIds);
+  for (const id of ids) for (const imported of context.getModuleInfo(id)?.importedIds ?? []) ids.add(imported);
+  return ids;
 }
 
 /**
